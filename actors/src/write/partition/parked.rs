@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 /// Work that waits for records.
-pub(super) enum Parked {
+pub(crate) enum Parked {
     /// A command.
     Command(Box<Submit>),
     /// A claim, with the candidates it was waiting for.
@@ -24,7 +24,7 @@ pub(super) enum Parked {
 }
 
 /// The result of trying to decide a command.
-pub(super) enum Tried {
+pub(crate) enum Tried {
     /// It is decided; the answer waits for this commit.
     Decided(EngineResult<Reply>, u64),
     /// Records were missing and have been asked for.

@@ -1,21 +1,21 @@
 //! Holds the state of a partition actor and updates it for each message and staged change.
 
-use super::backlog::Backlog;
-use super::flows_left::FlowsLeft;
-use super::generated_keys::GeneratedKeys;
-use super::history::History;
-use super::hot::Hot;
-use super::isolation::Isolation;
-use super::leases::LeaseTable;
-use super::ledger::Ledger;
-use super::loads::Loads;
-use super::outbound::Outbound;
+use super::commit::history::History;
+use super::commit::hot::Hot;
+use super::commit::isolation::Isolation;
+use super::commit::ledger::Ledger;
+use super::commit::release::{Release, Waiting};
+use super::leases::table::LeaseTable;
 use super::parked::{Handover, Parked};
-use super::ready::Ready;
-use super::release::{Release, Waiting};
-use super::retention::Unreported;
-use super::sweep::Rebasing;
-use super::timers::Timers;
+use super::reconcilers::flows_left::FlowsLeft;
+use super::reconcilers::generated_keys::GeneratedKeys;
+use super::reconcilers::outbound::Outbound;
+use super::reconcilers::retention::Unreported;
+use super::scanners::backlog::Backlog;
+use super::scanners::loads::Loads;
+use super::scanners::ready::Ready;
+use super::scanners::sweep::Rebasing;
+use super::scanners::timers::Timers;
 use super::{ClaimRequest, ClaimSink, Listener, PartitionArgs, PartitionMsg, Watcher};
 use crate::env::Env;
 use crate::env::cache::CachePart;

@@ -1,0 +1,384 @@
+//! Loads the records of a command, decides it and holds the answer until it is durable.
+//!
+//! A command that lacks records is parked and decided after the load. A rule that panics fails only its own
+//! command and stages nothing.
+
+use super::release::{Release, answer};
+use crate::env::store_error;
+use crate::write::partition::leases::table::MemoryRenewal;
+use crate::write::partition::parked::{Parked, Tried};
+use crate::write::partition::scanners::scans::RETRY_PAUSE;
+use crate::write::partition::state::State;
+use crate::write::partition::{PartitionMsg, Submit, Watcher};
+use leasehold_backend::{Loaded, StoreResult, Wanted};
+use leasehold_contract::EngineResult;
+use leasehold_core::command::{self, Command, Operation, Renewed, Reply, Subject, Verdict};
+use leasehold_core::decision::{Context, Decision};
+use leasehold_core::error::{BugKind, EngineError};
+use leasehold_core::record::{BlobKey, Record, RecordKey, WaitKey};
+use leasehold_core::time::TimestampMs;
+use leasehold_core::view::{Need, Source};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use uuid::Uuid;
+
+impl State {
+    /// Takes a command in. While commands go one by one, it queues behind
+    /// them.
+    pub(crate) fn accept(&mut self, submit: Submit) {
+        if self.isolation.is_active() {
+            self.isolation.push(submit);
+        } else {
+            self.begin(submit);
+        }
+    }
+
+    /// Decides a command, or parks it until its records are here.
+    fn begin(&mut self, submit: Submit) {
+        if submit.minted {
+            for key in submit.command.minted() {
+                self.hot.absent(key);
+            }
+        }
+        if let Subject::Execution(id) = submit.command.subject()
+            && self.hot.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
+        {
+            // It would carry a mark of them.
+            self.hot.absent(WaitKey::Waits(id.uuid()).into());
+        }
+        let crowded = self.crowded_commit.is_some() && !matches!(submit.command, Command::RenewLease(_));
+        if !self.recovered || crowded || self.want(&submit.command.keys()) {
+            self.parked.push_back(Parked::Command(Box::new(submit)));
+        } else {
+            self.decide_and_hold(submit);
+        }
+    }
+
+    /// Asks for records that are not at hand; whether any is missing.
+    pub(crate) fn want(&mut self, keys: &[RecordKey]) -> bool {
+        let mut missing = false;
+        for key in keys {
+            if !self.hot.knows(key) {
+                missing = true;
+                self.loads.want(key);
+            }
+        }
+        missing
+    }
+
+    /// Asks for what a decision found missing.
+    fn want_all(&mut self, needs: Vec<Need>) {
+        for need in needs {
+            match need {
+                Need::Record(key) => {
+                    self.want(&[key]);
+                }
+                Need::Blob(key) => self.loads.want_blob(key),
+            }
+        }
+    }
+
+    /// Starts a load of everything wanted, unless one is under way: what is
+    /// wanted meanwhile goes out together afterwards.
+    pub(crate) fn load_wanted(&mut self) {
+        if !self.recovered || self.lost {
+            return;
+        }
+        let Some((keys, blobs)) = self.loads.begin() else { return };
+        let (myself, life, wanted) = (self.myself.clone(), self.life, Wanted::new(self.partition, keys, blobs));
+        let done = Box::new(move |Wanted { partition, keys, blobs, .. }: Wanted, result: StoreResult<Loaded>| {
+            if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
+                tracing::debug!(%partition, "a load ended after its partition's actor did");
+            }
+        });
+        if !self.loads.must_pause() {
+            return self.env.load(wanted, done);
+        }
+        // Claims and steps of flows ask again at once, and a store that is down may refuse at once.
+        let (env, pause) = (self.env.clone(), self.env.clock.sleep(RETRY_PAUSE));
+        tokio::spawn(async move {
+            pause.await;
+            env.load(wanted, done);
+        });
+    }
+
+    /// Records and blobs came.
+    pub(crate) fn loaded(&mut self, keys: Vec<RecordKey>, blobs: Vec<BlobKey>, result: StoreResult<Loaded>, life: u64) {
+        if life != self.life {
+            return;
+        }
+        self.loads.end(result.is_ok());
+        match result {
+            Ok(loaded) => {
+                for (key, record) in keys.into_iter().zip(loaded.records) {
+                    self.hot.loaded(key.clone(), record);
+                    self.note_lane(&key);
+                }
+                for (key, blob) in blobs.into_iter().zip(loaded.blobs) {
+                    self.hot.loaded_blob(key, blob);
+                }
+                self.flows.loaded();
+                self.run_parked();
+            }
+            Err(error) => {
+                self.env.store_health.note(&error);
+                self.rebasing.stall(true);
+                let error = store_error::engine_error("load", self.env.backend.tag(), error);
+                self.fail_parked(&error);
+            }
+        }
+    }
+
+    /// Runs what was parked, in order; what still misses something is parked
+    /// again.
+    pub(crate) fn run_parked(&mut self) {
+        self.loads.end_walks();
+        for parked in std::mem::take(&mut self.parked) {
+            match parked {
+                Parked::Command(submit) => self.begin(*submit),
+                Parked::Claim(request, sink, candidates) => self.claim_candidates(request, sink, candidates),
+                Parked::Due(ids) => self.settle_all(ids),
+                Parked::Own(command) => self.act(*command),
+                Parked::ClaimedBefore(request, port) => self.claimed_before(request, port),
+                Parked::Watch(id, port) => self.watch(id, port),
+            }
+        }
+    }
+
+    fn fail_parked(&mut self, error: &EngineError) {
+        self.loads.end_walks();
+        for parked in std::mem::take(&mut self.parked) {
+            match parked {
+                Parked::Command(submit) => answer(*submit, Err(error.clone())),
+                Parked::Claim(_, sink, candidates) => {
+                    self.ready.unreserve(&candidates, &self.hot);
+                    sink(Err(error.clone()));
+                }
+                Parked::Due(ids) => {
+                    for id in ids {
+                        self.timers.end_settling(id);
+                    }
+                }
+                // Tried again as soon as anything can be loaded.
+                Parked::Own(command) => self.parked.push_back(Parked::Own(command)),
+                Parked::ClaimedBefore(request, port) => self.claimed_before(request, port),
+                Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
+            }
+        }
+        self.flows.loaded();
+        // The command that goes alone was among them, if it was waiting for
+        // its records; the next one must not wait for it.
+        self.isolation.answered(None);
+    }
+
+    /// Decides a command whose records are at hand.
+    fn decide_and_hold(&mut self, submit: Submit) {
+        if self.env.clock.monotonic() > submit.deadline {
+            self.alone_decided(0);
+            let elapsed_ms = u64::try_from(self.env.options.command_deadline.as_millis()).unwrap_or(u64::MAX);
+            let op = submit.command.name();
+            answer(submit, Err(EngineError::Timeout { op, elapsed_ms }));
+            return;
+        }
+        // The router asked the same, before the store turned out to be full.
+        if submit.command.grows() && self.env.backend.is_full() {
+            self.alone_decided(0);
+            answer(submit, Err(store_error::full()));
+            return;
+        }
+        if let Some((renewed, commit)) = self.renew_from_memory(&submit.command) {
+            self.alone_decided(commit);
+            self.hold(submit, Ok(renewed), commit);
+            return;
+        }
+        if submit.command.mints() {
+            self.ensure_key();
+        }
+        let Tried::Decided(outcome, commit) = self.decide(&submit.command) else {
+            self.parked.push_back(Parked::Command(Box::new(submit)));
+            return;
+        };
+        self.alone_decided(commit);
+        // Without the node's lease, another owner may have changed what is in memory.
+        let uncertain = commit <= self.durable && !self.node_lease.holds();
+        self.hold(submit, if uncertain { Err(self.unavailable()) } else { outcome }, commit);
+    }
+
+    /// The command that goes alone is decided; the next one goes after its
+    /// commit.
+    fn alone_decided(&mut self, commit: u64) {
+        self.isolation.answered((commit > self.durable).then_some(commit));
+    }
+
+    /// Lets an answer wait for its commit.
+    fn hold(&mut self, submit: Submit, outcome: EngineResult<Reply>, commit: u64) {
+        self.ledger.answer(&submit, outcome.as_ref(), (commit > self.durable).then_some(commit));
+        if commit <= self.durable {
+            answer(submit, outcome);
+        } else {
+            self.waiting.add(commit, Release::Answer { submit: Box::new(submit), outcome });
+        }
+    }
+
+    /// Decides and stages; the answer, and the commit it must wait for. A
+    /// rule that panics refuses its command and leaves no trace. What turns
+    /// out to be missing is asked for, and nothing is decided then.
+    pub(crate) fn decide(&mut self, command: &Command) -> Tried {
+        let moment = self.moment();
+        if !self.rebase_for(command, &moment) {
+            return Tried::Missing;
+        }
+        // Upkeep draws nothing, so that its timing cannot change the numbers that callers get.
+        let draws = matches!(command, Command::TakeGuard(_)) || !matches!(command.subject(), Subject::Partition(_));
+        self.decide_at(command, moment.now, if draws { self.env.entropy.unit() } else { 0.0 })
+    }
+
+    /// Decides and stages at a given time.
+    pub(crate) fn decide_at(&mut self, command: &Command, now: TimestampMs, random: f64) -> Tried {
+        let (changes, outcome, touched) = match self.verdict(command, now, random) {
+            Ok(Verdict::Decided(decision)) => {
+                #[cfg(any(test, feature = "chaos"))]
+                self.env
+                    .sight(|| crate::env::observer::Sighting::Decided(self.node, self.partition, self.slot.epoch()));
+                #[cfg(any(test, feature = "chaos"))]
+                if let Some(audit) = &self.env.auditor {
+                    audit(command, &decision, now);
+                }
+                let Decision { changes, outcome, touched } = decision;
+                (changes, outcome, touched)
+            }
+            Ok(Verdict::Needs(needs)) => {
+                self.walk_on(needs);
+                return Tried::Missing;
+            }
+            Err(_) => {
+                tracing::error!(partition = %self.partition, op = command.name(), "a rule panicked");
+                return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.durable);
+            }
+        };
+        if let Err(full) = self.outbound.outbox.check_room(command, &changes) {
+            return Tried::Decided(Err(full), self.durable);
+        }
+        let mut commit = self.hot.staged_in(&touched);
+        if !changes.is_empty() {
+            commit = commit.max(self.stage(changes, now));
+        }
+        Tried::Decided(outcome, commit)
+    }
+
+    /// Asks for what a command would miss if it were decided now, and decides
+    /// nothing.
+    pub(crate) fn look_ahead(&mut self, command: &Command) {
+        let now = self.env.time.now();
+        // A rule that panics will say so when its turn has come.
+        if let Ok(Verdict::Needs(needs)) = self.verdict(command, now, 0.0) {
+            self.walk_on(needs);
+        }
+    }
+
+    /// Runs the command's rule on the cached records, catching a panic.
+    fn verdict(&self, command: &Command, now: TimestampMs, random: f64) -> std::thread::Result<Verdict> {
+        let promised_until = match command.subject() {
+            Subject::Execution(id) => self.leases.promised_until(id.uuid()),
+            Subject::Flow(_) | Subject::Partition(_) => None,
+        };
+        let context = Context { now, random, promised_until };
+        let format = self.env.format.in_force();
+        let (hot, limits) = (&self.hot, self.env.options.step_limits);
+        std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_in(format, command, hot, &context, limits)))
+    }
+
+    /// Loads what a decision misses, and keeps what it came across meanwhile.
+    fn walk_on(&mut self, needs: Vec<Need>) {
+        self.want_all(needs);
+        self.loads.begin_walk();
+    }
+
+    /// Carries out a command of the partition's own, whose answer nobody
+    /// waits for, as soon as its records are here.
+    pub(crate) fn act(&mut self, command: Command) {
+        match self.decide(&command) {
+            Tried::Decided(Ok(_), _) => {}
+            Tried::Decided(Err(error), _) if matches!(command, Command::Delay(_)) => {
+                tracing::debug!(partition = %self.partition, %error, "an undelivered task was not given back");
+            }
+            Tried::Decided(Err(error), _) => {
+                tracing::error!(partition = %self.partition, op = command.name(), %error, "the owner's own step failed");
+            }
+            Tried::Missing => self.parked.push_back(Parked::Own(Box::new(command))),
+        }
+    }
+
+    /// Makes the partition's first token key where none was ever installed.
+    fn ensure_key(&mut self) {
+        if !matches!(self.hot.find(&WaitKey::Keyring.into()), Some(None)) {
+            return;
+        }
+        if let Some(seed) = self.env.options.waitpoint_key.seed(self.partition.index, self.env.entropy.as_ref()) {
+            tracing::debug!(partition = %self.partition, kid = seed.kid, "the partition gets its first waitpoint key");
+            self.act(seed.into_command());
+        }
+    }
+
+    /// A renewal that needs no commit, where the node's own lease allows to
+    /// answer from memory. It comes with the commit of the expiry that it rests on.
+    fn renew_from_memory(&mut self, command: &Command) -> Option<(Reply, u64)> {
+        let Command::RenewLease(args) = command else { return None };
+        let fence = args.fence.shape().ok().flatten()?;
+        let id = args.execution_id.uuid();
+        let execution = self.hot.execution(id)?;
+        let same = execution.id == args.execution_id && execution.current_attempt_index() == args.attempt_index;
+        if !same || !self.node_lease.holds() {
+            return None;
+        }
+        let moment = self.moment();
+        if !self.rebase_for(command, &moment) {
+            return None;
+        }
+        match self.leases.renew(id, &fence, args.lease_ttl_ms, moment.now) {
+            MemoryRenewal::Promised(expires_at) => Some((
+                Reply::RenewLease(Renewed { expires_at, lease_epoch: fence.lease_epoch }),
+                self.leases.get(id)?.stored_in,
+            )),
+            MemoryRenewal::MustCommit => None,
+        }
+    }
+
+    /// Decides what was in a failed commit again, before anything that came
+    /// later.
+    pub(crate) fn retry_together(&mut self, parked: Vec<Parked>) {
+        for parked in parked.into_iter().rev() {
+            self.parked.push_front(parked);
+        }
+    }
+
+    /// Lets the next of the commands that go alone begin.
+    pub(crate) fn run_alone(&mut self) {
+        while self.recovered
+            && let Some(submit) = self.isolation.begin_next()
+        {
+            self.begin(submit);
+        }
+    }
+
+    /// Tells when an execution has ended; at once if it has.
+    pub(crate) fn watch(&mut self, id: Uuid, port: Watcher) {
+        let key = RecordKey::Execution(id);
+        if !self.recovered || self.want(std::slice::from_ref(&key)) {
+            self.parked.push_back(Parked::Watch(id, port));
+            return;
+        }
+        let staged_in = self.hot.staged_in(std::slice::from_ref(&key));
+        match self.hot.find(&key).flatten().as_ref().and_then(Record::as_execution) {
+            None => drop(port.send(Err(EngineError::execution_not_found()))),
+            Some(execution) if execution.vector().is_terminal() && staged_in <= self.durable => {
+                drop(port.send(Ok(Arc::clone(execution))));
+            }
+            Some(_) => {
+                let ports = self.watchers.entry(id).or_default();
+                ports.retain(|port| !port.is_closed());
+                ports.push(port);
+            }
+        }
+    }
+}

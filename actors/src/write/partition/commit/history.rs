@@ -1,0 +1,83 @@
+//! Keeps the stored counts of a partition's ended executions exact, and moves them up now and then (ADR 0074).
+
+use super::ledger::Ledger;
+use crate::env::Env;
+use crate::shared::meters::lock;
+use leasehold_core::decision::{Change, ChangeSet};
+use leasehold_core::format::Format;
+use leasehold_core::record::{Kinded, Named, Record};
+use leasehold_core::retention::EndedCounts;
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The ends for each partition after which all partitions of a node store their counts.
+///
+/// They do so together, because a census reads the ends of all since the oldest counts.
+const ENDS_PER_ROUND: u64 = 16;
+
+pub(crate) struct History {
+    /// The latest time of a commit before the takeover.
+    written_until: TimestampMs,
+    /// The record, with its staged changes.
+    stored: Option<Arc<EndedCounts>>,
+    /// The node's round in which it was last moved up.
+    round: u64,
+}
+
+impl History {
+    pub const fn new(written_until: TimestampMs) -> Self {
+        Self { written_until, stored: None, round: 0 }
+    }
+
+    /// Adds the record to changes that are about to be staged, if it covers one of their executions.
+    pub fn follow(&mut self, set: &mut ChangeSet) {
+        let Some(stored) = &self.stored else { return };
+        let mut next = None;
+        for (version, by) in set.changes.iter().flat_map(|change| [(&change.old, -1), (&change.new, 1)]) {
+            if let Some(execution) = version.as_ref().and_then(Record::as_execution).filter(|one| stored.covers(one)) {
+                next.get_or_insert_with(|| EndedCounts::clone(stored)).count(execution, by);
+            }
+        }
+        set.changes.extend(next.and_then(|next| self.replace(next)));
+    }
+
+    fn replace(&mut self, next: EndedCounts) -> Option<Change> {
+        let (key, new) = (next.key(), next.is_worth_storing().then(|| Arc::new(next)));
+        let old = std::mem::replace(&mut self.stored, new.clone());
+        (old != new).then(|| Change { key, old: old.map(Kinded::into_record), new: new.map(Kinded::into_record) })
+    }
+
+    /// Takes in the record that recovery found. The census may then begin.
+    pub fn recover(&mut self, env: &Env, ledger: &Ledger, stored: Option<Arc<EndedCounts>>) {
+        self.stored.clone_from(&stored);
+        env.meters.loaded(&ledger.tally, stored, self.written_until);
+    }
+
+    /// Returns the change that makes the record cover all ends so far, once in each round. It must be staged.
+    pub fn renew(&mut self, env: &Env, ledger: &Ledger, now: TimestampMs) -> Option<Change> {
+        let mut tally = lock(&ledger.tally);
+        let own = std::mem::take(&mut tally.stock.new_ends);
+        let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
+        let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));
+        if round == self.round || env.format.in_force() < Format::FIVE {
+            return None;
+        }
+        if !tally.stock.knows_ends() {
+            if !tally.is_tried {
+                env.meters.census.notify_one();
+            }
+            return None;
+        }
+        let mut next = tally.stock.ended.clone();
+        for (version, by) in ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
+            if let Some(execution) = version {
+                next.count(execution, by);
+            }
+        }
+        // More may end in this millisecond, and each of them would write the record.
+        next.until = next.until.max(now.minus(1));
+        self.round = round;
+        self.replace(next)
+    }
+}

@@ -1,0 +1,383 @@
+//! Caches the records on which commands are decided, including staged changes.
+//!
+//! A record is never evicted before its changes are durable. Other records count against a byte limit for the
+//! whole node. The oldest is evicted first, with a second chance if it was used recently. An execution with a
+//! long delay is evicted as soon as it is durable. The due window reloads it in time.
+//! So is a record of a cold kind.
+
+use super::quota_names::QuotaNames;
+use super::weight;
+use crate::env::cache::CachePart;
+use foldhash::fast::RandomState;
+use leasehold_core::decision::ChangeSet;
+use leasehold_core::partition::PartitionConfig;
+use leasehold_core::record::{Blob, BlobKey, BlobKind, Execution, Record, RecordKey};
+use leasehold_core::state::PublicState;
+use leasehold_core::view::Source;
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use uuid::Uuid;
+
+struct Entry {
+    record: Option<Record>,
+    /// The commit its last change goes out with.
+    staged_in: u64,
+    used: bool,
+    bytes: usize,
+}
+
+/// Records and their blobs in memory.
+pub struct Hot {
+    entries: HashMap<RecordKey, Entry, RandomState>,
+    /// The blobs of executions at hand; none where it is known that there is
+    /// no such blob.
+    blobs: HashMap<BlobKey, Option<Blob>, RandomState>,
+    order: VecDeque<RecordKey>,
+    /// Executions delayed for long and cold records, by the commit they were staged in.
+    far: VecDeque<(u64, RecordKey)>,
+    part: CachePart,
+    /// The greatest estimated capacities of `entries` and `blobs` since they last shrank.
+    capacities: [usize; 2],
+    /// The memory of the tables themselves, as `part` counts it.
+    table_bytes: usize,
+    /// The memory of what is read ahead, which `part` counts too.
+    backlog_bytes: usize,
+    /// The store held nothing, and only executions and cold records have been dropped
+    /// since: what else is not here does not exist.
+    complete: bool,
+    pub(crate) quota_names: QuotaNames,
+    partitions: PartitionConfig,
+}
+
+/// From this delay on an execution is not worth its place in memory.
+const FAR_MS: u64 = 60_000;
+
+fn is_far(record: Option<&Record>) -> bool {
+    record.and_then(Record::as_execution).is_some_and(|execution| {
+        execution.vector().public_state() == PublicState::Delayed
+            && execution.delay_until.is_some_and(|at| at.since(execution.last_mutation_at) >= FAR_MS)
+            // The end of a child reads its parent.
+            && !execution.has_open_children()
+    })
+}
+
+fn is_uncached(key: &RecordKey) -> bool {
+    key.attributes().is_some_and(|attributes| attributes.uncached)
+}
+
+fn is_cold(key: &RecordKey) -> bool {
+    key.attributes().is_some_and(|attributes| attributes.cold)
+}
+
+/// Returns true for a key that may be stored although a complete cache lacks it.
+fn is_dropped_early(key: &RecordKey) -> bool {
+    matches!(key, RecordKey::Execution(_)) || is_uncached(key) || is_cold(key)
+}
+
+/// Returns the memory of a hash table with this capacity. An eighth of its slots stays free.
+fn table_bytes<K, V>(capacity: usize) -> usize {
+    (capacity + capacity / 7) * (size_of::<(K, V)>() + 1)
+}
+
+/// Returns true for a table that should give memory back.
+fn is_sparse(length: usize, capacity: usize) -> bool {
+    capacity > 4 * length + 8
+}
+
+impl Hot {
+    /// Nothing yet, and never much more than there is room for.
+    pub fn new(part: CachePart) -> Self {
+        Self {
+            entries: HashMap::default(),
+            blobs: HashMap::default(),
+            order: VecDeque::new(),
+            far: VecDeque::new(),
+            part,
+            capacities: [0; 2],
+            table_bytes: 0,
+            backlog_bytes: 0,
+            complete: false,
+            quota_names: QuotaNames::default(),
+            partitions: PartitionConfig::default(),
+        }
+    }
+
+    /// The same for a partition of which nothing is stored.
+    pub fn of_nothing(part: CachePart) -> Self {
+        Self { complete: true, ..Self::new(part) }
+    }
+
+    /// Sets the partition counts that rules see.
+    pub fn in_store(self, partitions: PartitionConfig) -> Self {
+        Self { partitions, ..self }
+    }
+
+    /// Returns true if the record is known to be absent although no entry marks it so.
+    fn lacks(&self, key: &RecordKey) -> bool {
+        (self.complete && !is_dropped_early(key) || self.quota_names.lacks(key)) && !self.entries.contains_key(key)
+    }
+
+    /// Returns true if the record is cached or known to be absent.
+    pub fn knows(&self, key: &RecordKey) -> bool {
+        self.entries.contains_key(key) || self.lacks(key)
+    }
+
+    /// An execution at hand.
+    pub fn execution(&self, id: Uuid) -> Option<&Arc<Execution>> {
+        self.entries
+            .get(&RecordKey::Execution(id))
+            .and_then(|entry| entry.record.as_ref())
+            .and_then(Record::as_execution)
+    }
+
+    /// A payload at hand.
+    pub fn payload(&self, id: Uuid) -> Option<&Blob> {
+        self.blobs.get(&BlobKey { execution: id, kind: BlobKind::Payload })?.as_ref()
+    }
+
+    /// Returns true if the blob is cached or known to be absent.
+    pub fn knows_blob(&self, key: &BlobKey) -> bool {
+        self.blobs.contains_key(key)
+    }
+
+    /// Takes in what the store holds, unless something newer is at hand.
+    pub fn loaded(&mut self, key: RecordKey, record: Option<Record>) {
+        if !self.entries.contains_key(&key) {
+            self.place(key, record, 0);
+        }
+    }
+
+    /// Takes in a blob from the store, for an execution at hand.
+    pub fn loaded_blob(&mut self, key: BlobKey, blob: Option<Blob>) {
+        if self.entries.contains_key(&RecordKey::Execution(key.execution)) && !self.blobs.contains_key(&key) {
+            self.place_blob(key, blob);
+        }
+    }
+
+    fn place_blob(&mut self, key: BlobKey, blob: Option<Blob>) {
+        self.part.grow(weight::of_blob(blob.as_ref()));
+        let old = self.blobs.insert(key, blob).flatten();
+        self.part.shrink(weight::of_blob(old.as_ref()));
+        self.count_tables();
+    }
+
+    fn count_tables(&mut self) {
+        let [entries, blobs] = &mut self.capacities;
+        // A table whose entries come and go grows until it is half empty. Its real capacity depends on its random
+        // hasher, and would keep a seed of the simulation from repeating.
+        (*entries, *blobs) = ((2 * self.entries.len()).max(*entries), (2 * self.blobs.len()).max(*blobs));
+        let bytes = table_bytes::<RecordKey, Entry>(*entries)
+            + table_bytes::<BlobKey, Option<Blob>>(*blobs)
+            + self.order.capacity() * size_of::<RecordKey>();
+        self.part.recount(&mut self.table_bytes, bytes);
+    }
+
+    /// Leaves room for what is read ahead.
+    pub fn count_backlog(&mut self, bytes: usize) {
+        self.part.recount(&mut self.backlog_bytes, bytes);
+    }
+
+    /// Frees the room of dropped entries. Each partition may have filled the whole cache at some time.
+    fn shrink_tables(&mut self) {
+        if is_sparse(self.entries.len(), self.capacities[0]) {
+            self.entries.shrink_to(self.entries.len() * 3 / 2);
+            self.capacities[0] = 0;
+        }
+        if is_sparse(self.blobs.len(), self.capacities[1]) {
+            self.blobs.shrink_to(self.blobs.len() * 3 / 2);
+            self.capacities[1] = 0;
+        }
+        if is_sparse(self.order.len(), self.order.capacity()) {
+            self.order.shrink_to(self.order.len() * 2);
+        }
+        self.count_tables();
+    }
+
+    /// Notes that a record is known not to exist.
+    pub fn absent(&mut self, key: RecordKey) {
+        self.loaded(key, None);
+    }
+
+    fn place(&mut self, key: RecordKey, record: Option<Record>, staged_in: u64) {
+        let bytes = weight::of_key(&key) + record.as_ref().map_or(0, weight::of_record);
+        self.part.grow(bytes);
+        match self.entries.get_mut(&key) {
+            Some(entry) => {
+                self.part.shrink(entry.bytes);
+                *entry = Entry { record, staged_in: entry.staged_in.max(staged_in), used: true, bytes };
+            }
+            None => {
+                self.order.push_back(key.clone());
+                self.entries.insert(key, Entry { record, staged_in, used: false, bytes });
+                self.count_tables();
+            }
+        }
+    }
+
+    /// Takes in a staged change set.
+    pub fn stage(&mut self, changes: &ChangeSet, commit: u64) {
+        for change in &changes.changes {
+            self.quota_names.follow(change);
+            if is_uncached(&change.key) && !self.entries.contains_key(&change.key) {
+                continue;
+            }
+            if is_far(change.new.as_ref()) || is_cold(&change.key) {
+                self.far.push_back((commit, change.key.clone()));
+            }
+            self.place(change.key.clone(), change.new.clone(), commit);
+        }
+        for write in &changes.blobs {
+            self.place_blob(write.key, write.bytes.clone());
+        }
+    }
+
+    /// The last commit that any of these records waits for.
+    pub fn staged_in(&self, keys: &[RecordKey]) -> u64 {
+        keys.iter().filter_map(|key| self.entries.get(key)).map(|entry| entry.staged_in).max().unwrap_or(0)
+    }
+
+    /// Drops what is delayed for long, cold or over the bound, and durable.
+    ///
+    /// A cold record, or one over the bound, stays if it `is_needed`.
+    pub fn evict(&mut self, durable: u64, is_needed: impl Fn(&RecordKey) -> bool) {
+        while let Some((_, key)) = self.far.pop_front_if(|(commit, _)| *commit <= durable) {
+            let unwanted = |entry: &Entry| is_far(entry.record.as_ref()) || (is_cold(&key) && !is_needed(&key));
+            if self.entries.get(&key).is_some_and(|entry| entry.staged_in <= durable && unwanted(entry)) {
+                self.drop_entry(&key);
+            }
+        }
+        if is_sparse(self.far.len() + 64, self.far.capacity()) {
+            self.far.shrink_to_fit();
+        }
+        let mut looks = self.order.len();
+        while self.part.is_over() && looks > 0 {
+            looks -= 1;
+            let Some(key) = self.order.pop_front() else { return };
+            let Some(entry) = self.entries.get_mut(&key) else { continue };
+            if entry.used || entry.staged_in > durable || is_needed(&key) {
+                entry.used = false;
+                self.order.push_back(key);
+            } else {
+                self.drop_entry(&key);
+            }
+        }
+    }
+
+    /// Drops an execution that has ended, once that is durable: nobody asks
+    /// for it in a hurry.
+    pub fn forget(&mut self, id: Uuid, durable: u64) {
+        let key = RecordKey::Execution(id);
+        if self.entries.get(&key).is_some_and(|entry| entry.staged_in <= durable) {
+            self.drop_entry(&key);
+        }
+    }
+
+    fn drop_entry(&mut self, key: &RecordKey) {
+        if let Some(entry) = self.entries.remove(key) {
+            self.part.shrink(entry.bytes);
+        }
+        self.complete &= is_dropped_early(key);
+        if let RecordKey::Execution(id) = key {
+            for kind in [BlobKind::Payload, BlobKind::Result] {
+                let blob = self.blobs.remove(&BlobKey { execution: *id, kind }).flatten();
+                self.part.shrink(weight::of_blob(blob.as_ref()));
+            }
+        }
+        // The place in the order goes with the next look at it.
+        if self.order.len() > 2 * self.entries.len() + 64 {
+            let entries = &self.entries;
+            self.order.retain(|key| entries.contains_key(key));
+        }
+        self.shrink_tables();
+    }
+}
+
+impl Source for Hot {
+    fn find(&self, key: &RecordKey) -> Option<Option<Record>> {
+        let known = self.entries.get(key).map(|entry| entry.record.clone());
+        known.or_else(|| self.lacks(key).then_some(None))
+    }
+
+    fn find_blob(&self, key: &BlobKey) -> Option<Option<Blob>> {
+        self.blobs.get(key).cloned()
+    }
+
+    fn partitions(&self) -> PartitionConfig {
+        self.partitions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::cache::Cache;
+    use leasehold_core::decision::Change;
+    use leasehold_core::record::{AT_ONCE, KeptKind, Timer};
+
+    fn key(number: u128) -> RecordKey {
+        RecordKey::Execution(Uuid::from_u128(number))
+    }
+
+    /// Holds so many copies of an execution.
+    fn hot(cache: &Arc<Cache>, count: u128, execution: &Arc<Execution>) -> Hot {
+        let mut hot = Hot::new(CachePart::new(cache.clone()));
+        (0..count).for_each(|number| hot.loaded(key(number), Some(Record::Execution(execution.clone()))));
+        hot
+    }
+
+    /// Returns an execution with a text of 10,000 bytes in one of its fields.
+    fn wordy(field: fn(&mut Execution) -> &mut Option<String>) -> Arc<Execution> {
+        let mut execution = crate::tests::fixture::claimed();
+        *field(Arc::make_mut(&mut execution)) = Some("x".repeat(10_000));
+        execution
+    }
+
+    #[test]
+    fn a_timer_leaves_once_it_is_durable_unless_a_load_of_it_is_under_way() {
+        let mut hot = Hot::of_nothing(CachePart::new(Arc::new(Cache::new(100_000, 256))));
+        let keys = [b"a", b"b"].map(|name| Timer::key_of(AT_ONCE, name));
+        let changes = keys.iter().map(|key| Change { key: key.clone(), old: None, new: None }).collect();
+        hot.stage(&ChangeSet { changes, ..ChangeSet::default() }, 1);
+        hot.evict(0, |_| false);
+        assert!(hot.knows(&keys[0]));
+        hot.evict(1, |key| *key == keys[1]);
+        assert_eq!(keys.map(|key| hot.knows(&key)), [false, true]);
+        assert!(hot.knows(&KeptKind::Horizon.key(&[])), "other kinds are still known to be absent");
+    }
+
+    #[test]
+    fn a_partition_at_rest_makes_room_once_another_needs_it() {
+        let (cache, execution) = (Arc::new(Cache::new(1 << 20, 256)), wordy(|one| &mut one.failure_reason));
+        let mut at_rest = hot(&cache, 60, &execution);
+        at_rest.evict(0, |_| false);
+        assert_eq!(at_rest.entries.len(), 60, "there is room");
+        let mut busy = hot(&cache, 25, &execution);
+        busy.evict(0, |_| false);
+        assert_eq!(busy.entries.len(), 25, "it has little itself");
+        at_rest.evict(0, |_| false);
+        let kept: Vec<_> = (0..60).filter(|number| at_rest.knows(&key(*number))).collect();
+        assert!(kept[0] > 0 && kept.len() > 30, "no more go than needed: {kept:?}");
+        assert_eq!(kept, (kept[0]..60).collect::<Vec<_>>(), "the oldest go first");
+    }
+
+    #[test]
+    fn the_texts_of_a_record_count() {
+        for execution in [wordy(|one| &mut one.progress.message), wordy(|one| &mut one.blocking_detail)] {
+            let mut hot = hot(&Arc::new(Cache::new(1 << 20, 256)), 500, &execution);
+            hot.evict(0, |_| false);
+            assert!((50..(1 << 20) / 10_000).contains(&hot.entries.len()), "{}", hot.entries.len());
+        }
+    }
+
+    #[test]
+    fn tables_count_and_shrink() {
+        let cache = Arc::new(Cache::new(1 << 20, 256));
+        let mut hot = Hot::new(CachePart::new(cache.clone()));
+        (0..20_000).for_each(|number| hot.absent(key(number)));
+        assert!(cache.overflows());
+        hot.evict(0, |_| false);
+        let held =
+            hot.entries.capacity() * size_of::<(RecordKey, Entry)>() + hot.order.capacity() * size_of::<RecordKey>();
+        assert!(held <= 1 << 20 && hot.knows(&key(19_999)), "{held}");
+    }
+}

@@ -1,0 +1,211 @@
+//! Holds staged changes and answers until they are durable, and then counts them in the partition's tally.
+
+use crate::env::Env;
+use crate::shared::meters::table::Metric;
+use crate::shared::meters::{CensusPlace, Note, SharedTally, Tally, lock};
+use crate::write::messages::Submit;
+use leasehold_backend::Taken;
+use leasehold_core::command::schedules::ScheduleFired;
+use leasehold_core::command::{Command, Reply, SignalOutcome};
+use leasehold_core::decision::Change;
+use leasehold_core::error::EngineError;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::flow::{Flow, FlowRecord};
+use leasehold_core::record::{CloseReason, Execution, Named, Record, WaitRecord, Waits};
+use leasehold_core::retention::EndedCounts;
+use leasehold_core::schedule::Schedule;
+use leasehold_core::state::{Park, StateVector};
+use leasehold_core::steps::{EntryKind, StepEntry, StoredStep};
+use leasehold_core::time::TimestampMs;
+use leasehold_operations::Class;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The entries for which room is kept after a large commit.
+const ROOM_KEPT: usize = 256;
+
+type Version = Option<Arc<Execution>>;
+
+enum Entry {
+    Change { old: Version, new: Version, at: TimestampMs },
+    Answer { operation: &'static str, deadline: Duration },
+    Note(Note),
+    Fired(Box<ScheduleFired>),
+    Flow { header: Arc<Flow>, exists: bool },
+    FailedTry(Arc<Execution>, Box<StepEntry>),
+    History(Option<Arc<EndedCounts>>),
+}
+
+pub(crate) struct Ledger {
+    env: Arc<Env>,
+    partition: Partition,
+    pub tally: SharedTally,
+    /// Entries with the commit that each waits for.
+    staged: Vec<(u64, Entry)>,
+}
+
+impl Ledger {
+    pub fn new(env: &Arc<Env>, taken: &Taken) -> Self {
+        let tally = env.meters.open(taken.partition, taken.previous_owner.is_none());
+        Self { env: env.clone(), partition: taken.partition, tally, staged: Vec::new() }
+    }
+
+    /// Holds one of `all` changes of a decision.
+    pub fn stage(&mut self, change: &Change, all: &[Change], commit: u64, at: TimestampMs) {
+        let [old, new] = [&change.old, &change.new].map(|record| record.as_ref()?.as_execution().cloned());
+        if old.is_some() || new.is_some() {
+            self.staged.push((commit, Entry::Change { old, new, at }));
+        } else if change.new.as_ref().or(change.old.as_ref()).and_then(Record::named::<EndedCounts>).is_some() {
+            self.staged.push((commit, Entry::History(change.new.as_ref().and_then(Record::named))));
+        } else if let Some(Record::Wait(WaitRecord::Waits(old))) = &change.old
+            && let Some(Record::Wait(WaitRecord::Waits(new))) = &change.new
+            && let Some(reason) = timed_out(old, new)
+        {
+            self.staged.push((commit, Entry::Note((Metric::SuspensionTimeouts, reason))));
+        } else if let (Some(Record::Flow(FlowRecord::Flow(header))), None)
+        | (None, Some(Record::Flow(FlowRecord::Flow(header)))) = (&change.old, &change.new)
+        {
+            self.staged.push((commit, Entry::Flow { header: header.clone(), exists: change.new.is_some() }));
+        } else if let Some(step) = change.new.as_ref().and_then(Record::named::<StoredStep>)
+            && change.old.is_none()
+        {
+            self.staged.push((commit, Entry::Note((Metric::Steps, step.kind().as_str()))));
+            self.staged.extend(failed_try(&step, all).map(|entry| (commit, entry)));
+        } else if let Some(new) = change.new.as_ref().and_then(Record::named::<Schedule>)
+            && let Some(old) = change.old.as_ref().and_then(Record::named::<Schedule>)
+            && new.keeps_skipping()
+            && new.counts.skipped + new.counts.missed > old.counts.skipped + old.counts.missed
+        {
+            self.staged.push((commit, Entry::Note((Metric::RepeatedSkips, "overlap"))));
+        }
+    }
+
+    /// Counts an answer with the commit that it waits for, or at once.
+    pub fn answer(&mut self, submit: &Submit, outcome: Result<&Reply, &EngineError>, commit: Option<u64>) {
+        let answer = Entry::Answer { operation: submit.command.name(), deadline: submit.deadline };
+        let entries = note(&submit.command, outcome).map(Entry::Note).into_iter().chain(fired(outcome)).chain([answer]);
+        match commit {
+            Some(commit) => self.staged.extend(entries.map(|entry| (commit, entry))),
+            None => count(&self.env, &mut lock(&self.tally), entries),
+        }
+    }
+
+    /// Counts the entries up to a commit. It runs before their answers leave, so a caller sees its own change.
+    pub fn durable(&mut self, commit: u64) {
+        let entries = self.staged.extract_if(.., |(of, _)| *of <= commit).map(|(_, entry)| entry);
+        count(&self.env, &mut lock(&self.tally), entries);
+        if self.staged.is_empty() {
+            self.staged.shrink_to(ROOM_KEPT);
+        }
+    }
+
+    /// Drops the entries of a failed commit and of those behind it.
+    pub fn discard(&mut self) {
+        self.staged.clear();
+    }
+
+    /// Returns the staged changes in order, each with the time of its decision.
+    pub fn changes(&self) -> impl DoubleEndedIterator<Item = (&Version, &Version, TimestampMs)> {
+        self.staged.iter().filter_map(|(_, entry)| match entry {
+            Entry::Change { old, new, at } => Some((old, new, *at)),
+            _ => None,
+        })
+    }
+
+    /// Counts a page of the census.
+    pub fn page(&self, page: Vec<Arc<Execution>>, edge: CensusPlace) {
+        let mut durable = std::collections::BTreeMap::new();
+        for (old, new, _) in self.changes().rev() {
+            durable.extend(old.as_ref().or(new.as_ref()).map(|execution| (execution.id.uuid(), old.clone())));
+        }
+        lock(&self.tally).stock.finish_page(page, edge, durable);
+    }
+}
+
+impl Drop for Ledger {
+    fn drop(&mut self) {
+        self.env.meters.close(self.partition, &self.tally);
+    }
+}
+
+fn count(env: &Env, Tally { stock, traffic, flows, history, .. }: &mut Tally, entries: impl Iterator<Item = Entry>) {
+    let now = env.clock.monotonic();
+    let minute = env.meters.minute(now);
+    let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
+    for entry in entries {
+        if traffic.minute != minute || traffic.is_large() {
+            env.meters.drain(traffic);
+            traffic.minute = minute;
+        }
+        match entry {
+            Entry::Change { old, new, at } => {
+                stock.change(old.as_ref(), new.as_ref());
+                if let Some(failure) = new.as_ref().and_then(|new| traffic.change(old.as_deref(), new, at, labelled)) {
+                    env.meters.failures.count(&failure, at);
+                }
+            }
+            Entry::FailedTry(execution, step) => env.meters.failures.count_try(&execution, &step),
+            Entry::Answer { operation, deadline } => {
+                traffic.answered(operation, now.saturating_sub(deadline.saturating_sub(env.options.command_deadline)));
+            }
+            Entry::Flow { header, exists: true } => {
+                flows.insert((header.created_at, header.flow_id), header.namespace.clone());
+            }
+            Entry::Flow { header, exists: false } => flows.remove((header.created_at, header.flow_id)),
+            Entry::History(stored) => *history = stored,
+            Entry::Fired(fired) => traffic.fired(&fired),
+            Entry::Note(note) => *traffic.notes.entry(note).or_default() += 1,
+        }
+    }
+}
+
+/// Returns the entry of a step's `error` that another try follows. Its write also changes its execution.
+///
+/// A final error counts with the execution that it fails.
+fn failed_try(step: &StoredStep, all: &[Change]) -> Option<Entry> {
+    if step.kind() != EntryKind::Error {
+        return None;
+    }
+    let (key, mut executions) = (step.key(), all.iter().filter_map(|change| change.new.as_ref()?.as_execution()));
+    let execution = executions.find(|execution| StoredStep::key_of(execution.id, step.seq()) == key)?;
+    // An error has no value, and so no further parts.
+    let entry = step.shown(&[]).ok().filter(|entry| entry.wake_at.is_some())?;
+    Some(Entry::FailedTry(execution.clone(), Box::new(entry)))
+}
+
+/// Returns the blocking reason of a suspension that this change closes or escalates at its deadline.
+fn timed_out(old: &Waits, new: &Waits) -> Option<&'static str> {
+    use CloseReason::{TimedOutAutoResume, TimedOutCancel, TimedOutExpire, TimedOutFail};
+    let (before, after) = (old.open().filter(|open| open.timeout.is_some())?, new.current.as_ref()?);
+    let reached = after.closed.as_ref().map_or(after.timeout.is_none(), |closed| {
+        matches!(closed.reason, TimedOutAutoResume | TimedOutCancel | TimedOutExpire | TimedOutFail)
+    });
+    let suspended = StateVector::created(Park::Eligible).leased().suspended(before.reason.suspended_for());
+    reached.then_some(suspended.blocking_reason().as_str())
+}
+
+/// Returns the entry of a schedule whose timer has fired.
+fn fired(outcome: Result<&Reply, &EngineError>) -> Option<Entry> {
+    let Ok(Reply::RunDeferred(Some(ran))) = outcome else { return None };
+    let Ok(Reply::FireSchedule(fired)) = &**ran else { return None };
+    Some(Entry::Fired(Box::new(fired.clone())))
+}
+
+fn note(command: &Command, outcome: Result<&Reply, &EngineError>) -> Option<Note> {
+    match outcome.map_err(EngineError::code) {
+        Ok(Reply::DeliverSignal(outcome) | Reply::DeliverApprovalSignal(outcome)) => Some(match outcome {
+            SignalOutcome::Accepted { effect, .. } => (Metric::Signals, effect.as_str()),
+            SignalOutcome::Duplicate { .. } => (Metric::Signals, "duplicate"),
+        }),
+        Err(code) if matches!(command, Command::DeliverSignal(_) | Command::DeliverApprovalSignal(_)) => {
+            Some((Metric::Signals, code))
+        }
+        Err(code @ ("stale_lease" | "lease_expired" | "lease_revoked" | "stale_owner_cannot_append")) => {
+            Some((Metric::FencedCalls, code))
+        }
+        Err(code @ "execution_not_active") if command.row().class != Class::Outside => {
+            Some((Metric::FencedCalls, code))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,77 @@
+//! Knows which quotas a partition stores, so that a key without a record costs no read.
+//!
+//! The names are listed once in a life, after its first pooled slot. Changes are followed from the start of the life,
+//! so the set has every stored quota, and at worst some that are gone.
+
+use leasehold_core::decision::Change;
+use leasehold_core::record::{KeptKind, RecordKey};
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// With more quotas than this, the partition forgets their names and loads each.
+pub(crate) const NAMES_MAX: usize = 1 << 16;
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Listing {
+    #[default]
+    Unwanted,
+    Wanted,
+    Running,
+    Complete,
+    TooLong,
+}
+
+#[derive(Default)]
+pub(crate) struct QuotaNames {
+    ids: BTreeSet<Uuid>,
+    listing: Listing,
+}
+
+fn id_of(key: &RecordKey) -> Option<Uuid> {
+    match key {
+        RecordKey::Named(key) if key.kind == KeptKind::Quota => Uuid::from_slice(&key.name).ok(),
+        _ => None,
+    }
+}
+
+impl QuotaNames {
+    /// Returns true for a quota that certainly has no record.
+    pub fn lacks(&self, key: &RecordKey) -> bool {
+        self.listing == Listing::Complete && id_of(key).is_some_and(|id| !self.ids.contains(&id))
+    }
+
+    /// Follows a staged change.
+    pub fn follow(&mut self, change: &Change) {
+        let is_pool = matches!(&change.key, RecordKey::Named(key) if key.kind == KeptKind::PooledSlots);
+        match id_of(&change.key) {
+            Some(id) if change.new.is_some() => self.add([id]),
+            Some(id) => _ = self.ids.remove(&id),
+            None if is_pool && self.listing == Listing::Unwanted => self.listing = Listing::Wanted,
+            None => {}
+        }
+    }
+
+    fn add(&mut self, ids: impl IntoIterator<Item = Uuid>) {
+        self.ids.extend(ids);
+        if self.listing == Listing::TooLong || self.ids.len() > NAMES_MAX {
+            *self = Self { ids: BTreeSet::new(), listing: Listing::TooLong };
+        }
+    }
+
+    /// Returns true if the caller must list the names now.
+    pub fn begin_listing(&mut self) -> bool {
+        let is_wanted = self.listing == Listing::Wanted;
+        if is_wanted {
+            self.listing = Listing::Running;
+        }
+        is_wanted
+    }
+
+    /// Takes in the list. After a failure the next pooled slot asks for it again.
+    pub fn end_listing(&mut self, ids: Option<Vec<Uuid>>) {
+        if self.listing == Listing::Running {
+            self.listing = if ids.is_some() { Listing::Complete } else { Listing::Unwanted };
+            self.add(ids.into_iter().flatten());
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Chooses executions from the ready windows, leases them and delivers them once the claim is durable.
+
+use crate::write::delivery;
+use crate::write::last_suspension;
+use crate::write::partition::commit::release::Release;
+use crate::write::partition::parked::{Parked, Tried};
+use crate::write::partition::state::State;
+use crate::write::partition::{ClaimRequest, ClaimSink};
+use crate::write::task_steps::of_task;
+use leasehold_contract::{Assignment, Task, TaskTerms};
+use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, Operation, Reply};
+use leasehold_core::handle::HandleKind;
+use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, RequestId};
+use leasehold_core::index::queue;
+use leasehold_core::mailbox::ActorTask;
+use leasehold_core::record::Execution;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+/// The result of claiming one candidate.
+enum One {
+    /// It is decided: the task, if there is one, waits for this commit.
+    Decided(Option<Box<Assignment>>, u64),
+    /// Records were missing and have been asked for.
+    Missing,
+}
+
+impl State {
+    /// The dispatcher has found a worker for what is ready.
+    pub(crate) fn claim_as_asked(&mut self, request: Box<ClaimRequest>, sink: ClaimSink) {
+        self.ready.took(&request);
+        self.claim(request, sink);
+    }
+
+    /// A worker wants work.
+    fn claim(&mut self, request: Box<ClaimRequest>, sink: ClaimSink) {
+        if self.lost {
+            sink(Err(self.unavailable()));
+            return;
+        }
+        if !self.recovered || self.awaits_scan(&request) {
+            self.parked.push_back(Parked::Claim(request, sink, Vec::new()));
+            return;
+        }
+        let candidates = self.ready.candidates(&request);
+        if candidates.is_empty() {
+            self.deliver(sink, Vec::new(), &request);
+            return;
+        }
+        let parked = self.parked.len();
+        self.claim_candidates(request, sink, candidates);
+        self.env.read_order.count_claim(self.parked.len() > parked);
+    }
+
+    /// Which executions a request has claimed and still holds. Before the
+    /// leases are loaded nobody knows.
+    pub(crate) fn claimed_before(&mut self, request: RequestId, port: oneshot::Sender<Vec<Uuid>>) {
+        if self.recovered {
+            // Whoever asked may have gone.
+            port.send(self.leases.of_request(request)).unwrap_or_default();
+        } else {
+            self.parked.push_back(Parked::ClaimedBefore(request, port));
+        }
+    }
+
+    /// Leases candidates whose records and payloads are here; waits for the
+    /// others.
+    pub(crate) fn claim_candidates(&mut self, mut request: Box<ClaimRequest>, sink: ClaimSink, candidates: Vec<Uuid>) {
+        if candidates.is_empty() || !self.recovered {
+            // Parked before the partition was loaded: choose now.
+            self.claim(request, sink);
+            return;
+        }
+        let mut missing = self.want_lanes(&request);
+        for id in &candidates {
+            missing |= self.want_candidate(*id);
+        }
+        if missing {
+            self.ready.reserve(&candidates, &self.hot);
+            self.parked.push_back(Parked::Claim(request, sink, candidates));
+            return;
+        }
+        let unruled = self.unruled(&candidates);
+        if !unruled.is_empty() {
+            self.ready.reserve(&candidates, &self.hot);
+            return self.ask_limits(unruled, (request, sink, candidates));
+        }
+        request.place = None;
+        self.ready.unreserve(&candidates, &self.hot);
+        let mut tasks = Vec::with_capacity(candidates.len());
+        let (mut commit, mut later) = (0, Vec::new());
+        for &id in &candidates {
+            match self.claim_one(id, &request) {
+                One::Decided(task, waits_for) => {
+                    commit = commit.max(waits_for);
+                    tasks.extend(task.map(|task| *task));
+                }
+                One::Missing => later.push(id),
+            }
+        }
+        if tasks.is_empty() && !later.is_empty() {
+            self.ready.reserve(&later, &self.hot);
+            self.parked.push_back(Parked::Claim(request, sink, later));
+            return;
+        }
+        // What is missing for the others is on its way; the next claim finds
+        // it.
+        self.ready.mark_dirty(&later, &self.hot);
+        self.read_ahead(&candidates);
+        self.hand_out(request, sink, tasks, commit);
+    }
+
+    fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> One {
+        if self.ready.is_in_closed_lane(id, &self.hot) {
+            return One::Decided(None, 0);
+        }
+        let Some(payload) = self.hot.payload(id).cloned() else {
+            tracing::error!(execution = %id, "the payload of a ready execution is missing");
+            self.drop_from_windows(id);
+            return One::Decided(None, 0);
+        };
+        let command = Claim {
+            execution_id: ExecutionId::from_parts(self.partition.index, id),
+            worker_id: request.worker_id.clone(),
+            worker_instance_id: request.worker_instance_id.clone(),
+            holder: request.holder,
+            capabilities: request.capabilities.clone(),
+            request_id: request.request_id,
+            lease_id: LeaseId::from_uuid(self.env.entropy.uuid()),
+            attempt_id: AttemptId::from_uuid(self.env.entropy.uuid()),
+            lease_ttl_ms: request.lease_ttl_ms,
+        }
+        .into_command();
+        let (outcome, commit) = match self.decide_claim(id, command) {
+            Tried::Decided(outcome, commit) => (outcome, commit),
+            Tried::Missing => return One::Missing,
+        };
+        match outcome {
+            Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) => {
+                let task = self.hot.execution(id).and_then(|execution| {
+                    // A method must not run without its state, so the lease is left to lapse.
+                    let actor = ActorTask::of(execution, &self.hot)
+                        .inspect_err(
+                            |error| tracing::error!(execution = %id, %error, "a claimed message is unreadable"),
+                        )
+                        .ok()?;
+                    let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
+                    let suspension = has_waited.then(|| last_suspension::cached(&self.hot, execution)).flatten();
+                    let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
+                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.hot));
+                    let task = Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution)));
+                    Some(Box::new(task.with_actor(actor).with_fair(execution.is_fair())))
+                });
+                return One::Decided(task, commit);
+            }
+            // A candidate that is not claimable does not stand in a window
+            // for long; whatever made it so has been followed.
+            Ok(_) => {}
+            Err(error) => tracing::error!(execution = %id, %error, "a candidate could not be claimed"),
+        }
+        self.drop_from_windows(id);
+        One::Decided(None, commit)
+    }
+
+    /// Takes an execution that is not what its window says out of it.
+    fn drop_from_windows(&mut self, id: Uuid) {
+        self.ready.remove(id, self.slot.commit());
+        // If it is claimable after all, it goes back where it belongs.
+        if let Some(execution) = self.hot.execution(id).cloned() {
+            tracing::debug!(execution = %execution.id, queue = queue(&execution).name(), "a window named a wrong candidate");
+        }
+    }
+
+    fn hand_out(&mut self, request: Box<ClaimRequest>, sink: ClaimSink, tasks: Vec<Assignment>, commit: u64) {
+        if commit <= self.durable {
+            self.deliver(sink, tasks, &request);
+        } else {
+            self.waiting.add(commit, Release::Tasks { sink, tasks, request });
+        }
+    }
+
+    /// Gives tasks to whoever asked. What cannot be delivered is given back at once.
+    pub(crate) fn deliver(&mut self, sink: ClaimSink, tasks: Vec<Assignment>, _request: &ClaimRequest) {
+        for undelivered in sink(Ok(tasks)) {
+            self.act(delivery::undelivered(&self.router, &undelivered.claimed));
+        }
+    }
+}
+
+/// A task as its worker gets it.
+pub fn task(execution: &Execution, claimed: ClaimedExecution, payload: bytes::Bytes) -> Task {
+    Task {
+        claimed,
+        namespace: execution.spec.namespace.clone(),
+        execution_kind: execution.spec.kind.clone(),
+        payload,
+        payload_encoding: execution.spec.payload_encoding.clone(),
+        tags: match execution.extras.get().and_then(|extras| extras.trace_context.as_ref()) {
+            Some(trace) => trace.among(&execution.tags),
+            None => execution.tags.clone(),
+        },
+        priority: execution.priority,
+        created_at: execution.spec.created_at,
+        retry_count: execution.retry_count,
+        lease_reclaim_count: execution.lease_reclaim_count,
+        suspension: None,
+    }
+}

@@ -1,0 +1,130 @@
+//! Gives the executions of a fair lane their rounds as they are staged.
+//!
+//! A rule cannot do that: it may be tried several times, and the partitions of a node draw from one table.
+
+use crate::env::Env;
+use crate::write::dispatcher::{DispatcherHandle, Rounds};
+use crate::write::messages::Recovered;
+use crate::write::partition::state::State;
+use leasehold_core::decision::ChangeSet;
+use leasehold_core::event::{Fact, LeaseFact, UNCLAIMED};
+use leasehold_core::log::LogEntry;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Execution, Extensions, FairRound, Fairness, LaneShares, Record, last_of_band};
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The most priorities of one group whose first round is read at a load. The others show with their first claim.
+const PRIORITIES_MAX: usize = 16;
+
+/// Reads the lowest stored round of each fair queue of a partition, so that new work does not queue behind all.
+pub(crate) async fn read_presents(env: &Env, dispatcher: &DispatcherHandle, partition: Partition, head: &Recovered) {
+    for group in &head.groups {
+        if !head.shares.iter().any(|shares| shares.lane_id == group.lane_id && !shares.fairness.is_off) {
+            continue;
+        }
+        let mut after = None;
+        for _ in 0..PRIORITIES_MAX {
+            let page = env.read_order.queues.pass(env.backend.scan_ready(partition, group, after, 1)).await;
+            let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "a fair queue was not read"));
+            let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
+            if let Some(round) = first.round().filter(|_| !first.is_aged()) {
+                dispatcher.rounds(partition, |rounds| rounds.inherit(&first, round));
+            }
+            if first.priority == 0 && !first.is_aged() {
+                break;
+            }
+            after = Some((last_of_band(first.rank()), Uuid::max()));
+        }
+    }
+}
+
+/// Returns the round of an execution that waits for a worker or a limit. Limits wake their waiters by rank.
+fn waiting_round(execution: &Execution) -> Option<FairRound> {
+    let vector = execution.vector();
+    execution.round().filter(|_| vector.is_eligible() || vector.is_runnable() && execution.gate().waits_for.is_some())
+}
+
+fn is_unclaimed(execution: &Execution, events: &[LogEntry]) -> bool {
+    let mut facts = events.iter().filter(|entry| entry.execution_id == execution.id).flat_map(|entry| &entry.facts);
+    facts.any(|fact| matches!(fact, Fact::Lease { what: LeaseFact::Released { reason }, .. } if reason == UNCLAIMED))
+}
+
+impl State {
+    /// Takes in the settings of a lane.
+    pub(crate) fn note_shares(&mut self, shares: Arc<LaneShares>) {
+        self.ready.set_fair(&shares.lane_id, !shares.fairness.is_off);
+        self.dispatcher.rounds(self.partition, |rounds| rounds.configure(shares));
+    }
+
+    /// Returns true if an execution's lane is fair. The first fair key makes it so, here at once and then everywhere.
+    fn is_fair(&mut self, execution: &Execution) -> bool {
+        let known = self.ready.is_fair(&execution.lane_id);
+        if known.is_none() && execution.has_fair_key() {
+            let (lane_id, fairness) = (execution.lane_id.clone(), Fairness::default());
+            self.env.workers.saw_fair_key(&lane_id);
+            self.note_shares(Arc::new(LaneShares { lane_id, version: 0, fairness, extensions: Extensions::default() }));
+            return true;
+        }
+        known == Some(true)
+    }
+
+    /// Writes the rounds into changes that are about to be staged, and counts them.
+    pub(crate) fn give_rounds(&mut self, set: &mut ChangeSet, now: TimestampMs) {
+        for change in &mut set.changes {
+            let Some(Record::Execution(new)) = &mut change.new else { continue };
+            let old = change.old.as_ref().and_then(Record::as_execution).map(Arc::as_ref);
+            let (is_fair, before) = (self.is_fair(new), old.zip(old.and_then(waiting_round)));
+            if before.is_none() && !(new.vector().is_eligible() && (is_fair || new.is_fair())) {
+                continue;
+            }
+            self.dispatcher.rounds(self.partition, |rounds| {
+                if new.vector().is_eligible() {
+                    let round = is_fair.then(|| self.round_for(rounds, old, new, &set.events, now));
+                    if round != new.round()
+                        && let Err(error) = Arc::make_mut(new).set_round(round)
+                    {
+                        tracing::error!(execution = %new.id, %error, "an execution gets no fair turn");
+                    }
+                }
+                self.count_rounds(rounds, before, new);
+            });
+        }
+    }
+
+    /// Returns the round of a ready execution. It keeps its own only while it has not left its queue.
+    fn round_for(
+        &self,
+        rounds: &mut Rounds<'_>,
+        old: Option<&Execution>,
+        new: &Execution,
+        events: &[LogEntry],
+        now: TimestampMs,
+    ) -> FairRound {
+        let old = old.filter(|old| (&old.lane_id, &old.spec.requirements) == (&new.lane_id, &new.spec.requirements));
+        let own = old.and_then(|old| waiting_round(old).or_else(|| old.round().filter(|_| is_unclaimed(new, events))));
+        let own = own.filter(|round| round.priority == new.priority);
+        // The waiters of a limit that opens would otherwise pass all other keys.
+        let has_woken = old.is_some_and(|old| old.gate().waits_for.is_some());
+        let is_late = has_woken && own.is_some_and(|round| rounds.has_passed(new, round));
+        own.filter(|_| !is_late).unwrap_or_else(|| {
+            let round = FairRound { number: 0, priority: new.priority, epoch: self.loaded_epoch, is_late };
+            FairRound { number: rounds.take(new, round, now), ..round }
+        })
+    }
+
+    fn count_rounds(&self, rounds: &mut Rounds<'_>, before: Option<(&Execution, FairRound)>, new: &Execution) {
+        let is_counted = |round: &FairRound| round.epoch == self.loaded_epoch;
+        if let Some(round) = waiting_round(new).filter(is_counted) {
+            rounds.enter(new, round);
+        }
+        let Some((old, round)) = before else { return };
+        if new.vector().is_active() && !old.is_aged() {
+            rounds.advance(old, round, is_counted(&round));
+        }
+        if is_counted(&round) {
+            rounds.leave(old, round);
+        }
+    }
+}

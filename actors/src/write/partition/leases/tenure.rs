@@ -1,0 +1,27 @@
+//! Issues the partition's tenure, and ends it before another epoch can begin.
+
+use crate::apps::tenure::{Issued, Tenure};
+use crate::write::partition::state::State;
+use tokio::sync::oneshot;
+
+impl State {
+    fn is_in_office(&self) -> bool {
+        self.recovered && !self.lost && self.handover.port.is_none() && !self.handover.is_given
+    }
+
+    /// Sends the present tenure. Drops the port if there is none.
+    pub(crate) fn issue_tenure(&mut self, port: oneshot::Sender<Tenure>) {
+        self.review_tenure();
+        if self.is_in_office() {
+            let issued = self.tenure.get_or_insert_with(|| Issued::new(self.slot.epoch(), self.node_lease.clone()));
+            drop(port.send(issued.tenure.clone()));
+        }
+    }
+
+    /// Ends the tenure if the partition leaves, reloads or has a new epoch.
+    pub(crate) fn review_tenure(&mut self) {
+        if self.tenure.as_ref().is_some_and(|issued| !self.is_in_office() || issued.tenure.epoch != self.slot.epoch()) {
+            self.tenure = None;
+        }
+    }
+}

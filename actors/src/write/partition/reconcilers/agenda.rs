@@ -1,0 +1,56 @@
+//! Tracks the earliest time among the stored records of one kind, which sort by time.
+//!
+//! The records stay in the store. At that time a turn scans them, and reports the next time.
+
+use leasehold_core::time::TimestampMs;
+use std::collections::VecDeque;
+
+#[derive(Default)]
+pub(crate) struct Agenda {
+    /// The first stored time, unless the turn under way will find it.
+    first: Option<TimestampMs>,
+    /// Staged times with their commits. A scan does not find them yet.
+    staged: VecDeque<(u64, TimestampMs)>,
+    in_turn: bool,
+}
+
+impl Agenda {
+    /// Takes in a stored time.
+    pub fn note(&mut self, at: Option<TimestampMs>) {
+        self.first = self.first.into_iter().chain(at).min();
+    }
+
+    /// Takes in the times that a commit will store.
+    pub fn stage(&mut self, times: impl Iterator<Item = TimestampMs>, commit: u64) {
+        self.staged.extend(times.min().map(|at| (commit, at)));
+    }
+
+    pub fn is_in_turn(&self) -> bool {
+        self.in_turn
+    }
+
+    pub fn has_staged(&self) -> bool {
+        !self.staged.is_empty()
+    }
+
+    /// Returns the time of the next turn.
+    pub fn next_due(&self) -> Option<TimestampMs> {
+        self.first.filter(|_| !self.in_turn)
+    }
+
+    /// Begins a turn if one is due, and returns the time up to which it acts. Reads the time only if it has to.
+    pub fn begin_turn(&mut self, durable: u64, until: impl FnOnce() -> TimestampMs) -> Option<TimestampMs> {
+        while let Some((_, at)) = self.staged.pop_front_if(|(commit, _)| *commit <= durable) {
+            self.note(Some(at));
+        }
+        let at = self.next_due()?;
+        let until = Some(until()).filter(|until| at <= *until)?;
+        (self.first, self.in_turn) = (None, true);
+        Some(until)
+    }
+
+    pub fn end_turn(&mut self, next: Option<TimestampMs>) {
+        self.in_turn = false;
+        self.note(next);
+    }
+}

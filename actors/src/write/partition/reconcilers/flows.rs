@@ -1,0 +1,71 @@
+//! Continues changes to flows that do not fit in one commit.
+//!
+//! Such a change runs in bounded steps. Each step has its own commit, which also stores the remaining work.
+//! The partition finds unfinished flows in its own commits and, during recovery, in the store. It runs one
+//! step at a time, so that other commands can run in between.
+
+use crate::write::partition::PartitionMsg;
+use crate::write::partition::parked::Tried;
+use crate::write::partition::state::State;
+use leasehold_core::command::Operation;
+use leasehold_core::command::flow::AdvanceFlow;
+use leasehold_core::ids::FlowId;
+use leasehold_core::record::flow::{FlowKey, FlowRecord};
+use leasehold_core::record::{Record, RecordKey};
+use leasehold_core::time::TimestampMs;
+use leasehold_core::view::Source;
+
+impl State {
+    /// Returns the time of a flow's next step. A flow that was due stays due when the clock steps back.
+    fn time_of_step(&mut self, id: FlowId) -> TimestampMs {
+        let now = self.moment().now;
+        let due = [(&self.flows.due, FlowKey::PendingCancels(id)), (&self.flows.given_up, FlowKey::Build(id))];
+        due.into_iter()
+            .filter(|(flows, _)| flows.contains(&id))
+            .filter_map(|(_, key)| match self.hot.find(&RecordKey::Flow(key))?? {
+                Record::Flow(FlowRecord::PendingCancels(pending)) => Some(pending.due_at),
+                Record::Flow(FlowRecord::Build(build)) => Some(build.expires_at),
+                _ => None,
+            })
+            .fold(now, TimestampMs::max)
+    }
+
+    /// Takes the next step of what flows have left to do.
+    pub(crate) fn advance_flows(&mut self) {
+        if !self.recovered || self.lost || self.flows.loading || self.flows.called {
+            return;
+        }
+        // The end of the commit under way comes as a message and leads here
+        // again.
+        if self.slot.rows() >= self.env.options.commit_rows {
+            return;
+        }
+        let Some(flow_id) = self.flows.next() else { return };
+        // Without the node's lease a load may return a successor's writes. The next heartbeat leads here again.
+        if !self.node_lease.holds() {
+            return;
+        }
+        self.flows.last = Some(flow_id);
+        self.flows.has_changed = false;
+        let now = self.time_of_step(flow_id);
+        match self.decide_at(&AdvanceFlow { flow_id }.into_command(), now, self.env.entropy.unit()) {
+            Tried::Decided(Ok(_), _) if self.flows.has_changed => {}
+            Tried::Decided(Ok(_), _) => {
+                // The same step would follow for ever. A new life finds in the store whatever is really left.
+                tracing::warn!(%flow_id, "the records of a flow disagree; its partition may have another owner");
+                self.flows.give_up(flow_id);
+            }
+            Tried::Decided(Err(error), _) => {
+                tracing::error!(%flow_id, %error, "what a flow has left to do could not go on");
+                self.flows.give_up(flow_id);
+            }
+            Tried::Missing => {
+                self.flows.loading = true;
+                return;
+            }
+        }
+        if self.flows.next().is_some() {
+            self.flows.called = self.myself.cast(PartitionMsg::Advance).is_ok();
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Sets the timers that delete the SDKs' own idempotency keys, which keeps the index of keys small.
+//!
+//! One timer names many keys. Those that have none yet are only in memory. After a restart they stay as long as their
+//! executions, like the keys of users.
+
+use crate::env::Env;
+use leasehold_core::command::DismissReminders;
+use leasehold_core::decision::{Change, ChangeSet};
+use leasehold_core::format::Format;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Idempotency, Kinded, Named, Record, StoredCommand, Timer};
+use leasehold_core::retention::{Reminded, Reminder};
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+
+/// The keys of a full timer.
+const TIMER_KEYS: usize = 64;
+
+/// The window that the SDKs give their keys.
+const WINDOW_MS: u64 = 600_000;
+
+/// The keys that wait for a timer, oldest first.
+#[derive(Default)]
+pub(crate) struct GeneratedKeys(Vec<Arc<Idempotency>>);
+
+impl GeneratedKeys {
+    /// Gathers the keys of changes that are about to be staged, and adds the timers to them.
+    pub fn follow(&mut self, env: &Env, partition: Partition, set: &mut ChangeSet, now: TimestampMs) {
+        if env.keeps_all || env.format.in_force() < Format::FOUR {
+            return;
+        }
+        let mut timers = Vec::new();
+        for change in &set.changes {
+            if let Some(Record::Idempotency(known)) = &change.new
+                && known.key.is_generated()
+                && known.expires_at.since(now) <= WINDOW_MS
+            {
+                self.0.push(known.clone());
+                timers.extend(self.timer_if_due(partition, now));
+            }
+        }
+        set.changes.extend(timers);
+    }
+
+    /// Returns the timer for all gathered keys, if they fill one or the first has lapsed.
+    pub fn timer_if_due(&mut self, partition: Partition, now: TimestampMs) -> Option<Change> {
+        if self.0.len() < TIMER_KEYS && now < self.0.first()?.expires_at {
+            return None;
+        }
+        let keys = std::mem::take(&mut self.0);
+        let last = keys.iter().max_by_key(|known| known.expires_at)?;
+        let reminders =
+            keys.iter().map(|known| Arc::new(Reminder::at_once(Reminded::Key(known.key.clone())))).collect();
+        let command = StoredCommand::of(&DismissReminders { partition, reminders })
+            .inspect_err(|error| tracing::error!(%partition, %error, "generated keys stay as long as their executions"))
+            .ok()?;
+        let name = [&b"keys"[..], &last.execution_id.uuid().as_bytes()[..]].concat();
+        let timer = Arc::new(Timer::new(last.expires_at, &name, command));
+        Some(Change { key: timer.key(), old: None, new: Some(timer.into_record()) })
+    }
+}

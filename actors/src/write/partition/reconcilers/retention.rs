@@ -1,0 +1,67 @@
+//! Reports ends, reminders and new rules to the sweep once they are durable.
+
+use crate::env::Env;
+use crate::shared::retention::Retention;
+use crate::write::partition::commit::hot::Hot;
+use leasehold_core::decision::Change;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{NamedRecord, Record};
+use leasehold_core::time::TimestampMs;
+use std::collections::VecDeque;
+use uuid::Uuid;
+
+enum Report {
+    End(TimestampMs),
+    Reminder(TimestampMs),
+    Removed(Uuid),
+    Rules,
+}
+
+/// The reports that wait for their commits.
+pub(crate) struct Unreported(VecDeque<(u64, Report)>);
+
+impl Unreported {
+    /// Starts empty. A partition that had an owner may hold anything, so the sweep must read it.
+    pub(crate) fn new(env: &Env, partition: Partition, inherited: bool) -> Self {
+        let retention = &env.retention;
+        if inherited {
+            retention.reports().inherited = true;
+            if partition.holds_executions() {
+                retention.report_reminder(partition, TimestampMs(0));
+            } else if partition == Partition::SYSTEM && env.cluster.is_some() {
+                // Another node has swept since, and took the reminders of all partitions with it.
+                retention.reports().plan_is_stale = true;
+                env.options.partitions.flows().for_each(|home| retention.report_reminder(home, TimestampMs(0)));
+            }
+        }
+        Self(VecDeque::new())
+    }
+
+    pub(crate) fn follow(&mut self, change: &Change, commit: u64) {
+        let ended = |side: &Option<Record>| side.as_ref()?.as_execution()?.ended_at();
+        let report = match (&change.old, &change.new, ended(&change.new)) {
+            (.., Some(at)) if ended(&change.old) != Some(at) => match self.0.back() {
+                Some((same, Report::End(first))) if *same == commit && *first <= at => return,
+                _ => Report::End(at),
+            },
+            (Some(Record::Execution(old)), None, _) => Report::Removed(old.id.uuid()),
+            (_, Some(Record::Named(NamedRecord::Reminder(new))), _) => Report::Reminder(new.due_at),
+            (_, Some(Record::Named(NamedRecord::RetentionRules(_))), _) => Report::Rules,
+            _ => return,
+        };
+        self.0.push_back((commit, report));
+    }
+
+    pub(crate) fn durable(&mut self, durable: u64, retention: &Retention, partition: Partition, hot: &mut Hot) {
+        retention.report_commit();
+        while let Some((_, report)) = self.0.pop_front_if(|(commit, _)| *commit <= durable) {
+            match report {
+                Report::End(at) => retention.report_end(at),
+                Report::Reminder(at) => retention.report_reminder(partition, at),
+                Report::Removed(id) if hot.execution(id).is_none() => hot.forget(id, durable),
+                Report::Removed(_) => {}
+                Report::Rules => retention.report_rules(),
+            }
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Holds the ready executions that were read before their claims (ADR 0074).
+//!
+//! Each group has a *shelf*. A scan leaves its records there, encoded, which takes a fraction of their room in the
+//! cache. Payloads follow for the first ones. A shelf that is too full drops what runs last.
+//!
+//! An item is always the current version: a staged change removes it, and a read fills only an item that it has
+//! marked. A scan can mark nothing, so it leaves out what was changed and not yet durable when it began.
+
+use leasehold_backend::{Loaded, ReadyGroup, Wanted};
+use leasehold_core::codec;
+use leasehold_core::decision::ChangeSet;
+use leasehold_core::record::{Blob, Execution, Record, RecordKey};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// The most groups with a shelf. The claims of others load for themselves.
+const SHELVES_MAX: usize = 16;
+
+/// The time after which an unused shelf gives its room back.
+const UNUSED_MAX: Duration = Duration::from_mins(10);
+
+/// The progress of the read for an item.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Read {
+    #[default]
+    Unasked,
+    /// The read with this number is under way.
+    Coming(u64),
+    /// It has ended. The claim loads whatever it did not bring.
+    Ended,
+}
+
+#[derive(Default)]
+pub(crate) struct Item {
+    rank: i64,
+    pub record: Option<Box<[u8]>>,
+    pub payload: Option<Blob>,
+    pub read: Read,
+}
+
+impl Item {
+    fn bytes(&self) -> usize {
+        let content = self.record.as_ref().map_or(0, |bytes| bytes.len()) + self.payload.as_ref().map_or(0, Blob::len);
+        // The nodes of a tree are half full.
+        content + 2 * size_of::<(Uuid, Self)>()
+    }
+}
+
+/// A record that cannot be encoded is left to the load of its claim.
+fn encode(execution: &Execution) -> Option<Box<[u8]>> {
+    codec::encode(execution).ok().map(|bytes| bytes.as_slice().into())
+}
+
+#[derive(Default)]
+struct Shelf {
+    items: BTreeMap<Uuid, Item>,
+    bytes: usize,
+    used_at: Duration,
+    /// The size of an execution at the last read ahead.
+    usual_bytes: Option<usize>,
+}
+
+impl Shelf {
+    fn remove(&mut self, id: Uuid) -> Option<Item> {
+        self.items.remove(&id).inspect(|item| self.bytes -= item.bytes())
+    }
+
+    /// Counts its bytes anew, and drops the last items beyond a limit.
+    fn trim(&mut self, bytes_max: usize) {
+        self.bytes = self.items.values().map(Item::bytes).sum();
+        if self.bytes > bytes_max {
+            let mut order: BTreeSet<_> = self.items.iter().map(|(id, item)| (item.rank, *id)).collect();
+            while let Some((_, id)) = order.pop_last().filter(|_| self.bytes > bytes_max) {
+                self.remove(id);
+            }
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Backlog {
+    bytes_max: usize,
+    shelves: BTreeMap<ReadyGroup, Shelf>,
+    /// The scans under way, each with the commit that was durable at its start.
+    scans: BTreeMap<Arc<ReadyGroup>, u64>,
+    /// The changes of ready executions that a scan may miss, with their commits.
+    changed: VecDeque<(u64, Uuid)>,
+    reads: u64,
+    /// True if a claim has missed the cache since the last look ahead.
+    pub is_needed: bool,
+}
+
+impl Backlog {
+    pub fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, ..Self::default() }
+    }
+
+    /// Forgets everything. Numbers of reads go on, so that a late answer fills nothing.
+    pub fn restart(&mut self) {
+        *self = Self { reads: self.reads, ..Self::new(self.bytes_max) };
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.shelves.values().map(|shelf| shelf.bytes).sum()
+    }
+
+    /// Returns the bytes that each shelf may hold.
+    pub fn share(&self) -> usize {
+        self.bytes_max / self.shelves.len().max(1)
+    }
+
+    /// Returns the size of an execution of a group that is being read ahead.
+    pub fn usual_bytes(&self, group: &ReadyGroup) -> Option<usize> {
+        self.shelves.get(group)?.usual_bytes
+    }
+
+    pub fn get(&self, id: Uuid) -> Option<&Item> {
+        self.shelves.values().find_map(|shelf| shelf.items.get(&id))
+    }
+
+    /// Removes an execution from every shelf.
+    pub fn take(&mut self, id: Uuid) -> Option<Item> {
+        self.shelves.values_mut().fold(None, |found, shelf| shelf.remove(id).or(found))
+    }
+
+    /// Drops what staged changes have outdated.
+    pub fn follow(&mut self, set: &ChangeSet, commit: u64) {
+        for old in set.changes.iter().filter_map(|change| change.old.as_ref()?.as_execution()) {
+            self.take(old.id.uuid());
+            if old.vector().is_eligible() {
+                self.changed.push_back((commit, old.id.uuid()));
+            }
+        }
+        for blob in &set.blobs {
+            self.take(blob.key.execution);
+        }
+    }
+
+    pub fn durable(&mut self, commit: u64) {
+        let seen = self.scans.values().copied().fold(commit, u64::min);
+        while self.changed.pop_front_if(|(commit, _)| *commit <= seen).is_some() {}
+    }
+
+    pub fn drop_unused(&mut self, now: Duration) {
+        self.shelves.retain(|_, shelf| now < shelf.used_at + UNUSED_MAX);
+    }
+
+    fn shelf(&mut self, group: &ReadyGroup, now: Duration) -> Option<&mut Shelf> {
+        self.shelves.retain(|_, shelf| !shelf.items.is_empty());
+        if self.shelves.len() < SHELVES_MAX && !self.shelves.contains_key(group) {
+            self.shelves.insert(group.clone(), Shelf::default());
+        }
+        let shelf = self.shelves.get_mut(group)?;
+        shelf.used_at = now;
+        Some(shelf)
+    }
+
+    fn trim(&mut self) {
+        self.shelves.retain(|_, shelf| !shelf.items.is_empty());
+        let share = self.share();
+        self.shelves.values_mut().for_each(|shelf| shelf.trim(share));
+    }
+
+    pub fn begin_scan(&mut self, group: Arc<ReadyGroup>, durable: u64) {
+        self.scans.insert(group, durable);
+    }
+
+    /// Keeps those records of a scan that are still current.
+    pub fn end_scan<'a>(&mut self, group: &ReadyGroup, found: impl Iterator<Item = &'a Arc<Execution>>, now: Duration) {
+        let Some(seen) = self.scans.remove(group) else { return };
+        let stale: BTreeSet<_> = self.changed.iter().filter(|(commit, _)| *commit > seen).map(|(_, id)| *id).collect();
+        let Some(shelf) = self.shelf(group, now) else { return };
+        for execution in found.filter(|one| one.vector().is_eligible() && !stale.contains(&one.id.uuid())) {
+            let item = shelf.items.entry(execution.id.uuid()).or_default();
+            (item.rank, item.record) = (execution.rank(), encode(execution));
+        }
+        self.trim();
+    }
+
+    /// Marks the items of a read and returns its number, unless the group gets no shelf.
+    pub fn begin_read(
+        &mut self,
+        group: &ReadyGroup,
+        keys: &[(i64, Uuid)],
+        usual_bytes: usize,
+        now: Duration,
+    ) -> Option<u64> {
+        self.reads += 1;
+        let number = self.reads;
+        let shelf = self.shelf(group, now)?;
+        shelf.usual_bytes = Some(usual_bytes);
+        for (rank, id) in keys {
+            let item = shelf.items.entry(*id).or_default();
+            (item.rank, item.read) = (*rank, Read::Coming(number));
+        }
+        self.trim();
+        Some(number)
+    }
+
+    /// Fills the items that a read has marked. The answer of a failed one is empty.
+    pub fn end_read(&mut self, number: u64, wanted: &Wanted, loaded: Loaded) {
+        let mut records: BTreeMap<_, _> = wanted.keys.iter().cloned().zip(loaded.records).collect();
+        let mut payloads: BTreeMap<_, _> = wanted.blobs.iter().map(|key| key.execution).zip(loaded.blobs).collect();
+        let items = self.shelves.values_mut().flat_map(|shelf| &mut shelf.items);
+        for (id, item) in items.filter(|(_, item)| item.read == Read::Coming(number)) {
+            if let Some(Some(Record::Execution(execution))) = records.remove(&RecordKey::Execution(*id)) {
+                item.record = encode(&execution);
+            }
+            (item.payload, item.read) = (payloads.remove(id).flatten(), Read::Ended);
+        }
+        self.trim();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::fixture::created;
+    use crate::write::partition::super::ready::group_of;
+    use leasehold_core::decision::Change;
+    use leasehold_core::ids::ExecutionId;
+
+    fn change(backlog: &mut Backlog, commit: u64) {
+        let old = Record::Execution(created());
+        let changes = vec![Change { key: old.key(), old: Some(old), new: None }];
+        backlog.follow(&ChangeSet { changes, ..ChangeSet::default() }, commit);
+    }
+
+    #[test]
+    fn a_scan_leaves_out_a_change_that_was_not_durable_at_its_start() {
+        for (durable, is_kept) in [(0, false), (1, true)] {
+            let (mut backlog, group) = (Backlog::new(10_000), Arc::new(group_of(&created())));
+            change(&mut backlog, 1);
+            backlog.begin_scan(group.clone(), durable);
+            backlog.durable(1);
+            backlog.end_scan(&group, [created()].iter(), Duration::ZERO);
+            assert_eq!(backlog.get(created().id.uuid()).is_some(), is_kept);
+        }
+    }
+
+    #[test]
+    fn a_read_from_before_a_change_fills_nothing_even_if_another_was_begun() {
+        let (mut backlog, group, id) = (Backlog::new(10_000), group_of(&created()), created().id);
+        let before = backlog.begin_read(&group, &[(0, id.uuid())], 1, Duration::ZERO).unwrap();
+        change(&mut backlog, 1);
+        let after = backlog.begin_read(&group, &[(0, id.uuid())], 1, Duration::ZERO).unwrap();
+        let wanted = Wanted::new(id.home(), vec![RecordKey::Execution(id.uuid())], Vec::new());
+        for (number, is_filled) in [(before, false), (after, true)] {
+            let loaded = Loaded { records: vec![Some(Record::Execution(created()))], blobs: Vec::new() };
+            backlog.end_read(number, &wanted, loaded);
+            assert_eq!(backlog.get(id.uuid()).unwrap().record.is_some(), is_filled);
+        }
+    }
+
+    #[test]
+    fn a_full_shelf_keeps_what_runs_first() {
+        let (mut backlog, group) = (Backlog::new(10_000), Arc::new(group_of(&created())));
+        let mut found = vec![created(); 100];
+        for (number, execution) in (0_u8..).zip(found.iter_mut().map(Arc::make_mut)) {
+            execution.id = ExecutionId::from_parts(0, Uuid::from_u128(number.into()));
+            execution.priority = number.into();
+        }
+        backlog.begin_scan(group.clone(), 0);
+        backlog.end_scan(&group, found.iter(), Duration::ZERO);
+        assert!((9000..=10_000).contains(&backlog.bytes()));
+        assert!(found.iter().map(|one| backlog.get(one.id.uuid()).is_some()).is_sorted());
+    }
+}

@@ -1,0 +1,238 @@
+//! Reads the head of a partition: its leases, ready groups, first timers, intents and unfinished flows.
+//!
+//! On a store with [`JointReads`], many partitions get their epochs and their first pages in one call. The remaining
+//! pages are read under the gate of heads, all lists at once. A page is kept when another read fails. That is safe,
+//! because nothing writes to a partition between its new epoch and the end of its load.
+
+use crate::env::Env;
+use crate::env::store_error::may_pass;
+use crate::write::messages::Recovered;
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all};
+use leasehold_backend::{
+    Backend, DueEntry, HeadLimits, JointReads, PAGE_MAX, ReadyGroup, StoreError, StoreResult, Taken,
+};
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::{Partition, PartitionFamily};
+use leasehold_core::record::{Execution, KeptKind, LaneShares, Record};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// Ends the read of a partition that this node no longer owns.
+pub(crate) const TAKEN_BY_ANOTHER: &str = "the partition has another owner";
+
+/// The length of a page of records in a joint read.
+const JOINT_PAGE: usize = 256;
+
+/// Stands for a whole list.
+const ALL: usize = usize::MAX;
+
+/// The user of a kind of kept records.
+#[derive(Clone, Copy)]
+enum User {
+    Outbound,
+    /// The outbound requests of a budget's or a quota policy's partition.
+    Limits,
+    Flows,
+    Jobs,
+    Lanes,
+    History,
+}
+
+/// The kept records of a head, with the number that it needs of each kind.
+const KEPT: [(KeptKind, usize, User); 9] = [
+    (KeptKind::Intent, ALL, User::Outbound),
+    (KeptKind::Timer, 1, User::Outbound),
+    (KeptKind::LimitAlarm, 1, User::Limits),
+    (KeptKind::Continuation, ALL, User::Flows),
+    (KeptKind::PendingCancels, ALL, User::Flows),
+    (KeptKind::Build, ALL, User::Flows),
+    (KeptKind::BulkRoll, 1, User::Jobs),
+    (KeptKind::LaneShares, ALL, User::Lanes),
+    (KeptKind::EndedCounts, 1, User::History),
+];
+
+impl User {
+    fn is_in(self, partition: Partition) -> bool {
+        match self {
+            Self::Outbound => true,
+            Self::Limits => matches!(partition.family, PartitionFamily::Budget | PartitionFamily::Quota),
+            Self::Flows | Self::Lanes | Self::History => partition.holds_executions(),
+            Self::Jobs => partition == Partition::SYSTEM,
+        }
+    }
+}
+
+/// The part of an index that has been read.
+struct List<T> {
+    entries: Vec<T>,
+    /// The number of further entries that the head needs, if they exist.
+    wanted: usize,
+}
+
+impl<T: Send> List<T> {
+    fn new(is_needed: bool, wanted: usize) -> Self {
+        Self { entries: Vec::new(), wanted: if is_needed { wanted } else { 0 } }
+    }
+
+    fn add(&mut self, page: Vec<T>, asked: usize) {
+        self.wanted = if page.len() < asked { 0 } else { self.wanted.saturating_sub(page.len()) };
+        self.entries.extend(page);
+    }
+
+    /// Reads the remaining pages. `scan` gets the last entry and the length of the page.
+    fn complete<'a, F: Future<Output = StoreResult<Vec<T>>> + Send>(
+        &'a mut self,
+        scan: impl Fn(Option<&T>, usize) -> F + Send + 'a,
+    ) -> BoxFuture<'a, StoreResult<()>> {
+        async move {
+            while self.wanted > 0 {
+                let asked = self.wanted.min(PAGE_MAX);
+                let page = scan(self.entries.last(), asked);
+                self.add(page.await?, asked);
+            }
+            Ok(())
+        }
+        .boxed()
+    }
+}
+
+/// The progress of one load.
+pub(crate) struct Head {
+    partition: Partition,
+    /// The node and the nonce that still have to take a new epoch.
+    taker: Option<(NodeId, u64)>,
+    taken: Option<Taken>,
+    /// True when nothing is stored.
+    empty: bool,
+    /// True until a joint read has ended for good.
+    may_join: bool,
+    active: List<Arc<Execution>>,
+    groups: List<ReadyGroup>,
+    due: List<DueEntry>,
+    kept: [List<Record>; KEPT.len()],
+}
+
+impl Head {
+    /// Plans a load that reads up to `due` timers.
+    pub(crate) fn new(partition: Partition, taker: Option<(NodeId, u64)>, empty: bool, due: usize) -> Self {
+        let has_executions = !empty && partition.holds_executions();
+        Self {
+            partition,
+            taker,
+            taken: None,
+            empty,
+            may_join: !empty,
+            active: List::new(has_executions, ALL),
+            groups: List::new(has_executions, ALL),
+            due: List::new(has_executions, due),
+            kept: KEPT.map(|(_, wanted, user)| List::new(!empty && user.is_in(partition), wanted)),
+        }
+    }
+
+    /// Reads what is missing. After a failure, another call goes on from there.
+    pub(crate) async fn read(&mut self, env: &Env, hurry: &CancellationToken) -> StoreResult<()> {
+        if let Some(store) = env.backend.joint_reads() {
+            self.read_jointly(env, store, hurry).await?;
+        }
+        let wanted = [self.active.wanted, self.groups.wanted, self.due.wanted];
+        if self.taker.is_none() && wanted == [0; 3] && self.kept.iter().all(|list| list.wanted == 0) {
+            return Ok(());
+        }
+        let alone = async {
+            if let Some(taker) = self.taker {
+                let taken = take(env, taker, vec![self.partition]).await?;
+                self.took(taken[0])?;
+            }
+            self.complete(env.backend.as_ref()).await
+        };
+        env.read_order.heads.pass_or(hurry.cancelled(), alone).await
+    }
+
+    fn took(&mut self, taken: Option<Taken>) -> StoreResult<()> {
+        self.taken = Some(taken.ok_or_else(|| StoreError::refused(TAKEN_BY_ANOTHER))?);
+        self.taker = None;
+        Ok(())
+    }
+
+    async fn read_jointly(&mut self, env: &Env, store: &dyn JointReads, hurry: &CancellationToken) -> StoreResult<()> {
+        let order = &env.read_order;
+        if let Some(taker) = self.taker {
+            let taken = order.joint_takes.ask(&taker, self.partition, hurry, |all| take(env, taker, all)).await?;
+            self.took(taken)?;
+        }
+        if !self.may_join {
+            return Ok(());
+        }
+        let mut limits = HeadLimits::default();
+        (limits.active, limits.groups, limits.due) = (JOINT_PAGE, PAGE_MAX, env.options.due_window.clamp(1, PAGE_MAX));
+        limits.kept = KEPT.map(|(kind, wanted, _)| (kind, wanted.min(JOINT_PAGE))).to_vec();
+        let limits = &limits;
+        let read = |all: Vec<Partition>| async move { store.read_heads(&all, limits).await };
+        match order.joint_heads.ask(&(), self.partition, hurry, read).await {
+            Ok(pages) => {
+                self.active.add(pages.active, limits.active);
+                self.groups.add(pages.groups, limits.groups);
+                self.due.add(pages.due, limits.due);
+                for ((list, page), (_, asked)) in self.kept.iter_mut().zip(pages.kept).zip(&limits.kept) {
+                    list.add(page, *asked);
+                }
+            }
+            Err(error) if may_pass(&error) => return Err(error),
+            // The damage may be in another partition.
+            Err(error) => tracing::debug!(partition = %self.partition, %error, "a partition is read alone"),
+        }
+        self.may_join = false;
+        Ok(())
+    }
+
+    async fn complete(&mut self, store: &dyn Backend) -> StoreResult<()> {
+        let partition = self.partition;
+        let mut lists = Vec::new();
+        for (list, (kind, ..)) in self.kept.iter_mut().zip(KEPT) {
+            lists.push(list.complete(move |last, asked| {
+                let after = last.map(Record::key);
+                async move { store.scan_kept(partition, kind.into(), after.as_ref(), asked).await }
+            }));
+        }
+        lists.extend([
+            self.active.complete(move |last, asked| store.scan_active(partition, last.map(|one| one.id.uuid()), asked)),
+            self.groups.complete(move |last, asked| {
+                let after = last.cloned();
+                async move { store.ready_groups(partition, after.as_ref(), asked).await }
+            }),
+            self.due.complete(move |last, asked| {
+                store.scan_due(partition, last.map(|one| (one.due_at, one.execution)), asked)
+            }),
+        ]);
+        join_all(lists).await.into_iter().collect()
+    }
+
+    /// Returns a head that has been read to its end.
+    pub(crate) fn finish(self, env: &Env) -> Recovered {
+        let (mut outbound, mut flows_left, mut shares) = (Vec::new(), Vec::new(), Vec::new());
+        let mut ended = None;
+        for (list, (.., user)) in self.kept.into_iter().zip(KEPT) {
+            match user {
+                User::Outbound | User::Limits => outbound.extend(list.entries),
+                User::Flows => flows_left.extend(list.entries),
+                User::Lanes => shares.extend(list.entries.iter().filter_map(Record::named::<LaneShares>)),
+                User::History => ended = list.entries.first().and_then(Record::named),
+                User::Jobs => env.search.notice(list.entries.iter()),
+            }
+        }
+        let (active, groups, due) = (self.active.entries, self.groups.entries, self.due.entries);
+        Recovered { outbound, taken: self.taken, active, groups, due, flows_left, shares, ended, empty: self.empty }
+    }
+}
+
+/// Takes new epochs. Returns one entry for each partition, which is empty if it has another owner.
+async fn take(env: &Env, (node, nonce): (NodeId, u64), partitions: Vec<Partition>) -> StoreResult<Vec<Option<Taken>>> {
+    let floor = u64::try_from(env.time.now().0).unwrap_or(0);
+    // An actor that has ended may wait beside its successor.
+    let mut distinct = partitions.clone();
+    distinct.sort_unstable();
+    distinct.dedup();
+    let taken = env.backend.take_partitions(node, nonce, &distinct, floor).await?;
+    Ok(partitions.iter().map(|partition| taken.iter().find(|one| one.partition == *partition).copied()).collect())
+}

@@ -1,0 +1,103 @@
+//! Tracks the records and blobs that a partition lacks. One load is under way at a time.
+
+use leasehold_core::record::{BlobKey, RecordKey};
+use std::collections::BTreeSet;
+
+/// Records and blobs asked for in one load; more go out with the next ones.
+const LOAD_MAX: usize = 1024;
+
+/// The loads that may fail in a row without a pause.
+const LOADS_UNPAUSED: u32 = 2;
+
+#[derive(Default)]
+struct Keys {
+    records: BTreeSet<RecordKey>,
+    blobs: BTreeSet<BlobKey>,
+}
+
+impl Keys {
+    fn is_empty(&self) -> bool {
+        self.records.is_empty() && self.blobs.is_empty()
+    }
+}
+
+/// Takes the first so many out of a set.
+fn first<T: Ord>(set: &mut BTreeSet<T>, count: usize) -> BTreeSet<T> {
+    let mut taken = BTreeSet::new();
+    while taken.len() < count
+        && let Some(item) = set.pop_first()
+    {
+        taken.insert(item);
+    }
+    taken
+}
+
+#[derive(Default)]
+pub(crate) struct Loads {
+    wanted: Keys,
+    loading: Keys,
+    /// True if a decision was begun and misses records. Those it has read must stay cached, or it might never end.
+    has_walks: bool,
+    /// The loads that have failed in a row.
+    failures: u32,
+}
+
+impl Loads {
+    pub fn want(&mut self, key: &RecordKey) {
+        if !self.loading.records.contains(key) {
+            self.wanted.records.insert(key.clone());
+        }
+    }
+
+    pub fn is_loading(&self, key: &RecordKey) -> bool {
+        self.loading.records.contains(key)
+    }
+
+    /// Returns true if a record or a blob is wanted or being loaded.
+    pub fn awaits(&self, key: &RecordKey, blob: &BlobKey) -> bool {
+        [&self.wanted, &self.loading].iter().any(|keys| keys.records.contains(key) || keys.blobs.contains(blob))
+    }
+
+    pub fn want_blob(&mut self, key: BlobKey) {
+        if !self.loading.blobs.contains(&key) {
+            self.wanted.blobs.insert(key);
+        }
+    }
+
+    /// Returns the keys of the next load, unless one is under way or nothing is wanted.
+    pub fn begin(&mut self) -> Option<(Vec<RecordKey>, Vec<BlobKey>)> {
+        if !self.loading.is_empty() || self.wanted.is_empty() {
+            return None;
+        }
+        self.loading.records = first(&mut self.wanted.records, LOAD_MAX);
+        self.loading.blobs = first(&mut self.wanted.blobs, LOAD_MAX - self.loading.records.len());
+        Some((self.loading.records.iter().cloned().collect(), self.loading.blobs.iter().copied().collect()))
+    }
+
+    pub fn end(&mut self, succeeded: bool) {
+        self.loading = Keys::default();
+        self.failures = if succeeded { 0 } else { self.failures.saturating_add(1) };
+    }
+
+    /// Returns true if so many loads have failed that the next one must wait.
+    pub fn must_pause(&self) -> bool {
+        self.failures > LOADS_UNPAUSED
+    }
+
+    pub fn begin_walk(&mut self) {
+        self.has_walks = true;
+    }
+
+    pub fn end_walks(&mut self) {
+        self.has_walks = false;
+    }
+
+    pub fn has_walks(&self) -> bool {
+        self.has_walks
+    }
+
+    /// Forgets everything but the count of failures.
+    pub fn restart(&mut self) {
+        *self = Self { failures: self.failures, ..Self::default() };
+    }
+}

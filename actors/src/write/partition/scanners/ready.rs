@@ -1,0 +1,335 @@
+//! Holds the ready work of a partition by group, and tracks what the dispatcher knows of it.
+//!
+//! A group is *dirty* when its head may differ from the one that the dispatcher has.
+
+mod offers;
+
+use super::window::Window;
+use crate::env::EngineOptions;
+use crate::write::dispatcher::Head;
+use crate::write::messages::ClaimRequest;
+use crate::write::partition::commit::hot::Hot;
+use leasehold_backend::ReadyGroup;
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::ids::LaneId;
+use leasehold_core::record::{Execution, band};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::ops::RangeFrom;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The rank and id of an execution.
+type Key = (i64, Uuid);
+
+#[derive(Default)]
+pub(crate) struct Ready {
+    capacity: usize,
+    /// Only a partition that acts by itself offers lost leases.
+    offers_reclaims: bool,
+    windows: BTreeMap<ReadyGroup, Window<Key>>,
+    /// Groups with stored work that nobody has wanted yet. They have no window.
+    unread: BTreeSet<ReadyGroup>,
+    reclaimable: BTreeMap<ReadyGroup, BTreeSet<Key>>,
+    /// Candidates of claims that wait for records or rulings.
+    reserved: HashSet<Uuid>,
+    /// Groups in which an execution has had a limit since they were last empty.
+    with_limit: BTreeSet<ReadyGroup>,
+    /// Lanes that are known to hand out nothing.
+    closed_lanes: BTreeSet<LaneId>,
+    /// Lanes with settings for fair turns, and true while those are on.
+    fair_lanes: BTreeMap<LaneId, bool>,
+    /// The heads last sent to the dispatcher.
+    told: BTreeMap<ReadyGroup, Head>,
+    dirty: BTreeSet<ReadyGroup>,
+}
+
+/// A scan that a window has asked for.
+pub(crate) struct Refill {
+    pub group: Arc<ReadyGroup>,
+    pub after: Option<Key>,
+    pub asked: usize,
+    pub is_first: bool,
+}
+
+pub(crate) fn group_of(execution: &Execution) -> ReadyGroup {
+    ReadyGroup { lane_id: execution.lane_id.clone(), requirements: execution.spec.requirements.clone() }
+}
+
+fn key_of(execution: &Execution) -> Key {
+    (execution.rank(), execution.id.uuid())
+}
+
+/// Returns an execution's place in the windows. One that is reserved by a grant has none until the grant's timer fires.
+fn place_of(execution: &Execution) -> Option<(ReadyGroup, Key)> {
+    (execution.vector().is_eligible() && execution.grant.is_none()).then(|| (group_of(execution), key_of(execution)))
+}
+
+fn from_lane(lane: &LaneId) -> RangeFrom<ReadyGroup> {
+    ReadyGroup { lane_id: lane.clone(), requirements: CapabilitySet::EMPTY }..
+}
+
+/// Following the records.
+impl Ready {
+    pub fn new(options: &EngineOptions) -> Self {
+        Self { capacity: options.ready_window, offers_reclaims: options.automatic, ..Self::default() }
+    }
+
+    /// Forgets all work. The next offer withdraws its heads.
+    pub fn restart(&mut self) {
+        self.dirty.extend(self.told.keys().cloned());
+        self.windows.clear();
+        self.unread.clear();
+        self.reclaimable.clear();
+        self.reserved.clear();
+    }
+
+    /// Takes in the groups that recovery found, and forgets which lanes were closed or fair.
+    pub fn recover(&mut self, groups: Vec<ReadyGroup>) {
+        self.closed_lanes.clear();
+        self.fair_lanes.clear();
+        self.unread = groups.into_iter().collect();
+    }
+
+    /// Takes in a claimed execution that recovery found.
+    pub fn inherit(&mut self, execution: &Execution) {
+        self.follow_reclaimable(execution, true);
+    }
+
+    /// Follows a staged change.
+    pub fn follow(&mut self, old: Option<&Execution>, new: Option<&Execution>, commit: u64) {
+        let (before, after) = (old.and_then(place_of), new.and_then(place_of));
+        if let Some(execution) = new.filter(|_| after.is_some()) {
+            self.note_limit(execution);
+        }
+        if before != after {
+            if let Some((group, key)) = before {
+                self.open_group(&group);
+                if let Some(window) = self.windows.get_mut(&group) {
+                    window.remove(key, commit);
+                }
+                self.dirty.insert(group);
+            }
+            if let Some((group, key)) = after {
+                self.open_group(&group);
+                self.windows.entry(group.clone()).or_insert_with(|| Window::empty(self.capacity)).insert(key, commit);
+                self.dirty.insert(group);
+            }
+        }
+        if let Some(execution) = old {
+            self.follow_reclaimable(execution, false);
+        }
+        if let Some(execution) = new {
+            self.follow_reclaimable(execution, true);
+        }
+    }
+
+    fn note_limit(&mut self, execution: &Execution) {
+        if execution.limits().next().is_some() {
+            self.with_limit.insert(group_of(execution));
+        }
+    }
+
+    fn follow_reclaimable(&mut self, execution: &Execution, present: bool) {
+        let free = execution.vector().is_reclaimable() && execution.grant.is_none();
+        if !self.offers_reclaims || !free || execution.gate().waits_for.is_some() {
+            return;
+        }
+        self.note_limit(execution);
+        let group = group_of(execution);
+        let keys = self.reclaimable.entry(group.clone()).or_default();
+        if present {
+            keys.insert(key_of(execution));
+        } else {
+            keys.remove(&key_of(execution));
+        }
+        if keys.is_empty() {
+            self.reclaimable.remove(&group);
+        }
+        self.dirty.insert(group);
+    }
+
+    pub fn durable(&mut self, commit: u64) {
+        for window in self.windows.values_mut() {
+            window.durable(commit);
+        }
+    }
+
+    /// Removes an execution from every group that names it.
+    pub fn remove(&mut self, id: Uuid, commit: u64) {
+        for (group, window) in &mut self.windows {
+            let stale: Vec<_> = window.iter().filter(|(_, key)| *key == id).collect();
+            for key in stale {
+                window.remove(key, commit);
+                self.dirty.insert(group.clone());
+            }
+        }
+        self.reclaimable.retain(|group, keys| {
+            let before = keys.len();
+            keys.retain(|(_, key)| *key != id);
+            if keys.len() != before {
+                self.dirty.insert(group.clone());
+            }
+            !keys.is_empty()
+        });
+    }
+
+    /// Opens or closes a lane. Returns true if that is a change.
+    pub fn set_lane(&mut self, lane: &LaneId, hands_out: bool) -> bool {
+        let has_changed =
+            if hands_out { self.closed_lanes.remove(lane) } else { self.closed_lanes.insert(lane.clone()) };
+        if has_changed {
+            let groups = self.windows.keys().chain(self.reclaimable.keys());
+            self.dirty.extend(groups.filter(|group| group.lane_id == *lane).cloned());
+        }
+        has_changed
+    }
+
+    /// Starts or ends the fair turns of a lane.
+    pub fn set_fair(&mut self, lane: &LaneId, is_fair: bool) {
+        self.fair_lanes.insert(lane.clone(), is_fair);
+        self.dirty.extend(self.told.keys().filter(|group| group.lane_id == *lane).cloned());
+    }
+
+    /// Returns true for a fair lane, false for one whose turns were ended, and nothing for any other.
+    pub fn is_fair(&self, lane: &LaneId) -> Option<bool> {
+        self.fair_lanes.get(lane).copied()
+    }
+
+    /// Returns true if a candidate's lane turned out to be closed. The candidate keeps its place.
+    pub fn is_in_closed_lane(&self, id: Uuid, hot: &Hot) -> bool {
+        !self.closed_lanes.is_empty()
+            && hot.execution(id).is_some_and(|execution| self.closed_lanes.contains(&execution.lane_id))
+    }
+
+    /// Returns each group's lane, with the length of its queue if all of it is in memory.
+    pub fn lengths(&self) -> impl Iterator<Item = (&LaneId, Option<usize>)> {
+        let read =
+            self.windows.iter().map(|(group, window)| (&group.lane_id, window.holds_all().then(|| window.len())));
+        read.chain(self.unread.iter().map(|group| (&group.lane_id, None)))
+    }
+}
+
+/// Reading the queues.
+impl Ready {
+    /// Gives a group that has not been read yet its window.
+    fn open_group(&mut self, group: &ReadyGroup) {
+        if let Some(group) = self.unread.take(group) {
+            self.windows.insert(group, Window::unknown(self.capacity));
+        }
+    }
+
+    /// Gives all groups of a lane their windows.
+    pub fn open_lane(&mut self, lane: &LaneId) {
+        while let Some(group) = self.unread.range(from_lane(lane)).next().filter(|group| group.lane_id == *lane) {
+            self.open_group(&group.clone());
+        }
+    }
+
+    /// Gives the groups of all wanted lanes their windows.
+    pub fn open_lanes(&mut self, is_wanted: impl Fn(&LaneId) -> bool) {
+        for group in self.unread.extract_if(.., |group| is_wanted(&group.lane_id)) {
+            self.windows.insert(group, Window::unknown(self.capacity));
+        }
+    }
+
+    fn windows_of(&self, lane: &LaneId) -> impl Iterator<Item = &Window<Key>> {
+        self.windows.range(from_lane(lane)).take_while(|(group, _)| group.lane_id == *lane).map(|(_, window)| window)
+    }
+
+    /// Returns true if ready work of the lane is in memory.
+    pub fn has_work(&self, lane: &LaneId) -> bool {
+        self.windows_of(lane).any(|window| window.len() > 0)
+    }
+
+    /// Returns true while a window of the lane waits for its first scan.
+    pub fn is_reading(&self, lane: &LaneId) -> bool {
+        self.windows_of(lane).any(Window::is_unread)
+    }
+
+    /// Begins a scan for each window that has room.
+    pub fn begin_scans(&mut self) -> impl Iterator<Item = Refill> {
+        self.windows.iter_mut().filter_map(|(group, window)| {
+            let (after, asked) = window.begin_scan()?;
+            Some(Refill { group: Arc::new(group.clone()), after, asked, is_first: window.is_unread() })
+        })
+    }
+
+    /// Takes in the result of a scan. `None` stands for a failure. Returns true if it was the group's first scan.
+    pub fn end_scan(&mut self, group: &ReadyGroup, found: Option<&[Arc<Execution>]>, asked: usize) -> bool {
+        let Some(window) = self.windows.get_mut(group) else { return false };
+        let is_first = window.is_unread();
+        match found {
+            Some(found) => {
+                let key = |execution: &Arc<Execution>| key_of(execution);
+                let keys: Vec<_> = found.iter().map(key).collect();
+                // The store lists an execution under a grant; the window leaves it out.
+                let granted: Vec<_> = found.iter().filter(|execution| execution.grant.is_some()).map(key).collect();
+                window.finish_scan_without(&keys, &granted, asked);
+            }
+            None => window.abandon_scan(),
+        }
+        found.into_iter().flatten().for_each(|execution| self.note_limit(execution));
+        self.dirty.insert(group.clone());
+        is_first
+    }
+}
+
+/// Choosing candidates.
+impl Ready {
+    /// Returns the best executions for a worker, over all groups it can do.
+    pub fn candidates(&self, request: &ClaimRequest) -> Vec<Uuid> {
+        let fits = |group: &ReadyGroup| {
+            request.group.as_ref().is_none_or(|wanted| **wanted == *group)
+                && request.lanes.contains(&group.lane_id)
+                && !self.closed_lanes.contains(&group.lane_id)
+                && group.requirements.is_subset_of(&request.capabilities)
+        };
+        let max = request.max as usize;
+        let mut keys: Vec<(i64, Uuid)> = Vec::new();
+        for (_, window) in self.windows.iter().filter(|(group, _)| fits(group)) {
+            keys.extend(window.iter().filter(|(_, id)| !self.reserved.contains(id)).take(max));
+        }
+        for (_, waiting) in self.reclaimable.iter().filter(|(group, _)| fits(group)) {
+            keys.extend(waiting.iter().filter(|(_, id)| !self.reserved.contains(id)).take(max).copied());
+        }
+        keys.retain(|(rank, _)| band(*rank) <= request.floor);
+        keys.sort_unstable();
+        keys.truncate(max);
+        keys.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// Returns the keys of a window that no claim has chosen, in order.
+    pub fn unreserved(&self, group: &ReadyGroup) -> impl Iterator<Item = Key> {
+        self.windows.get(group).into_iter().flat_map(Window::iter).filter(|(_, id)| !self.reserved.contains(id))
+    }
+
+    /// Returns the executions of a window that no claim has chosen, from a band on.
+    pub fn unreserved_from(&self, group: &ReadyGroup, first: i64) -> Vec<Uuid> {
+        self.unreserved(group).filter(|(rank, _)| band(*rank) >= first).map(|(_, id)| id).collect()
+    }
+
+    /// Keeps candidates from other claims.
+    pub fn reserve(&mut self, candidates: &[Uuid], hot: &Hot) {
+        self.reserved.extend(candidates);
+        self.mark_dirty(candidates, hot);
+    }
+
+    /// Lets candidates be chosen again.
+    pub fn unreserve(&mut self, candidates: &[Uuid], hot: &Hot) {
+        let before = self.reserved.len();
+        for id in candidates {
+            self.reserved.remove(id);
+        }
+        if self.reserved.len() != before {
+            self.mark_dirty(candidates, hot);
+        }
+    }
+
+    /// Marks the groups of candidates. One that is not cached may be in any group.
+    pub fn mark_dirty(&mut self, candidates: &[Uuid], hot: &Hot) {
+        let holds_one = |group: &&ReadyGroup| {
+            candidates.iter().any(|id| hot.execution(*id).is_none_or(|found| group_of(found) == **group))
+        };
+        self.dirty.extend(self.windows.keys().chain(self.reclaimable.keys()).filter(holds_one).cloned());
+    }
+}

@@ -1,0 +1,96 @@
+//! Derives the heads that a partition offers to the dispatcher.
+
+use super::Ready;
+use crate::write::dispatcher::Head;
+use crate::write::messages::ClaimRequest;
+use crate::write::partition::scanners::window::Window;
+use leasehold_backend::ReadyGroup;
+use leasehold_core::ids::LaneId;
+use leasehold_core::record::band;
+
+impl Ready {
+    /// Counts a claim as taken, as the dispatcher has done. If that comes true, no offer is needed.
+    pub fn took(&mut self, request: &ClaimRequest) {
+        let Some(group) = &request.group else { return };
+        let Some(head) = self.told.get_mut(&**group) else { return };
+        head.take(request.max as usize);
+        if head.is_empty() {
+            self.told.remove(&**group);
+        }
+        self.dirty.insert((**group).clone());
+    }
+
+    /// Returns the heads that changed since the last offer, and true if there is more work.
+    /// A partition that does not serve has no heads.
+    pub fn changed_heads(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<Head>)>, bool) {
+        let (mut heads, mut more) = (Vec::new(), false);
+        for group in std::mem::take(&mut self.dirty) {
+            let head = serves.then(|| self.head(&group)).flatten();
+            let is_empty = self.windows.get(&group).is_none_or(|window| window.holds_all() && window.len() == 0);
+            if is_empty && !self.reclaimable.contains_key(&group) {
+                self.with_limit.remove(&group);
+            }
+            let told = self.told.get(&group);
+            if told == head.as_ref() {
+                continue;
+            }
+            more |= head.as_ref().map_or(0, Head::count) > told.map_or(0, Head::count);
+            match &head {
+                Some(told) => {
+                    self.told.insert(group.clone(), told.clone());
+                }
+                None => {
+                    self.told.remove(&group);
+                    if self.windows.get(&group).is_some_and(Window::is_exhausted) {
+                        self.windows.remove(&group);
+                    }
+                }
+            }
+            heads.push((group, head));
+        }
+        (heads, more)
+    }
+
+    /// Returns all heads that the dispatcher should have.
+    pub fn told_heads(&self) -> Vec<(ReadyGroup, Option<Head>)> {
+        self.told.iter().map(|(group, told)| (group.clone(), Some(told.clone()))).collect()
+    }
+
+    /// Returns the lane of each group that is offered or not read yet.
+    pub fn lanes(&self) -> impl Iterator<Item = &LaneId> {
+        self.told.keys().chain(&self.unread).map(|group| &group.lane_id)
+    }
+
+    /// Notes that the dispatcher has dropped this partition's heads.
+    pub fn withdrawn(&mut self) {
+        self.told.clear();
+    }
+
+    /// Returns the work of a group that is known to be ready. What a claim under way has chosen is not offered again.
+    fn head(&self, group: &ReadyGroup) -> Option<Head> {
+        if self.closed_lanes.contains(&group.lane_id) {
+            return None;
+        }
+        let (window, lost) = (self.windows.get(group), self.reclaimable.get(group));
+        let mut head = Head { has_limit: self.with_limit.contains(group), ..Head::default() };
+        for keys in window.map(Window::keys).into_iter().chain(lost) {
+            let ranks = || keys.iter().filter(|(_, id)| !self.reserved.contains(id)).map(|(rank, _)| *rank);
+            if self.is_fair(&group.lane_id) == Some(true) {
+                head.name(ranks());
+            } else {
+                head.end_burst(ranks());
+            }
+            match (keys.first(), keys.last()) {
+                // A window may hold thousands, and this is asked after every claim.
+                (Some(first), Some(last)) if self.reserved.is_empty() && band(first.0) == band(last.0) => {
+                    head.add(first.0, keys.len());
+                }
+                _ => ranks().for_each(|rank| head.add(rank, 1)),
+            }
+        }
+        // A window full of work that waits for a limit is not read on, and must not hold up other work.
+        let may_rest = head.has_limit && !self.reserved.is_empty();
+        head.unread = window.and_then(Window::unread_from).filter(|_| !may_rest).map(|(rank, _)| rank);
+        Some(head).filter(|head| !head.is_empty())
+    }
+}

@@ -1,0 +1,131 @@
+//! Preserves the length of leases, backoffs and attempt timeouts when the clock steps.
+//!
+//! After a step, each execution is *rebased* before the first decision about it. This covers the timers that
+//! a forward step makes due. A backward step makes none due, so a *sweep* visits every timer, one page at a
+//! time.
+
+use super::sweep::{PAGE, Scan, Sweep};
+use crate::env::time::{Moment, StepCount};
+use crate::write::partition::PartitionMsg;
+use crate::write::partition::parked::Tried;
+use crate::write::partition::state::State;
+use leasehold_core::command::{Command, Operation, Rebase, Rebased, Reply};
+use leasehold_core::record::RecordKey;
+use leasehold_core::time::TimestampMs;
+use std::collections::HashSet;
+use uuid::Uuid;
+
+impl State {
+    /// Reads the time, and begins a sweep when the clock has stepped.
+    pub(crate) fn moment(&mut self) -> Moment {
+        let moment = self.env.time.moment();
+        if moment.steps() != self.rebasing.seen {
+            let new_era = moment.steps().all != self.rebasing.seen.all;
+            self.begin_sweep(moment.steps(), new_era.then(HashSet::new));
+        }
+        moment
+    }
+
+    /// Begins the sweep of a new life: the last one may have lost what it had rebased.
+    pub(crate) fn sweep_after_recovery(&mut self) {
+        let steps = self.env.time.moment().steps();
+        if steps != StepCount::default() {
+            self.rebasing.swept_back = 0;
+            self.begin_sweep(steps, None);
+        }
+    }
+
+    fn begin_sweep(&mut self, steps: StepCount, changed: Option<HashSet<Uuid>>) {
+        let back = steps.back != self.rebasing.swept_back;
+        if back {
+            self.flows.end_graces();
+        }
+        self.rebasing.seen = steps;
+        self.rebasing.round += 1;
+        self.rebasing.sweep = Some(Sweep {
+            pending: self.leases.ids().chain(self.timers.claimed()).collect(),
+            scan: if back { Scan::After(None) } else { Scan::Done },
+            scanning: false,
+            after_commit: self.last_staged,
+            changed,
+            stalled: false,
+        });
+    }
+
+    /// Rebases the executions that a command names. Returns false while records are missing.
+    pub(crate) fn rebase_for(&mut self, command: &Command, moment: &Moment) -> bool {
+        if moment.steps() == StepCount::default() {
+            return true;
+        }
+        command.keys().iter().all(|key| match key {
+            RecordKey::Execution(id) => self.rebase(*id, moment),
+            _ => true,
+        })
+    }
+
+    /// Rebases an execution that is in memory. Returns false while records of its flow are missing.
+    fn rebase(&mut self, id: Uuid, moment: &Moment) -> bool {
+        let Some(execution) = self.hot.execution(id) else { return true };
+        let by_ms = match &self.rebasing.sweep {
+            Some(Sweep { changed: Some(changed), .. }) if !changed.contains(&id) => {
+                moment.stepped_since_past(execution.last_mutation_at)
+            }
+            _ => moment.stepped_since(execution.last_mutation_at),
+        };
+        if by_ms == 0 {
+            return true;
+        }
+        let command = Rebase { execution_id: execution.id, by_ms }.into_command();
+        let promise = self.leases.get(id).cloned();
+        match (self.decide_at(&command, moment.now, 0.0), promise) {
+            (Tried::Missing, _) => return false,
+            (Tried::Decided(Ok(Reply::Rebase(Rebased { moved: true })), _), Some(promise)) => {
+                self.leases.carry_promise(id, &promise, by_ms);
+            }
+            (Tried::Decided(Ok(_), _), _) => {}
+            (Tried::Decided(Err(error), _), _) => {
+                tracing::error!(execution = %id, %error, "timers could not follow a step of the clock");
+            }
+        }
+        true
+    }
+
+    /// Carries the sweep on as far as the records in memory allow.
+    pub(crate) fn sweep(&mut self) {
+        if self.rebasing.sweep.as_ref().is_none_or(|sweep| sweep.stalled) || !self.recovered || self.lost {
+            return;
+        }
+        let moment = self.moment();
+        let mut pending =
+            self.rebasing.sweep.as_mut().map(|sweep| std::mem::take(&mut sweep.pending)).unwrap_or_default();
+        pending.retain(|id| self.want(&[RecordKey::Execution(*id)]) || !self.rebase(*id, &moment));
+        let Some(sweep) = &mut self.rebasing.sweep else { return };
+        sweep.pending = pending;
+        if !sweep.pending.is_empty() || sweep.scanning {
+            return;
+        }
+        match sweep.scan {
+            Scan::Done => {
+                self.rebasing.swept_back = self.rebasing.seen.back;
+                self.rebasing.sweep = None;
+            }
+            Scan::After(after) if sweep.after_commit <= self.durable => {
+                sweep.scanning = true;
+                self.scan_timers(after);
+            }
+            Scan::After(_) => {}
+        }
+    }
+
+    fn scan_timers(&self, after: Option<(TimestampMs, Uuid)>) {
+        let (env, myself) = (self.env.clone(), self.myself.clone());
+        let (partition, round) = (self.partition, self.rebasing.round);
+        tokio::spawn(async move {
+            let result = env.read_order.heads.pass(env.backend.scan_due(partition, after, PAGE)).await;
+            if let Err(error) = &result {
+                env.store_health.note(error);
+            }
+            drop(myself.cast(PartitionMsg::Swept { result, round }));
+        });
+    }
+}

@@ -1,0 +1,198 @@
+//! Loads a partition before it decides commands.
+//!
+//! Recovery takes a new epoch if needed, then reads the partition's [head](super::head). The
+//! same path serves start-up, a restart after a panic, a takeover and a reload after a failed commit.
+//!
+//! A busy store or an unknown outcome causes a retry. Any other error stops the actor.
+
+use super::head::{Head, TAKEN_BY_ANOTHER};
+use super::scans::RETRY_PAUSE;
+use crate::env::cache::CachePart;
+use crate::env::store_error::{engine_error, may_pass};
+use crate::write::messages::Recovered;
+use crate::write::partition::PartitionMsg;
+use crate::write::partition::commit::hot::Hot;
+use crate::write::partition::commit::release::answer;
+use crate::write::partition::leases::fair::read_presents;
+use crate::write::partition::leases::table::LeaseTable;
+use crate::write::partition::parked::Parked;
+use crate::write::partition::reconcilers::flows_left::FlowsLeft;
+use crate::write::partition::state::State;
+use leasehold_backend::{StoreError, StoreResult};
+use leasehold_core::command::{Operation, Settle};
+use leasehold_core::error::EngineError;
+use leasehold_core::record::{Holder, Record, RecordKey};
+use ractor::ActorStatus;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// The longest wait of a partition with a fair lane for the others, whose stored rounds may be lower than its own.
+const PRESENT_WAIT: Duration = Duration::from_millis(500);
+
+impl State {
+    /// Begins to load what a life starts with.
+    pub(crate) fn begin_life(&mut self) {
+        self.recovered = false;
+        let (env, myself, partition, life) = (self.env.clone(), self.myself.clone(), self.partition, self.life);
+        let taker = self.retake.then_some((self.node, self.nonce));
+        let mut head = Head::new(partition, taker, self.first_life_is_empty && life == 1, self.timers.first_page());
+        self.hurry = CancellationToken::new();
+        let (hurry, loading) =
+            (self.hurry.clone(), partition.holds_executions().then(|| env.read_order.begin_loading()));
+        let dispatcher = self.dispatcher.clone();
+        dispatcher.forget_rounds(partition);
+        tokio::spawn(async move {
+            let result = loop {
+                let Err(error) = head.read(&env, &hurry).await else { break Ok(head.finish(&env)) };
+                if error != StoreError::refused(TAKEN_BY_ANOTHER) {
+                    env.store_health.note(&error);
+                }
+                if !may_pass(&error) {
+                    break Err(error);
+                }
+                tracing::debug!(%partition, %error, "loading a partition failed; trying again");
+                env.clock.sleep(RETRY_PAUSE).await;
+                if myself.get_status() >= ActorStatus::Stopping {
+                    return;
+                }
+            };
+            let fair = result.as_ref().ok().filter(|head| head.shares.iter().any(|shares| !shares.fairness.is_off));
+            if let Some(head) = fair {
+                read_presents(&env, &dispatcher, partition, head).await;
+            }
+            drop(loading);
+            if fair.is_some() && life == 1 {
+                tokio::select! {
+                    biased;
+                    () = env.read_order.all_loaded() => {}
+                    () = env.clock.sleep(PRESENT_WAIT) => {}
+                }
+            }
+            if myself.cast(PartitionMsg::Recovered { result, life }).is_err() {
+                tracing::debug!(%partition, "a partition was loaded after its actor had gone");
+            }
+        });
+    }
+
+    /// The load has ended.
+    pub(crate) fn recovered(&mut self, result: StoreResult<Recovered>, life: u64) {
+        if life != self.life || self.lost {
+            return;
+        }
+        let recovered = match result {
+            Ok(recovered) => recovered,
+            Err(error) => {
+                tracing::debug!(partition = %self.partition, %error, "a partition cannot be loaded");
+                self.lose();
+                return;
+            }
+        };
+        if let Some(taken) = recovered.taken {
+            self.slot.reset(taken.epoch);
+            self.retake = false;
+        }
+        self.durable = self.slot.commit() - 1;
+        self.recovered = true;
+        self.history.recover(&self.env, &self.ledger, recovered.ended);
+        self.recover_lanes(recovered.empty);
+        self.env.tails.reload(self.partition);
+        self.ready.recover(recovered.groups);
+        self.loaded_epoch = self.slot.epoch();
+        recovered.shares.into_iter().for_each(|shares| self.note_shares(shares));
+        self.open_wanted();
+        for ticket in std::mem::take(&mut self.tickets).into_values() {
+            // Leases to reclaim are offered only at the end of this turn.
+            self.tickets_done.push(ticket.clone());
+            self.read_lane(ticket);
+        }
+        self.timers.recover(recovered.due);
+        self.outbound.inherit(recovered.outbound);
+        let mut gone = Vec::new();
+        for execution in recovered.active {
+            self.leases.inherit(&execution);
+            self.ready.inherit(&execution);
+            self.timers.inherit(&execution);
+            if let Some(lease) = self.leases.get(execution.id.uuid())
+                && self.env.backend.exclusive()
+                && matches!(lease.holder, Holder::Node(node) if node != self.node)
+            {
+                gone.push((execution.id, lease.fence.lease_epoch));
+            }
+            self.hot.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
+        }
+        for record in recovered.flows_left {
+            let now = self.env.time.now();
+            self.flows.note(&record, now);
+            self.hot.loaded(record.key(), Some(record));
+        }
+        self.sweep_after_recovery();
+        if self.env.options.automatic {
+            // Whoever ran inside the process before is gone with it.
+            for (execution_id, lease_epoch) in gone {
+                self.act(Settle { execution_id, holder_gone: Some(lease_epoch) }.into_command());
+            }
+        }
+        self.run_parked();
+    }
+
+    /// Starts a new life after a failed commit: everything in memory was
+    /// decided on state that never came to be.
+    pub(crate) fn restart(&mut self, epoch: Option<u64>) {
+        self.life += 1;
+        self.ledger.discard();
+        self.retake = epoch.is_none();
+        if let Some(epoch) = epoch {
+            self.slot.reset(epoch);
+        }
+        self.unannounced = None;
+        self.hot = Hot::new(CachePart::new(self.env.cache.clone())).in_store(self.env.options.partitions);
+        self.loads.restart();
+        self.ready.restart();
+        self.backlog.restart();
+        self.crowded_commit = None;
+        self.drop_requests();
+        self.timers.restart();
+        self.flows = FlowsLeft::default();
+        self.leases = LeaseTable::default();
+        // Due work is found again by the window; who watches looks again.
+        self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Own(_)));
+        for (id, ports) in std::mem::take(&mut self.watchers) {
+            self.parked.extend(ports.into_iter().map(|port| Parked::Watch(id, port)));
+        }
+        self.begin_life();
+    }
+
+    /// Returns the deadline of the first command that waits for the head.
+    pub(crate) fn first_deadline(&self) -> Option<Duration> {
+        if self.recovered {
+            return None;
+        }
+        let parked = self.parked.iter().find_map(|parked| match parked {
+            Parked::Command(submit) => Some(submit.deadline),
+            _ => None,
+        });
+        parked.into_iter().chain(self.isolation.first_deadline()).min()
+    }
+
+    /// Refuses the commands whose deadline has come while the head cannot be read.
+    pub(crate) fn refuse_overdue(&mut self, now: Duration) {
+        let error = match self.env.store_health.cause() {
+            Some(cause @ StoreError::Busy { .. }) => engine_error("load", self.env.backend.tag(), cause),
+            _ => self.unavailable(),
+        };
+        for parked in std::mem::take(&mut self.parked) {
+            match parked {
+                Parked::Command(submit) if submit.deadline <= now => answer(*submit, Err(error.clone())),
+                other => self.parked.push_back(other),
+            }
+        }
+        while let Some(submit) = self.isolation.pop_overdue(now) {
+            answer(submit, Err(error.clone()));
+        }
+    }
+
+    /// Returns the error for callers while the partition cannot decide commands.
+    pub(crate) fn unavailable(&self) -> EngineError {
+        EngineError::PartitionUnavailable { partition: self.partition.index, retry_after_ms: 100 }
+    }
+}

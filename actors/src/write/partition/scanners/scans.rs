@@ -1,0 +1,155 @@
+//! Fills the windows from the store. Timers are always read; a queue is read once its lane has a worker.
+
+use super::ready::Refill;
+use crate::env::Env;
+use crate::env::read_order::LaneTicket;
+use crate::env::store_error::{engine_error, may_pass};
+use crate::write::partition::parked::Parked;
+use crate::write::partition::state::State;
+use crate::write::partition::{ClaimRequest, PartitionMsg};
+use leasehold_backend::{DueEntry, ReadyGroup, StoreResult};
+use leasehold_core::error::EngineError;
+use leasehold_core::ids::LaneId;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::Execution;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// The pause before a failed read is tried again.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Reports a failed scan and delays its result, because the next scan follows at once.
+async fn paced<T>(env: &Env, result: StoreResult<T>) -> StoreResult<T> {
+    if let Err(error) = &result {
+        env.store_health.note(error);
+        env.clock.sleep(RETRY_PAUSE).await;
+    }
+    result
+}
+
+/// Reads the start of a queue that no claim waits for, with those of other partitions if the store can.
+async fn first_scan(
+    env: &Env,
+    partition: Partition,
+    group: &Arc<ReadyGroup>,
+    asked: usize,
+) -> StoreResult<Vec<Arc<Execution>>> {
+    if let Some(store) = env.backend.joint_reads() {
+        let read = |all: Vec<Partition>| async move { store.read_queues(&all, group, asked).await };
+        match env.read_order.joint_queues.ask(&(group.clone(), asked), partition, &CancellationToken::new(), read).await
+        {
+            // The damage may be in another partition.
+            Err(error) if !may_pass(&error) => tracing::debug!(%partition, %error, "a queue is read alone"),
+            result => return result,
+        }
+    }
+    env.read_order.queues.pass(env.backend.scan_ready(partition, group, None, asked)).await
+}
+
+impl State {
+    /// Gives the groups of all wanted lanes their windows.
+    pub(crate) fn open_wanted(&mut self) {
+        self.ready.open_lanes(|lane| self.env.read_order.is_wanted(lane));
+    }
+
+    /// Reads a lane for its first worker, and holds the ticket meanwhile.
+    pub(crate) fn read_lane(&mut self, ticket: LaneTicket) {
+        let Some(lane) = ticket.lane.clone() else { return self.open_wanted() };
+        self.ready.open_lane(&lane);
+        if !self.recovered || self.ready.is_reading(&lane) {
+            self.tickets.insert(lane, ticket);
+        }
+    }
+
+    /// Returns true when a claim that names no group has to wait for a first scan.
+    pub(crate) fn awaits_scan(&mut self, request: &ClaimRequest) -> bool {
+        if request.group.is_some() {
+            return false;
+        }
+        for lane in &request.lanes {
+            self.ready.open_lane(lane);
+        }
+        request.lanes.iter().any(|lane| self.ready.is_reading(lane))
+    }
+
+    /// Scans the store where windows have room.
+    pub(crate) fn refill(&mut self) {
+        if !self.recovered || self.lost {
+            return;
+        }
+        let (partition, life) = (self.partition, self.life);
+        if let Some((after, asked)) = self.timers.begin_scan() {
+            let (env, myself) = (self.env.clone(), self.myself.clone());
+            tokio::spawn(async move {
+                let result = paced(&env, env.backend.scan_due(partition, after, asked).await).await;
+                drop(myself.cast(PartitionMsg::DueScanned { asked, result, life }));
+            });
+        }
+        for Refill { group, after, asked, is_first } in self.ready.begin_scans() {
+            self.backlog.begin_scan(group.clone(), self.durable);
+            let wants = |parked: &Parked| matches!(parked, Parked::Claim(request, ..) if request.lanes.contains(&group.lane_id));
+            let gated = is_first && !self.parked.iter().any(wants);
+            let (env, myself) = (self.env.clone(), self.myself.clone());
+            tokio::spawn(async move {
+                let result = if gated {
+                    first_scan(&env, partition, &group, asked).await
+                } else {
+                    env.backend.scan_ready(partition, &group, after, asked).await
+                };
+                let result = paced(&env, result).await;
+                drop(myself.cast(PartitionMsg::ReadyScanned { group, asked, result, life }));
+            });
+        }
+    }
+
+    /// Takes in a scan of timers.
+    pub(crate) fn due_scanned(&mut self, asked: usize, result: StoreResult<Vec<DueEntry>>, life: u64) {
+        if life != self.life {
+            return;
+        }
+        self.timers.end_scan(result.ok(), asked);
+    }
+
+    /// Takes in a scan of a queue.
+    pub(crate) fn ready_scanned(
+        &mut self,
+        group: &ReadyGroup,
+        asked: usize,
+        result: StoreResult<Vec<Arc<Execution>>>,
+        life: u64,
+    ) {
+        if life != self.life {
+            return;
+        }
+        let found = result.iter().filter(|_| self.env.read_order.is_wanted(&group.lane_id)).flatten();
+        let found = found.filter(|execution| self.hot.execution(execution.id.uuid()).is_none());
+        self.backlog.end_scan(group, found, self.env.clock.monotonic());
+        if self.ready.end_scan(group, result.as_deref().ok(), asked) {
+            let failure = result.err().map(|error| engine_error("claim", self.env.backend.tag(), error));
+            self.first_scan_ended(&group.lane_id, failure.as_ref());
+        }
+        // The last claim could look no further than the end of the window.
+        if let Some(bytes) = self.backlog.usual_bytes(group) {
+            self.read_next(group, bytes);
+        }
+    }
+
+    /// Lets the claims and workers go on that waited for a lane.
+    fn first_scan_ended(&mut self, lane: &LaneId, failure: Option<&EngineError>) {
+        for parked in std::mem::take(&mut self.parked) {
+            match parked {
+                Parked::Claim(request, sink, chosen) if chosen.is_empty() && request.lanes.contains(lane) => {
+                    match failure {
+                        Some(error) => drop(sink(Err(error.clone()))),
+                        None => self.claim_candidates(request, sink, chosen),
+                    }
+                }
+                other => self.parked.push_back(other),
+            }
+        }
+        if !self.ready.is_reading(lane) {
+            self.tickets_done.extend(self.tickets.remove(lane));
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Fires due timers in bounded batches and schedules the next wake-up.
+//!
+//! `Timers` holds the next timers of executions. The lease table holds those of leases. The actor
+//! sleeps until the earliest one, so an idle partition never queries the store.
+
+use crate::write::partition::PartitionMsg;
+use crate::write::partition::parked::{Parked, Tried};
+use crate::write::partition::state::State;
+use leasehold_core::command::{Operation, Settle, StoreRenewal};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::record::RecordKey;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// A turn that comes so much later than its alarm means that the actor itself
+/// stood still.
+const STALL: Duration = Duration::from_secs(1);
+
+impl State {
+    /// Something may be due.
+    pub(crate) fn tick(&mut self) {
+        let monotonic = self.env.clock.monotonic();
+        if let Some(until) = self.timers.take_alarm() {
+            let late = monotonic.saturating_sub(until);
+            if late > STALL {
+                // Renewals queued behind the stall must not find their leases
+                // lapsed.
+                self.leases.extend(u64::try_from(late.as_millis()).unwrap_or(u64::MAX));
+            }
+        }
+        if !self.recovered {
+            return self.refuse_overdue(monotonic);
+        }
+        if !self.env.options.automatic {
+            return;
+        }
+        let now = self.env.time.now();
+        let turn = self.env.options.due_turn;
+        for (id, entry) in self.leases.to_flush(now, turn) {
+            self.flush_renewal(id, &entry);
+        }
+        let mut due = self.leases.lapsed(now, turn);
+        due.extend(self.timers.due(now, turn));
+        due.retain(|id| self.timers.begin_settling(*id));
+        self.flows.tick(now);
+        self.settle_all(due);
+    }
+
+    /// Stores a renewal that was answered from memory.
+    fn flush_renewal(&mut self, id: Uuid, entry: &crate::write::partition::leases::table::LeaseEntry) {
+        if self.want(&[RecordKey::Execution(id)]) {
+            // The next turn finds it again.
+            return;
+        }
+        let execution_id = ExecutionId::from_parts(self.partition.index, id);
+        let store = StoreRenewal { execution_id, lease_epoch: entry.fence.lease_epoch };
+        self.act(store.into_command());
+    }
+
+    /// Settles executions in the given order, once their records are here. One
+    /// that misses records holds up those behind it, so that the order does not
+    /// hang on which of them happened to be in memory; those only ask for what
+    /// they will need.
+    pub(crate) fn settle_all(&mut self, ids: Vec<Uuid>) {
+        let mut later = Vec::new();
+        for id in ids {
+            if self.want(&[RecordKey::Execution(id)]) {
+                later.push(id);
+                continue;
+            }
+            let settle = Settle { execution_id: ExecutionId::from_parts(self.partition.index, id), holder_gone: None };
+            let command = settle.into_command();
+            if !later.is_empty() {
+                self.look_ahead(&command);
+                later.push(id);
+                continue;
+            }
+            match self.decide(&command) {
+                Tried::Missing => {
+                    later.push(id);
+                    continue;
+                }
+                Tried::Decided(Ok(_), _) => {}
+                Tried::Decided(Err(error), _) => {
+                    tracing::error!(execution = %id, %error, "what is due could not be settled");
+                }
+            }
+            self.timers.end_settling(id);
+        }
+        if !later.is_empty() {
+            self.parked.push_back(Parked::Due(later));
+        }
+    }
+
+    /// Sleeps until the next timer.
+    pub(crate) fn set_alarm(&mut self) {
+        if let Some(deadline) = self.first_deadline() {
+            return self.wake_at(deadline);
+        }
+        if !self.recovered || !self.env.options.automatic || self.lost {
+            return;
+        }
+        let timers = [self.timers.next_due(), self.leases.next_due(), self.flows.next_due(), self.outbound.next_due()];
+        let Some(at) = timers.into_iter().flatten().min() else { return };
+        // Not in this millisecond, so that a settlement under way is not
+        // chased in circles.
+        self.wake_at(self.env.time.reaches(at));
+    }
+
+    fn wake_at(&mut self, until: Duration) {
+        self.timers.wake_at(until, || {
+            let (sleep, myself, partition) = (self.env.clock.sleep_until(until), self.myself.clone(), self.partition);
+            let task = tokio::spawn(async move {
+                sleep.await;
+                if myself.cast(PartitionMsg::Tick).is_err() {
+                    tracing::debug!(%partition, "an alarm rang after its partition's actor had gone");
+                }
+            });
+            task.abort_handle()
+        });
+    }
+}
