@@ -6,18 +6,17 @@
 //!
 //! ```text
 //! NodeActor                      registers, heartbeats, takes partitions
-//!  ├── heartbeat task            renews the node's lease
-//!  ├── committer task            merges what partitions have staged
+//!  ├── PartitionActor × n        the only writers of their records
+//!  │    ├── reconcilers          delivery, upkeep of limits, stored timers
+//!  │    ├╌╌ scanners             recovery, scans of queues and timers
+//!  │    └╌╌ workers              attempts under leases, keyed actors under the tenure
+//!  ├── duties × 9                cluster, census, retention and others; they outlast a life
 //!  ├── DispatcherActor           matches ready work with workers' credits
 //!  ├── InboxActor                takes in what outside writers left
-//!  └── PartitionActor × n        the only writers of their records
+//!  ├╌╌ tasks                     committers, heartbeat, joint reads, feeds
+//!  └╌╌ fleets                    run the application's handlers
 //!
-//! EngineHandle                   starts what outlasts a life and ends with the node
-//!  ├── duties                    census, bulk jobs, ageing, lane orders, worker sweep, retention
-//!  │    └── cluster              for each life: steward, listener, claims at peers
-//!  ├── fleets                    run the application's handlers
-//!  └── supervisor × key          holds a mailbox
-//!       └── keyed actor          the application's value
+//! ── a linked ractor actor       ╌╌ owned or watched, without a link
 //!
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
@@ -31,8 +30,8 @@
 //! # Failures
 //!
 //! A partition actor that panics restarts under a new epoch and loads as it does at start-up. If the
-//! committer, the dispatcher or the inbox stops, the node begins a new life. A duty or a keyed actor that panics
-//! starts again alone.
+//! committer, the dispatcher or the inbox stops, the node begins a new life. A reconciler, a duty or a keyed actor that
+//! panics starts again alone. `supervision/` has the policy.
 //!
 //! A fleet survives a new life and registers with the new dispatcher. It stops with its node. Stopping a fleet
 //! stops nothing else.
@@ -48,6 +47,7 @@ pub mod env;
 pub mod node;
 mod services;
 mod shared;
+mod supervision;
 #[cfg(test)]
 mod tests;
 mod write;

@@ -36,6 +36,7 @@ pub fn check_sources(workspace: &Workspace) -> Outcome {
     let mut rustfmt = Command::new("rustfmt");
     execute(rustfmt.args(["--check", "--edition=2024"]).args(missed.lines()).current_dir(workspace.root()))?;
     tidy::run(workspace, &[])?;
+    crate::mutants::check_patches(workspace)?;
     quietly(&mut workspace.cargo(&["deny", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"]))
 }
 

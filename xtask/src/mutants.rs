@@ -73,6 +73,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     try_all(&worktree, &mutants)
 }
 
+/// Fails if a patch no longer applies to the working tree. It builds nothing.
+pub fn check_patches(workspace: &Workspace) -> Outcome {
+    for mutant in read_all(workspace)? {
+        output(workspace.git(&["apply", "--check"]).arg(&mutant.path))?;
+    }
+    Ok(())
+}
+
 fn read_all(workspace: &Workspace) -> Outcome<Vec<Mutant>> {
     let directory = workspace.root().join(DIRECTORY);
     let mut paths: Vec<PathBuf> = Vec::new();

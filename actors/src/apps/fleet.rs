@@ -9,6 +9,7 @@ pub use leasehold_fleet::{
 
 use crate::engine::EngineHandle;
 use crate::services::leases::work::worker_spec;
+use crate::supervision::Role;
 use crate::write::dispatcher::{DispatcherHandle, WorkerKey};
 use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy};
@@ -98,6 +99,10 @@ impl Host for EngineHandle {
         self.store_trouble().is_some()
     }
 
+    fn fleet_failed(&self, options: &FleetOptions, cause: &str) {
+        self.env.tree.fail(Role::Fleet, None, &format!("{}: {cause}", options.worker_id));
+    }
+
     async fn attach(&self, fleet: &FleetHandle) -> EngineResult<()> {
         if !self.runs() {
             return Err(EngineError::Unavailable { op: "fleet" });
@@ -105,7 +110,7 @@ impl Host for EngineHandle {
         self.requeue_stranded(&fleet.options().capabilities);
         self.node.fleets.add(fleet);
         if fleet.is_on_standby() {
-            tokio::spawn(crate::apps::fleet_control::follow_name(self.clone(), fleet.clone()));
+            self.env.tasks.spawn(Role::Request, crate::apps::fleet_control::follow_name(self.clone(), fleet.clone()));
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// One partition on this node under one epoch.
 #[derive(Clone)]
 pub struct Tenure {
+    pub(crate) partition: Partition,
     pub(crate) epoch: u64,
     pub(crate) ended: CancellationToken,
     pub(crate) lease: Arc<NodeLease>,
@@ -34,9 +35,9 @@ pub(crate) struct Issued {
 }
 
 impl Issued {
-    pub fn new(epoch: u64, lease: Arc<NodeLease>) -> Self {
+    pub fn new(partition: Partition, epoch: u64, lease: Arc<NodeLease>) -> Self {
         let ended = CancellationToken::new();
-        Self { tenure: Tenure { epoch, ended: ended.clone(), lease }, _ends: ended.drop_guard() }
+        Self { tenure: Tenure { partition, epoch, ended: ended.clone(), lease }, _ends: ended.drop_guard() }
     }
 }
 

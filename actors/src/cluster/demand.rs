@@ -7,6 +7,7 @@ use super::member::Member;
 use super::peer::Peer;
 use super::protocol::{Claim, Claimed, ClaimedBefore, Leased};
 use crate::engine::EngineHandle;
+use crate::supervision::Role;
 use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, give_back};
 use crate::write::dispatcher::{Fetch, Needs, WorkerKey};
 use futures::future::join_all;
@@ -28,7 +29,7 @@ pub(super) async fn run(member: &Arc<Member>) {
     let mut fetches = member.dispatcher.join(member.cluster.news.clone());
     while let Some(Fetch { node, worker, spec, credits, floors, place, sink }) = fetches.recv().await {
         let owned = member.clone();
-        member.spawn(async move {
+        member.life.tasks.spawn(Role::Peer, async move {
             if let Some((place, rank)) = &place {
                 place.follow(&*owned.env().clock, *rank).await;
             }
@@ -75,7 +76,7 @@ async fn fetch(
         Err(error) => {
             tracing::debug!(node = %peer.node, %error, "a claim at another node failed");
             if minted.is_some() && Peer::has_missed(&error) {
-                tokio::spawn(seek(engine.clone(), claim));
+                engine.env.tasks.spawn(Role::Peer, seek(engine.clone(), claim));
             }
             return Err(error);
         }
@@ -113,7 +114,7 @@ pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<
         let mut inbox = PollInbox::new(engine.router.clone(), engine.node.dispatcher.get(), WorkerKey::NONE, tasks);
         let (owned, claim) = (engine.clone(), claim.clone());
         // The task outlives a caller that hangs up, and then returns what it has claimed.
-        tokio::spawn(async move { fetch(&owned, &peer, claim, sink).await });
+        engine.env.tasks.spawn(Role::Peer, async move { drop(fetch(&owned, &peer, claim, sink).await) });
         tokio::select! {
             biased;
             () = inbox.claimed() => {}

@@ -4,6 +4,7 @@ use super::Cluster;
 use super::peer::{Peer, unanswered};
 use super::protocol::COMMANDS_ROUTE;
 use crate::env::Env;
+use crate::supervision::Role;
 use crate::write::messages::Submit;
 use crate::write::router::{Router, unserved};
 use bytes::Bytes;
@@ -97,7 +98,7 @@ impl Router {
             submit.permit = None;
         }
         let router = self.clone();
-        tokio::spawn(async move { router.carry(submits).await });
+        self.env().tasks.spawn(Role::Request, async move { router.carry(submits).await });
     }
 
     /// Takes commands to their owners. Each is answered, or lies with an actor of this node, when this returns.

@@ -48,18 +48,6 @@ impl Member {
         }
     }
 
-    /// Runs a task until it ends or this life does.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> tokio::task::JoinHandle<()> {
-        let ended = self.life.ended.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                () = ended.cancelled() => {}
-                () = task => {}
-            }
-        })
-    }
-
     /// Advances partition time and the format to those of partitions just taken. After an error they must not be served.
     pub async fn note_taken(&self, taken: &[Taken]) -> StoreResult<()> {
         let env = self.env();

@@ -116,6 +116,8 @@ pub(crate) struct Life {
     pub node: NodeId,
     pub nonce: u64,
     pub ended: CancellationToken,
+    /// A panic in one of these ends the life.
+    pub tasks: crate::supervision::Scope,
 }
 
 /// The state that the parts of a node share about their cluster.
@@ -160,6 +162,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Cluster {
+    pub(crate) fn label(&self) -> &str {
+        &self.options.label
+    }
+
     pub fn new(options: ClusterOptions, process: Uuid) -> Self {
         Self {
             options,

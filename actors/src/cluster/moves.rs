@@ -18,6 +18,7 @@ use super::placement::{Gift, Seat};
 use super::protocol::{Go, Held, Offer};
 #[cfg(any(test, feature = "chaos"))]
 use crate::env::observer::{MoveStep, Sighting};
+use crate::supervision::Role;
 use crate::write::messages::PartitionMsg;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -89,7 +90,7 @@ impl Giver {
     pub fn start(self: &Arc<Self>, member: &Arc<Member>, peer: Arc<Peer>, gift: Gift) {
         self.is_busy.store(true, Ordering::Release);
         let (giver, owned) = (self.clone(), member.clone());
-        member.spawn(async move {
+        member.life.tasks.spawn(Role::Peer, async move {
             let (member, reason) = (&*owned, if gift.is_needed { "leave" } else { "balance" });
             let (offered, mut moved) = (gift.partitions.len(), 0);
             let given = give(member, &peer, gift, &mut moved).await;
@@ -208,7 +209,7 @@ pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> Engin
     let (port, answer) = oneshot::channel();
     let owned = member.clone();
     // A giver that stops waiting must not leave partitions taken and without actors.
-    member.spawn(async move { drop(port.send(take(&owned, giver, go).await)) });
+    member.life.tasks.spawn(Role::Peer, async move { drop(port.send(take(&owned, giver, go).await)) });
     answer.await.map_err(|_| EngineError::bug(BugKind::Panic, "the receiver of a move has ended"))?
 }
 
@@ -225,7 +226,8 @@ async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>>
         member.cluster.doubt_owners();
         crate::env::store_error::engine_error("go", env.backend.tag(), error)
     };
-    let taken = member.store().take_given(life.node, life.nonce, &given, floor).await.map_err(failed)?;
+    let take = member.store().take_given(life.node, life.nonce, &given, floor);
+    let taken = life.tasks.guard(Role::Peer, take).await.map_err(failed)?;
     #[cfg(any(test, feature = "chaos"))]
     env.sight_move(MoveStep::Taken, [giver, life.node], taken.iter().map(|one| one.partition));
     member.note_taken(&taken).await.map_err(failed)?;

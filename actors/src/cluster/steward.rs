@@ -8,6 +8,7 @@ use super::member::Member;
 use super::peer::{Peer, Reach};
 use super::placement::{self, Seat, Table, Turn};
 use super::{lock, moves, news};
+use crate::supervision::{Role, Task};
 use leasehold_backend::{NodeRow, Roster, Silence, StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -16,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio_util::task::AbortOnDropHandle;
 
 /// The times after which free partitions go to any node below its share, and to any node at all.
 const SHARE_AFTER: Duration = Duration::from_millis(500);
@@ -46,7 +46,7 @@ pub(super) struct Steward {
     seats: BTreeMap<NodeId, Seat>,
     /// The members without a card: since when, or `None` once that is logged.
     strangers: BTreeMap<NodeId, Option<Duration>>,
-    listeners: BTreeMap<NodeId, AbortOnDropHandle<()>>,
+    listeners: BTreeMap<NodeId, Task>,
     giver: Arc<moves::Giver>,
 }
 
@@ -237,7 +237,7 @@ impl Steward {
             let is_far = card.zone != member.cluster.options.zone;
             let peer = Arc::new(Peer::new(*node, card.address.clone(), is_far, link));
             directory.peers.insert(*node, peer.clone());
-            self.listeners.insert(*node, AbortOnDropHandle::new(member.spawn(news::listen(member.clone(), peer))));
+            self.listeners.insert(*node, member.life.tasks.hold(Role::Peer, news::listen(member.clone(), peer)));
         }
         let before = directory.written().max(leasehold_core::codec::RECORD_VERSION);
         let former = std::mem::replace(&mut directory.members, members);

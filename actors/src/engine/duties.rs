@@ -1,32 +1,29 @@
-//! Runs the background loops of a node. A loop that panics starts again, and all end with the node.
+//! Lists the background loops of a node. The node supervises each as a linked child.
 //!
 //! A duty reads the store and sends commands like any caller. Only partition actors write.
 
 use super::EngineHandle;
+use crate::node::Duty;
+use crate::supervision::{Job, Role};
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use std::panic::AssertUnwindSafe;
 use std::time::Duration;
-
-/// The pause after a panic.
-const RESTART_PAUSE: Duration = Duration::from_secs(5);
 
 /// The pause between two requests to make room in the cache.
 const RELIEF_PAUSE: Duration = Duration::from_millis(100);
 
 /// A loop. One that acts on timers returns at once unless the engine is `automatic`.
-type Duty = fn(EngineHandle) -> BoxFuture<'static, ()>;
+type Loop = fn(EngineHandle) -> Job;
 
-const DUTIES: &[(&str, Duty)] = &[
-    ("cluster", crate::cluster::duty),
-    ("census", crate::services::stats::census::duty),
-    ("findings", crate::services::stats::findings::duty),
-    ("cache", |engine| relieve_cache(engine).boxed()),
-    ("bulk", crate::services::bulk::duty),
-    ("ageing", |engine| crate::services::lanes::ageing::run(engine).boxed()),
-    ("lane_orders", |engine| crate::services::lanes::orders::complete(engine).boxed()),
-    ("worker_sweep", |engine| crate::services::workers::registry::sweep(engine).boxed()),
-    ("retention", crate::services::retention::run),
+const DUTIES: &[(Role, Loop)] = &[
+    (Role::Cluster, crate::cluster::duty),
+    (Role::Census, crate::services::stats::census::duty),
+    (Role::Findings, crate::services::stats::findings::duty),
+    (Role::Cache, |engine| relieve_cache(engine).boxed()),
+    (Role::Bulk, crate::services::bulk::duty),
+    (Role::Ageing, |engine| crate::services::lanes::ageing::run(engine).boxed()),
+    (Role::LaneOrders, |engine| crate::services::lanes::orders::complete(engine).boxed()),
+    (Role::WorkerSweep, |engine| crate::services::workers::registry::sweep(engine).boxed()),
+    (Role::Retention, crate::services::retention::run),
 ];
 
 /// Makes all partitions evict while the cache is over its limit. An idle one would wait for the next heartbeat.
@@ -40,22 +37,11 @@ async fn relieve_cache(engine: EngineHandle) {
     }
 }
 
-/// Starts every duty.
-pub(crate) fn start(engine: &EngineHandle) {
-    for &(name, duty) in DUTIES {
+/// Returns the duties of an engine.
+pub(super) fn of(engine: &EngineHandle) -> Vec<Duty> {
+    let duty = |&(role, run): &(Role, Loop)| {
         let engine = engine.clone();
-        tokio::spawn(async move {
-            let supervised = async {
-                while AssertUnwindSafe(duty(engine.clone())).catch_unwind().await.is_err() {
-                    tracing::error!(duty = name, "a duty panicked; it starts again");
-                    engine.env.clock.sleep(RESTART_PAUSE).await;
-                }
-            };
-            tokio::select! {
-                biased;
-                () = engine.node.stopped.cancelled() => {}
-                () = supervised => {}
-            }
-        });
-    }
+        Duty { role, start: Box::new(move || run(engine.clone())) }
+    };
+    DUTIES.iter().filter(|(role, _)| *role != Role::Cluster || engine.env.cluster.is_some()).map(duty).collect()
 }

@@ -24,6 +24,7 @@ pub(crate) async fn answer(engine: EngineHandle, Call { name, arguments }: Call)
         READ_THROUGHPUT => to_json(&stats::throughput_here(&engine, &arguments_from_json(&arguments)?)),
         LIST_ERRORS => to_json(&stats::errors_here(&engine, &arguments_from_json(&arguments)?)),
         stats::kinds::CALL => to_json(&stats::kinds::here(&engine, &arguments_from_json(&arguments)?)),
+        stats::supervision::CALL => to_json(&stats::supervision::here(&engine)),
         waits::CALL => to_json(&waits::here(&engine, &arguments_from_json(&arguments)?)),
         NEWEST_FLOWS => to_json(&engine.newest_flows_here(&arguments_from_json(&arguments)?).await?),
         READ_LANE_DEMAND => to_json(&stats::demand_here(&engine, &arguments_from_json(&arguments)?).await),

@@ -9,7 +9,7 @@ use crate::shared::hub::{EventHub, Subscription};
 use crate::write::dispatcher::CurrentDispatcher;
 use crate::write::router::Router;
 use crate::write::routes::Routes;
-use leasehold_backend::StoreResult;
+use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_fleet::FleetHandle;
 
@@ -50,7 +50,7 @@ impl EngineHandle {
         };
         let actor = node::start(args).await?;
         let node = Node {
-            actor: Some(actor),
+            actor: Some(actor.clone()),
             dispatcher,
             identity,
             lease: Some(lease),
@@ -58,7 +58,8 @@ impl EngineHandle {
             ..Node::default()
         };
         let engine = Self::new(env, router, node);
-        super::duties::start(&engine);
+        let duties = NodeMsg::Supervise(super::duties::of(&engine));
+        actor.cast(duties).map_err(|_| StoreError::busy("the node's actor has ended"))?;
         crate::cluster::first_round(&engine).await;
         Ok(engine)
     }

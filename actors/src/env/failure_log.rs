@@ -31,7 +31,7 @@ fn has_failed(execution: &Execution) -> bool {
     matches!(execution.vector().terminal_outcome(), TerminalOutcome::Failed | TerminalOutcome::Expired)
 }
 
-fn has_lapsed(execution: &Execution) -> bool {
+pub(crate) fn has_lapsed(execution: &Execution) -> bool {
     execution.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable
 }
 

@@ -6,6 +6,7 @@
 use super::Env;
 use super::store_error::may_pass;
 use crate::shared::meters::lock;
+use crate::supervision::Role;
 use futures::future::join_all;
 use leasehold_backend::{Loaded, StoreError, StoreResult, Wanted};
 use leasehold_core::partition::Partition;
@@ -65,7 +66,7 @@ impl Env {
     pub(crate) fn load_ahead(self: &Arc<Self>, wanted: Wanted, done: Done) {
         if self.backend.joint_reads().is_none() {
             let env = self.clone();
-            tokio::spawn(async move { env.load_alone(wanted, done).await });
+            self.tasks.spawn(Role::Read, async move { env.load_alone(wanted, done).await });
             return;
         }
         lock(&self.loads.queue).gathering.push((wanted, done));
@@ -86,7 +87,7 @@ impl Env {
             due.extend(gathering.drain(..));
         }
         let env = self.clone();
-        tokio::spawn(async move {
+        self.tasks.spawn(Role::Read, async move {
             // The other partitions of the same request are about to run.
             tokio::task::yield_now().await;
             while !lock(&env.loads.queue).due.is_empty() {
@@ -101,7 +102,7 @@ impl Env {
         if wanted.is_empty() {
             return Err(StoreError::busy("another call has taken the loads"));
         }
-        let result = self.backend.load_many(&wanted).await;
+        let result = self.tasks.guard(Role::Read, self.backend.load_many(&wanted)).await;
         let loads = wanted.into_iter().zip(done);
         let error = match result {
             Ok(all) => {
@@ -121,7 +122,8 @@ impl Env {
     }
 
     async fn load_alone(&self, wanted: Wanted, done: Done) {
-        let result = self.backend.load(wanted.partition, &wanted.keys, &wanted.blobs).await;
+        let result =
+            self.tasks.guard(Role::Read, self.backend.load(wanted.partition, &wanted.keys, &wanted.blobs)).await;
         let result = result.map(|loaded| wanted.bound(loaded));
         done(wanted, result);
     }

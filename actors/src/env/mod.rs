@@ -3,11 +3,12 @@
 pub(crate) mod cache;
 pub(crate) mod failure_log;
 mod format;
-mod joint;
+pub(crate) mod joint;
 mod loads;
 #[cfg(any(test, feature = "chaos"))]
 pub mod observer;
 pub(crate) mod read_order;
+mod reads;
 pub(crate) mod store_error;
 pub(crate) mod store_health;
 pub mod time;
@@ -20,6 +21,7 @@ use crate::shared::search::SearchState;
 use crate::shared::shares::Shares;
 use crate::shared::tails::Tails;
 use crate::shared::workers::WorkerState;
+use crate::supervision::{Scope, Tree};
 use cache::Cache;
 use failure_log::FailureLog;
 pub use format::NodeFormat;
@@ -163,6 +165,10 @@ impl Default for EngineOptions {
 #[cfg(any(test, feature = "chaos"))]
 pub type Auditor = Arc<dyn Fn(&Command, &Decision, TimestampMs) + Send + Sync>;
 
+/// Is shown the changes as a partition stages them under an epoch, with all that it has added to their decision.
+#[cfg(any(test, feature = "chaos"))]
+pub type StageAuditor = Arc<dyn Fn(Partition, u64, &leasehold_core::decision::ChangeSet) + Send + Sync>;
+
 /// The environment that all actors share.
 pub struct Env {
     /// The store.
@@ -191,6 +197,11 @@ pub struct Env {
     pub keeps_all: bool,
     /// The node's part in a cluster.
     pub(crate) cluster: Option<Arc<Cluster>>,
+
+    /// The running actors and tasks, and their failures.
+    pub(crate) tree: Arc<Tree>,
+    /// The tasks that end with the node.
+    pub(crate) tasks: Scope,
 
     // Shared by the partitions.
     /// Memory used by the cached records of all partitions.
@@ -225,6 +236,9 @@ pub struct Env {
     /// A callback that receives every decision.
     #[cfg(any(test, feature = "chaos"))]
     pub auditor: Option<Auditor>,
+    /// A callback that receives every staged set of changes.
+    #[cfg(any(test, feature = "chaos"))]
+    pub stage_auditor: Option<StageAuditor>,
     /// A callback that receives epochs and the steps of moves.
     #[cfg(any(test, feature = "chaos"))]
     pub observer: Option<Observer>,
@@ -242,7 +256,11 @@ impl Env {
         let outside_writers = backend.watch().is_some();
         let [new_flows, new_executions] = [Runs::new(options.partitions), Runs::new(options.partitions)];
         let cache = Arc::new(Cache::new(options.cache_bytes, options.partitions.num_flow_partitions));
+        let tree = Tree::new(clock.clone());
         Self {
+            // Each of them answers its waiters itself.
+            tasks: Scope::new(&tree, None, drop),
+            tree,
             retention: Retention::default(),
             workers: WorkerState::default(),
             shares: Shares::default(),
@@ -272,6 +290,8 @@ impl Env {
             #[cfg(any(test, feature = "chaos"))]
             auditor: None,
             #[cfg(any(test, feature = "chaos"))]
+            stage_auditor: None,
+            #[cfg(any(test, feature = "chaos"))]
             observer: None,
         }
     }
@@ -295,6 +315,16 @@ impl Env {
 
 #[cfg(any(test, feature = "chaos"))]
 impl Env {
+    /// Makes so many next tasks of a kind panic at their start. `describe_supervision` lists the kinds.
+    ///
+    /// # Panics
+    ///
+    /// If there is no such kind.
+    pub fn plant_panics(&self, kind: &str, count: u64) {
+        let role = crate::supervision::Role::ALL.iter().find(|role| role.path() == kind);
+        self.tree.plant_panics(*role.expect("a kind of the tree"), count);
+    }
+
     pub(crate) fn sight(&self, sighting: impl FnOnce() -> Sighting) {
         if let Some(observer) = &self.observer {
             observer(sighting());

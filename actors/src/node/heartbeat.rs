@@ -6,6 +6,7 @@
 use super::NodeMsg;
 use crate::env::Env;
 use crate::node::lease::NodeLease;
+use crate::supervision::{Role, Scope};
 use leasehold_backend::StoreResult;
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
@@ -13,35 +14,34 @@ use ractor::ActorRef;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::task::AbortHandle;
 
 /// The interval at which a stopped heartbeat looks for a sign of life.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The heartbeat of one life.
 pub(super) struct Heartbeat {
-    task: AbortHandle,
     is_heard: Arc<AtomicBool>,
 }
 
 impl Heartbeat {
-    pub fn start(env: Arc<Env>, lease: Arc<NodeLease>, supervisor: ActorRef<NodeMsg>, node: NodeId) -> Self {
+    pub fn start(
+        tasks: &Scope,
+        env: Arc<Env>,
+        lease: Arc<NodeLease>,
+        supervisor: ActorRef<NodeMsg>,
+        node: NodeId,
+    ) -> Self {
         let runtime = env.heartbeat_runtime.clone().unwrap_or_else(tokio::runtime::Handle::current);
         let is_heard = Arc::new(AtomicBool::new(true));
         let began = env.clock.monotonic();
-        Self {
-            task: runtime.spawn(run(env, lease, supervisor, node, is_heard.clone(), began)).abort_handle(),
-            is_heard,
-        }
+        let _entered = runtime.enter();
+        tasks.spawn(Role::Heartbeat, run(env, lease, supervisor, node, is_heard.clone(), began));
+        Self { is_heard }
     }
 
     /// Notes that the node's actor has taken in an answer.
     pub fn heard(&self) {
         self.is_heard.store(true, Ordering::Release);
-    }
-
-    pub fn stop(&self) {
-        self.task.abort();
     }
 }
 
@@ -68,7 +68,7 @@ async fn run(
         }
         let sent = lease.sending();
         last = clock.monotonic();
-        let result = renew(&env, node, last).await;
+        let result = env.tasks.guard(Role::Heartbeat, Box::pin(renew(&env, node, last))).await;
         let took = clock.monotonic().saturating_sub(last);
         env.meters.totals().heartbeats.observe(&crate::shared::meters::CALL, took.as_micros() as u64);
         if let Ok(Some(store)) = result {

@@ -4,6 +4,7 @@ use super::heartbeat::Heartbeat;
 use super::{NodeArgs, NodeMsg};
 use crate::env::Env;
 use crate::services::inbox::actor::{InboxActor, InboxArgs};
+use crate::supervision::{Presence, Role, Scope, Tasks};
 use crate::write::commit_queue::{CommitQueue, CommitterHandle};
 use crate::write::committer::Committer;
 use crate::write::dispatcher::{DispatcherActor, DispatcherHandle};
@@ -94,11 +95,11 @@ pub(super) struct Life {
     pub(super) node: NodeId,
     pub(super) nonce: u64,
     dispatcher: DispatcherHandle,
-    dispatcher_cell: ActorCell,
-    /// Only where there are outside writers.
-    inbox_cell: Option<ActorCell>,
+    /// The dispatcher, and the inbox where there are outside writers.
+    essentials: Vec<(Role, ActorCell, Presence)>,
     committers: CommitterHandle,
-    committer_tasks: Vec<tokio::task::AbortHandle>,
+    /// The committers, the heartbeat and the cluster's tasks. A panic in one ends this life.
+    pub(super) tasks: Tasks,
     pub(super) heartbeat: Heartbeat,
     /// Cancelled at the end.
     pub(super) ended: CancellationToken,
@@ -118,27 +119,30 @@ impl Life {
         let dispatcher = DispatcherHandle::gathering(args.routes.clone(), args.env.options.claim_batch, gather.clone());
         dispatcher.read_lanes_by(args.router.clone());
         let (actor, _) = Actor::spawn_linked(None, DispatcherActor, dispatcher.clone(), supervisor.get_cell()).await?;
-        let inbox_cell = match args.env.backend.watch() {
-            Some(hints) => {
-                let inbox_args = InboxArgs { env: args.env.clone(), router: args.router.clone(), hints };
-                Some(Actor::spawn_linked(None, InboxActor, inbox_args, supervisor.get_cell()).await?.0.get_cell())
-            }
-            None => None,
-        };
+        let essential = |role, cell| (role, cell, args.env.tree.enter(role, 1));
+        let mut essentials = vec![essential(Role::Dispatcher, actor.get_cell())];
+        if let Some(hints) = args.env.backend.watch() {
+            let inbox_args = InboxArgs { env: args.env.clone(), router: args.router.clone(), hints };
+            let (inbox, _) = Actor::spawn_linked(None, InboxActor, inbox_args, supervisor.get_cell()).await?;
+            essentials.push(essential(Role::Inbox, inbox.get_cell()));
+        }
         let count = args.env.backend.committers_max().max(1);
         let (queue, committers) = CommitQueue::new(count);
-        let run = |index| Committer::new(args.env.clone(), node, nonce, index).run(queue.clone(), gather.clone());
-        let committer_tasks = (0..count).map(|index| watch(tokio::spawn(run(index)), supervisor, node)).collect();
-        let heartbeat = Heartbeat::start(args.env.clone(), args.lease.clone(), supervisor.clone(), node);
+        let watcher = supervisor.clone();
+        let tasks = Tasks(Scope::new(&args.env.tree, None, move |_| drop(watcher.cast(NodeMsg::TaskFailed(node)))));
+        for index in 0..count {
+            let committer = Committer::new(args.env.clone(), node, nonce, index);
+            tasks.spawn(Role::Committer, committer.run(queue.clone(), gather.clone()));
+        }
+        let heartbeat = Heartbeat::start(&tasks, args.env.clone(), args.lease.clone(), supervisor.clone(), node);
         args.dispatcher.set(dispatcher.clone());
         Ok(Self {
             node,
             nonce,
             dispatcher,
-            dispatcher_cell: actor.get_cell(),
-            inbox_cell,
+            essentials,
             committers,
-            committer_tasks,
+            tasks,
             heartbeat,
             ended: CancellationToken::new(),
             partitions: BTreeMap::new(),
@@ -191,10 +195,9 @@ impl Life {
         &self.dispatcher
     }
 
-    /// Returns true if the actor is the dispatcher or the inbox, whose end also ends this life.
-    pub(super) fn depends_on(&self, id: ActorId) -> bool {
-        let inbox = self.inbox_cell.as_ref().is_some_and(|cell| cell.get_id() == id);
-        inbox || self.dispatcher_cell.get_id() == id
+    /// Returns the role of the dispatcher or the inbox, whose end also ends this life.
+    pub(super) fn role_of(&self, id: ActorId) -> Option<Role> {
+        self.essentials.iter().find(|(_, cell, _)| cell.get_id() == id).map(|(role, ..)| *role)
     }
 
     /// Forgets an actor that has ended; which partition it served.
@@ -208,33 +211,16 @@ impl Life {
     /// Ends everything at once. Partitions stop between two messages, so that
     /// their callers are told.
     pub(super) fn end(self, routes: &Routes) {
-        self.heartbeat.stop();
         self.ended.cancel();
         for (partition, cell) in &self.partitions {
             routes.set(*partition, None);
             cell.stop(Some("the node's life has ended".to_owned()));
         }
-        self.dispatcher_cell.stop(None);
-        if let Some(inbox) = &self.inbox_cell {
-            inbox.stop(None);
+        for (_, cell, _) in &self.essentials {
+            cell.stop(None);
         }
         // A commit under way is let go: its outcome is unknown to those who
         // wait, and the next epoch shuts it out.
-        for task in &self.committer_tasks {
-            task.abort();
-        }
+        drop(self.tasks);
     }
-}
-
-/// Reports the end of a committer.
-fn watch(task: tokio::task::JoinHandle<()>, supervisor: &ActorRef<NodeMsg>, node: NodeId) -> tokio::task::AbortHandle {
-    let aborted = task.abort_handle();
-    let watcher = supervisor.clone();
-    tokio::spawn(async move {
-        // Whether it ended, panicked or was aborted: without it nothing
-        // becomes durable.
-        drop(task.await);
-        drop(watcher.cast(NodeMsg::CommitterEnded(node)));
-    });
-    aborted
 }

@@ -3,14 +3,7 @@
 //! # Model
 //!
 //! A *life* is the period in which the node has one identity and one lease. Heartbeats renew that lease.
-//!
-//! ```text
-//! NodeActor ── heartbeat task
-//!    ├── committer task          (its end ends the life)
-//!    ├── DispatcherActor         (its end ends the life)
-//!    ├── InboxActor              (its end ends the life)
-//!    └── PartitionActor × n      (restarted alone, under a new epoch)
-//! ```
+//! The partitions, the dispatcher, the inbox, the committers and the heartbeat end with it. The duties outlast it.
 //!
 //! # Authority
 //!
@@ -19,41 +12,33 @@
 //!
 //! # Failures
 //!
-//! A node that loses its lease stops these actors at once and begins a new life. A partition that fails too
-//! often within a minute is released. A later heartbeat takes it again.
+//! A node that loses its lease begins a new life at once. `children.rs` handles all other failures.
 
+mod children;
 mod heartbeat;
 pub mod identity;
 pub mod lease;
 mod life;
-mod restarts;
 
 use crate::env::Env;
 use crate::shared::hub::EventHub;
+use crate::supervision::{Role, Tasks};
 use crate::write::router::Router;
 use crate::write::routes::Routes;
+use children::Children;
+pub use children::Duty;
 use lease::NodeLease;
 use leasehold_backend::{Silence, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use life::Life;
 pub(crate) use life::{advertise, note_taken};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
-use restarts::Restarts;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Maximum failures of a partition within [`RESTART_WINDOW`].
-const RESTARTS_MAX: usize = 10;
-
-/// See [`RESTARTS_MAX`].
-const RESTART_WINDOW: Duration = Duration::from_mins(1);
-
 /// The pause before a life that could not begin is tried again.
 const BEGIN_PAUSE: Duration = Duration::from_millis(200);
-
-/// The reason with which ractor ends a drained actor. Only a handover drains one.
-const HANDED_OVER: &str = "Drained";
 
 /// A snapshot of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,8 +93,12 @@ pub enum NodeMsg {
         /// Is answered once they have their routes.
         port: oneshot::Sender<()>,
     },
-    /// The committer has ended.
-    CommitterEnded(NodeId),
+    /// A task of this life has panicked, such as a committer.
+    TaskFailed(NodeId),
+    /// The pause after the failure of a partition is over.
+    Retake,
+    /// Start these duties.
+    Supervise(Vec<Duty>),
     /// Requests the node's status.
     Status(oneshot::Sender<NodeStatus>),
     /// End this life, bury the node and stop.
@@ -141,7 +130,9 @@ pub struct NodeArgs {
 pub struct NodeState {
     args: NodeArgs,
     life: Option<Life>,
-    restarts: Restarts,
+    children: Children,
+    /// Ends the tasks of the environment with this actor.
+    tasks: Tasks,
     retaking: Retaking,
     silence: Arc<Silence>,
 }
@@ -169,9 +160,10 @@ impl Actor for NodeActor {
         args: Self::Arguments,
     ) -> Result<Self::State, ActorProcessingErr> {
         Ok(NodeState {
+            tasks: Tasks(args.env.tasks.clone()),
             args,
             life: None,
-            restarts: Restarts::new(RESTARTS_MAX, RESTART_WINDOW),
+            children: Children::default(),
             retaking: Retaking::No,
             silence: Arc::default(),
         })
@@ -193,15 +185,9 @@ impl Actor for NodeActor {
         event: SupervisionEvent,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        let (cell, failure) = match event {
-            SupervisionEvent::ActorFailed(cell, error) => {
-                tracing::error!(%error, "an actor has failed");
-                (cell, Some(error.to_string()))
-            }
-            SupervisionEvent::ActorTerminated(cell, _, reason) => (cell, reason),
-            _ => return Ok(()),
-        };
-        state.child_ended(&myself, &cell, failure.as_deref());
+        if let Some((child, cause)) = crate::supervision::ended(event) {
+            state.child_ended(&myself, child, &cause);
+        }
         Ok(())
     }
 
@@ -224,21 +210,27 @@ impl NodeState {
                     port.send(()).unwrap_or(());
                 }
             }
-            NodeMsg::CommitterEnded(node) => {
+            NodeMsg::TaskFailed(node) => {
                 if self.life.as_ref().is_some_and(|life| life.node == node) {
-                    tracing::error!("the committer has ended; beginning a new life");
-                    self.begin_anew(myself);
+                    self.life_failed(myself);
                 }
             }
+            NodeMsg::Retake => {
+                if let Some(node) = self.life.as_ref().map(|life| life.node) {
+                    self.retake(myself, node);
+                }
+            }
+            NodeMsg::Supervise(duties) => self.supervise(myself, duties),
             NodeMsg::Status(port) => drop(port.send(self.status())),
             NodeMsg::Shutdown(port) => {
                 let node = self.life.as_ref().map(|life| life.node);
+                self.children = Children::default();
                 self.end_life();
                 let env = self.args.env.clone();
                 let myself = myself.clone();
-                tokio::spawn(async move {
+                self.tasks.spawn(Role::Ownership, async move {
                     if let Some(node) = node
-                        && let Err(error) = env.backend.bury_node(node, true).await
+                        && let Err(error) = env.tasks.guard(Role::Ownership, env.backend.bury_node(node, true)).await
                     {
                         tracing::warn!(%error, "the node could not be buried; its lease lapses by itself");
                     }
@@ -267,11 +259,12 @@ impl NodeState {
     fn begin(&mut self, myself: &ActorRef<NodeMsg>, port: Option<oneshot::Sender<StoreResult<()>>>) {
         let (env, myself, silence) = (self.args.env.clone(), myself.clone(), self.silence.clone());
         let (partitions, lease) = (self.args.routes.partitions().to_vec(), self.args.lease.clone());
-        tokio::spawn(async move {
+        self.tasks.spawn(Role::Ownership, async move {
             let node = NodeId::from_uuid(env.entropy.uuid());
             let nonce = env.entropy.next_u64();
             let sent = lease.sending();
-            let result = life::register(&env, &silence, node, nonce, &partitions).await;
+            let register = life::register(&env, &silence, node, nonce, &partitions);
+            let result = env.tasks.guard(Role::Ownership, Box::pin(register)).await;
             let result = result.map(|taken| (node, nonce, taken));
             drop(myself.cast(NodeMsg::Begun { result, sent, port }));
         });
@@ -290,7 +283,7 @@ impl NodeState {
                 self.args.env.store_health.note(&error);
                 match port {
                     Some(port) => drop(port.send(Err(error))),
-                    None => self.begin_later(myself),
+                    None => self.send_after(BEGIN_PAUSE, myself, NodeMsg::Begin(None)),
                 }
                 return;
             }
@@ -301,7 +294,9 @@ impl NodeState {
         let started = match Life::start(&self.args, myself, node, nonce).await {
             Ok(life) => {
                 if let Some(cluster) = &self.args.env.cluster {
-                    cluster.life.send_replace(Some(crate::cluster::Life { node, nonce, ended: life.ended.clone() }));
+                    let shared =
+                        crate::cluster::Life { node, nonce, ended: life.ended.clone(), tasks: life.tasks.clone() };
+                    cluster.life.send_replace(Some(shared));
                 }
                 self.life = Some(life);
                 self.serve(myself, taken).await;
@@ -314,16 +309,16 @@ impl NodeState {
         };
         match port {
             Some(port) => drop(port.send(started)),
-            None if started.is_err() => self.begin_later(myself),
+            None if started.is_err() => self.send_after(BEGIN_PAUSE, myself, NodeMsg::Begin(None)),
             None => {}
         }
     }
 
-    fn begin_later(&self, myself: &ActorRef<NodeMsg>) {
-        let (clock, myself) = (self.args.env.clock.clone(), myself.clone());
-        tokio::spawn(async move {
-            clock.sleep(BEGIN_PAUSE).await;
-            drop(myself.cast(NodeMsg::Begin(None)));
+    fn send_after(&self, pause: Duration, myself: &ActorRef<NodeMsg>, message: NodeMsg) {
+        let (pause, myself) = (self.args.env.clock.sleep(pause), myself.clone());
+        self.tasks.spawn(Role::Ownership, async move {
+            pause.await;
+            drop(myself.cast(message));
         });
     }
 
@@ -357,7 +352,8 @@ impl NodeState {
             }
             Ok(false) => {
                 tracing::error!(%node, "the node's lease is lost; beginning a new life");
-                self.begin_anew(myself);
+                self.end_life();
+                self.begin(myself, None);
             }
             Err(error) => {
                 self.args.lease.set_unrivalled(false);
@@ -385,8 +381,9 @@ impl NodeState {
         self.retaking = Retaking::Once;
         let (env, myself, nonce) = (self.args.env.clone(), myself.clone(), life.nonce);
         let silence = self.silence.clone();
-        tokio::spawn(async move {
-            let result = life::take(&env, &silence, node, nonce, &unserved).await;
+        self.tasks.spawn(Role::Ownership, async move {
+            let take = life::take(&env, &silence, node, nonce, &unserved);
+            let result = env.tasks.guard(Role::Ownership, Box::pin(take)).await;
             drop(myself.cast(NodeMsg::Retaken { node, result }));
         });
     }
@@ -405,40 +402,12 @@ impl NodeState {
         }
     }
 
-    fn begin_anew(&mut self, myself: &ActorRef<NodeMsg>) {
-        self.end_life();
-        self.begin(myself, None);
-    }
-
     fn end_life(&mut self) {
         self.args.env.failure_log.flush();
         self.args.lease.end();
         self.retaking = Retaking::No;
         if let Some(life) = self.life.take() {
             life.end(&self.args.routes);
-        }
-    }
-
-    fn child_ended(&mut self, myself: &ActorRef<NodeMsg>, cell: &ractor::ActorCell, failure: Option<&str>) {
-        let Some(life) = self.life.as_mut() else { return };
-        if life.depends_on(cell.get_id()) {
-            tracing::error!(failure, "the dispatcher or the inbox has ended; beginning a new life");
-            self.begin_anew(myself);
-            return;
-        }
-        let Some(partition) = life.forget(cell.get_id()) else { return };
-        if failure == Some(HANDED_OVER) {
-            return;
-        }
-        tracing::debug!(%partition, failure, "a partition's actor has ended");
-        self.args.env.failure_log.partition_lost();
-        self.args.routes.set(partition, None);
-        life.dispatcher_handle().gone(partition);
-        let node = life.node;
-        if self.restarts.allow(partition, self.args.env.clock.monotonic()) {
-            self.retake(myself, node);
-        } else {
-            tracing::error!(%partition, "released after too many failures; the next heartbeat tries again");
         }
     }
 }

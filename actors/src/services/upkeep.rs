@@ -9,6 +9,7 @@ pub(crate) use super::steps::check::check_journals;
 
 use crate::cluster::protocol::Reload;
 use crate::engine::EngineHandle;
+use crate::supervision::Role;
 use crate::write::messages::PartitionMsg;
 use crate::write::router::Router;
 use leasehold_backend::{AuditPlace, FlawKind};
@@ -85,7 +86,7 @@ impl Drop for Reloads<'_> {
     fn drop(&mut self) {
         for &partition in &self.1 {
             if let Some(peer) = self.0.peer_of(partition) {
-                tokio::spawn(async move {
+                self.0.env().tasks.spawn(Role::Request, async move {
                     if let Err(error) = peer.ask(&Reload { partition }).await {
                         tracing::warn!(%partition, %error, "the owner of a mended partition has not reloaded it");
                     }

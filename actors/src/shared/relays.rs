@@ -4,7 +4,7 @@ use super::watched::{Changes, Watched};
 use leasehold_contract::{ActorSnapshot, EngineResult, MailboxAddress};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 /// The relays of a node. Clones share them.
 #[derive(Clone, Default)]
@@ -15,7 +15,7 @@ pub(crate) struct Relay {
     pub reads: Reads,
     relays: Relays,
     address: MailboxAddress,
-    task: JoinHandle<()>,
+    task: AbortOnDropHandle<()>,
 }
 
 /// The exchange between a reader and its watchers. Clones share it.
@@ -33,7 +33,7 @@ impl Relays {
     }
 
     /// Returns the relay of an actor. Calls `start` for a reader unless one is running.
-    pub fn of(&self, address: MailboxAddress, start: impl FnOnce(Reads) -> JoinHandle<()>) -> Arc<Relay> {
+    pub fn of(&self, address: MailboxAddress, start: impl FnOnce(Reads) -> AbortOnDropHandle<()>) -> Arc<Relay> {
         let mut relays = self.lock();
         let known = relays.get(&address).and_then(Weak::upgrade);
         if let Some(relay) = known.as_ref().filter(|relay| !relay.task.is_finished()) {
@@ -51,7 +51,6 @@ impl Relays {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.task.abort();
         let mut relays = self.relays.lock();
         if relays.get(&self.address).is_some_and(|relay| relay.strong_count() == 0) {
             relays.remove(&self.address);

@@ -1,6 +1,6 @@
 //! Delivers the intents of a partition and fires its timers.
 //!
-//! These functions run in tasks beside the actor's mailbox. They decide nothing, and any of them may be cut off.
+//! These functions run in the partition's reconcilers. They decide nothing, and any of them may be cut off.
 
 use super::router::Router;
 use crate::env::store_error::engine_error;
@@ -93,7 +93,7 @@ pub(crate) async fn fire_due(
     let (mut after, mut again, mut failure) = (None, false, None);
     let mut asked = FIRST_TIMERS;
     let first_later = loop {
-        let page = match env.backend.scan_kept(home, KeptKind::Timer.into(), after.as_ref(), asked).await {
+        let page = match env.scan_kept(home, KeptKind::Timer.into(), after, asked).await {
             Ok(page) => page,
             Err(error) => {
                 (again, failure) = (true, Some(engine_error("load", env.backend.tag(), error)));

@@ -4,6 +4,7 @@
 //! to the queue, as if they had not been claimed. A repeat of the caller may find the same leases meanwhile.
 //! Their partition decides between the two, so a task is either given back or handed out.
 
+use crate::supervision::Role;
 use crate::write::dispatcher::{DispatcherHandle, WorkerKey};
 use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::write::router::Router;
@@ -188,11 +189,14 @@ pub(crate) fn give_back(router: &Router, tasks: Vec<Assignment>) {
         return;
     }
     // Without a runtime the engine has gone, and the leases lapse.
-    let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+    if tokio::runtime::Handle::try_current().is_err() {
+        return;
+    }
+    let scope = &router.env().tasks;
     for task in tasks {
         let (router, command) = (router.clone(), undelivered(router, &task.claimed));
         let execution_id = task.claimed.execution_id;
-        runtime.spawn(async move {
+        scope.spawn(Role::Request, async move {
             if let Err(error) = router.submit_command(command, false).await {
                 tracing::debug!(%execution_id, %error, "an undelivered task was not given back");
             }

@@ -79,6 +79,18 @@ pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Assignment>>) -> Vec<Assign
 /// Is told of an execution as it ended.
 pub type Watcher = oneshot::Sender<EngineResult<Arc<Execution>>>;
 
+/// The result of a reconciler's turn.
+pub enum Report {
+    /// A partition has stored so many intents.
+    Delivered(Partition, EngineResult<usize>),
+    /// A turn of upkeep has ended, with the time of the next one.
+    Tended(EngineResult<Option<TimestampMs>>),
+    /// The due timers were fired. Holds the time of the next turn, and the failure of a timer that stays.
+    Fired(Option<TimestampMs>, Option<EngineError>),
+    /// The ids of the stored quotas were read.
+    Listed(EngineResult<Vec<Uuid>>),
+}
+
 /// A message to a partition actor.
 pub enum PartitionMsg {
     /// Commands, decided in order and staged together.
@@ -165,12 +177,19 @@ pub enum PartitionMsg {
     Stuck(oneshot::Sender<Option<[(&'static str, u64); 4]>>),
     /// Requests what the partition does and waits for.
     Outlook(oneshot::Sender<Outlook>),
-    /// An outbound request to another partition has ended.
+    /// A claim's request to a limit has ended.
     Errand {
         /// Its result.
         news: Box<crate::write::limits::News>,
         /// The incarnation that started it.
         life: u64,
+    },
+    /// A reconciler has ended a turn.
+    Reconciled {
+        /// Its result.
+        report: Box<Report>,
+        /// The actor that had the turn.
+        child: ractor::ActorId,
     },
     /// The next timer may be due.
     Tick,

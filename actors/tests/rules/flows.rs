@@ -6,7 +6,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_backend::prelude::*;
 use leasehold_contract::{FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, Leases, SubmitFlowOutcome, Task, Work};
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::command::flow::{CancelFlow, CancelWait};
+use leasehold_core::command::flow::{CancelFlow, CancelFlowHeader, CancelWait};
 use leasehold_core::event::Fact;
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -191,7 +191,12 @@ async fn a_former_owner_does_not_spin_on_a_flow_that_its_successor_has_finished(
         let fixture = Fixture::with(|options| options.node_lease = lease).await;
         let spec = fan(&fixture, Fan::Out, 1);
         let cancellation_policy = CancellationPolicy::CancelAll;
-        let cancel = CancelFlow { flow_id: spec.flow_id, reason: "over".to_owned(), cancellation_policy };
+        let cancel = CancelFlowHeader {
+            flow_id: spec.flow_id,
+            reason: "over".to_owned(),
+            cancellation_policy,
+            grace_ms: 30_000,
+        };
         fixture.engine.submit_flow(spec).await.unwrap();
         fixture.engine.cancel_flow_header(cancel).await.unwrap();
         fixture.engine.shutdown().await;

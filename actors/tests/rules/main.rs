@@ -39,6 +39,7 @@ mod stats;
 mod steps;
 mod stranded;
 mod streams;
+mod supervision;
 mod upkeep;
 mod waits;
 mod work;

@@ -28,11 +28,11 @@ async fn a_panicking_partition_is_restarted_with_everything_it_had() {
 #[tokio::test]
 async fn a_partition_that_keeps_failing_is_released_and_taken_again_later() {
     let fixture = Fixture::new().await;
-    for _ in 0..11 {
+    for pause_ms in [0, 0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560] {
+        assert_eq!(fixture.engine.router().routes().get(Partition::flow(0)).is_some(), pause_ms == 0);
+        fixture.clock.advance(pause_ms);
         settle().await;
-        if let Some(handle) = fixture.engine.router().routes().get(Partition::flow(0)) {
-            handle.send(PartitionMsg::Panic).unwrap();
-        }
+        fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
         settle().await;
     }
     let error = fixture.engine.create_execution(fixture.create_args(fixture.id())).await.unwrap_err();

@@ -26,6 +26,7 @@ impl MemoryBackend {
     /// One visit to the store, before which late commits arrive.
     async fn visit<T>(&self, f: impl FnOnce(&mut Data) -> T + Send) -> T {
         self.unless_crashed().await;
+        self.faults.panic_if_due();
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.store.with(|data| {
             data.arrive(self.clock.as_ref());

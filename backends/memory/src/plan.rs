@@ -37,6 +37,8 @@ struct State {
     unloadable: Option<RecordKey>,
     chance: Option<(Rates, Arc<dyn Entropy>)>,
     crashes: VecDeque<Crash>,
+    /// The calls that pass before one panics.
+    calls_before_panic: Option<u64>,
     full: bool,
     no_room: bool,
     injected: BTreeMap<&'static str, u64>,
@@ -77,6 +79,21 @@ impl FaultPlan {
     /// Scripts a fault for the next call about nodes or ownership.
     pub fn next_ownership(&self, fault: CallFault) {
         self.with(|state| state.ownership.push_back(fault));
+    }
+
+    /// Lets so many calls of any kind pass, and makes the next one panic before it reaches the store.
+    pub fn panic_after(&self, calls: u64) {
+        self.with(|state| state.calls_before_panic = Some(calls));
+    }
+
+    pub(crate) fn panic_if_due(&self) {
+        let is_due = self.with(|state| {
+            let is_due = state.calls_before_panic == Some(0);
+            state.calls_before_panic = state.calls_before_panic.and_then(|calls| calls.checked_sub(1));
+            state.count(is_due.then_some("store_panic"));
+            is_due
+        });
+        assert!(!is_due, "an injected panic");
     }
 
     /// Refuses every batch that changes this execution, as a store does with

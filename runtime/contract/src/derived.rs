@@ -12,6 +12,7 @@ pub use crate::quota_keys::*;
 pub use crate::replays::*;
 pub use crate::schedules::*;
 pub use crate::steps::*;
+pub use crate::supervision::*;
 pub use crate::tasks::*;
 pub use crate::throughput::*;
 pub use crate::warnings::*;

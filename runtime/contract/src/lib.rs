@@ -44,6 +44,7 @@ mod schedules;
 mod stats;
 mod steps;
 mod streams;
+mod supervision;
 mod suspension;
 mod tasks;
 mod terms;

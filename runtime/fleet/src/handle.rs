@@ -65,7 +65,8 @@ async fn restarting<F: Future<Output = ()>>(
     clean_up: fn(&Pool),
 ) {
     let mut failures = Intensity::new(LOOP_FAILURES_MAX, LOOP_WINDOW);
-    while AssertUnwindSafe(run(pool.clone())).catch_unwind().await.is_err() {
+    while let Err(panic) = AssertUnwindSafe(run(pool.clone())).catch_unwind().await {
+        pool.host.fleet_failed(&pool.options, &format!("{which}: {}", crate::run::panic_message(&*panic)));
         tracing::error!(which, "a loop of a fleet has panicked");
         clean_up(&pool);
         if !failures.bears(pool.host.clock().monotonic()) {

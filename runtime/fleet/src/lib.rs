@@ -117,6 +117,9 @@ pub trait Host: Send + Sync + 'static {
     /// Classifies the error of a call.
     fn fault(&self, error: &EngineError) -> Fault;
 
+    /// Notes that a loop of a fleet has panicked, or that its handlers have done so too often.
+    fn fleet_failed(&self, _options: &FleetOptions, _cause: &str) {}
+
     /// Returns true during an outage that the host logs itself.
     fn logs_outage(&self) -> bool {
         false

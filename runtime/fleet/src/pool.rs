@@ -312,6 +312,8 @@ impl Pool {
         let mut state = self.lock();
         if !state.panics.bears(now) && state.health == FleetHealth::Claiming {
             tracing::error!(worker = %self.options.worker_instance_id, "too many panics; claiming nothing more");
+            self.host
+                .fleet_failed(&self.options, "too many handlers panicked, so it claims nothing until it is resumed");
             self.rest(&mut state, FleetHealth::Unhealthy);
         }
     }

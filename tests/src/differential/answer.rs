@@ -26,6 +26,10 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         // Its count and its cursor depend on the layout of the store.
         Ok(Reply::ReconcileIndex(checked)) => format!("flaws {:?}", checked.flaws),
         Ok(Reply::DescribeCluster(all)) => format!("{} {} {}", all.store == tag.as_str(), all.format, all.partitions),
+        // The running tasks depend on the store.
+        Ok(Reply::DescribeSupervision(tree)) => {
+            format!("{:?}", Vec::from_iter(tree.items.iter().map(|row| (&row.kind, row.restarts))))
+        }
         Ok(Reply::CreateApiKey(new) | Reply::RotateApiKey(new)) => {
             format!("{} {:?} {:?}", api_key(&new.key), new.private_lanes, new.warnings)
         }

@@ -7,6 +7,7 @@ const MAX_LINES: usize = 500;
 const WAIVER_LINES: usize = 20;
 /// Names that say nothing about what is in a module.
 const EMPTY_NAMES: [&str; 5] = ["common", "helpers", "misc", "util", "utils"];
+const BARE_SPAWNS: [&str; 5] = ["tokio::spawn", "task::spawn", "runtime.spawn(", ".spawn(async", "JoinSet"];
 const SLEEP: &str = "sleep(";
 /// Words that make a question of a doc comment.
 const QUESTIONS: [&str; 5] = ["What", "Whether", "Who", "Where", "How"];
@@ -31,7 +32,17 @@ pub fn check(path: &str, text: &str) -> Vec<Finding> {
     if ["actors/src/", "runtime/sdk/src/"].iter().any(|folder| path.starts_with(folder)) {
         findings.extend(slow_impls(text));
     }
+    if path.starts_with("actors/src/") && path != "actors/src/supervision/tasks.rs" {
+        findings.extend(bare_tasks(text));
+    }
     findings
+}
+
+/// Finds tasks that nothing would end, and whose panic nobody would notice.
+fn bare_tasks(text: &str) -> impl Iterator<Item = Finding> {
+    numbered(text)
+        .filter(|(_, line)| BARE_SPAWNS.iter().any(|spawn| line.contains(spawn)))
+        .map(|(number, _)| Finding::line(number, "a task without an owner: start it in a `supervision::Scope`"))
 }
 
 /// Finds `#[async_trait]` on an `impl`. Around the engine's types it doubles the time of a check.
@@ -113,6 +124,15 @@ fn sleeps(text: &str) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_task_of_the_engine_needs_an_owner() {
+        let found = |path, line| check(path, &format!("//! A file.\n{line}\n")).len();
+        for line in ["tokio::spawn(work);", "use tokio::task::spawn;", "Handle::current().spawn(async {});"] {
+            assert_eq!([found("actors/src/a.rs", line), found("runtime/fleet/src/a.rs", line)], [1, 0], "{line}");
+        }
+        assert_eq!(found("actors/src/a.rs", "self.tasks.spawn(Role::Scan, async {});"), 0);
+    }
 
     #[test]
     fn a_page_holds_no_style_raw_markup_or_script() {

@@ -8,6 +8,7 @@ use crate::cluster::Peer;
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::relays::{Reads, Relay};
 use crate::shared::tails::Seat;
+use crate::supervision::Role;
 use futures::{StreamExt, stream};
 use leasehold_contract::{ActorFeed, ActorSnapshot, EngineError, EngineResult, Feed, MailboxAddress, WatchActor};
 use leasehold_core::format::Format;
@@ -35,7 +36,9 @@ impl Reader {
         let error = tokio::select! {
             biased;
             () = self.engine.node.stopped.cancelled() => EngineError::StreamDisconnected { cursor: Vec::new() },
-            error = self.follow_owners() => error,
+            error = self.engine.env.tasks.catch(Role::Request, self.follow_owners()) => {
+                error.unwrap_or_else(|_| EngineError::StreamDisconnected { cursor: Vec::new() })
+            }
         };
         self.reads.latest.change(|latest| *latest = Some((u64::MAX, Err(error))));
     }
@@ -121,9 +124,9 @@ pub(crate) async fn watch_actor(engine: &EngineHandle, args: WatchActor) -> Engi
     engine.env.format.in_force().require(Format::FIVE, "watch_actor")?;
     let address = args.address()?;
     let seat = engine.env.tails.open(beside(engine, &address))?;
-    let relay = engine
-        .relays
-        .of(address.clone(), |reads| tokio::spawn(Reader { engine: engine.clone(), address, reads }.run()));
+    let relay = engine.relays.of(address.clone(), |reads| {
+        engine.env.tasks.hold(Role::Request, Reader { engine: engine.clone(), address, reads }.run())
+    });
     let watcher = Watcher { relay, _seat: seat };
     watcher.relay.reads.joins.note();
     let joined = watcher.relay.reads.joins.count();

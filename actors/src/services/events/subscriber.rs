@@ -9,6 +9,7 @@ use super::filter;
 use super::places::checked_ends;
 use crate::engine::EngineHandle;
 use crate::shared::logs::{Attending, Push, READS_MAX};
+use crate::supervision::Role;
 use futures::{StreamExt, stream};
 use leasehold_backend::{LoggedEvent, Sleep};
 use leasehold_contract::{
@@ -103,8 +104,13 @@ pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineRe
         unmarked: 0,
         checkpoint_at: None,
     };
-    tokio::spawn(subscriber.run((seat, attending)));
-    Ok(Feed::new(stream::iter([first]).chain(stream::poll_fn(move |context| queue.poll_recv(context)))))
+    let task = subscriber.engine.env.tasks.clone().hold(Role::Request, subscriber.run((seat, attending)));
+    let later = stream::poll_fn(move |context| {
+        // The feed owns the task.
+        let _task = &task;
+        queue.poll_recv(context)
+    });
+    Ok(Feed::new(stream::iter([first]).chain(later)))
 }
 
 fn disconnected(args: &Subscribe) -> EngineError {
@@ -153,11 +159,11 @@ async fn start_before(
 impl Subscriber {
     async fn run(mut self, seat: (OwnedSemaphorePermit, Attending)) {
         let (items, stopped) = (self.items.clone(), self.engine.node.stopped.clone());
+        let tasks = self.engine.env.tasks.clone();
         let refusal = tokio::select! {
             biased;
-            () = items.closed() => return,
             () = stopped.cancelled() => None,
-            refusal = self.deliver() => refusal,
+            refusal = tasks.catch(Role::Request, self.deliver()) => refusal.unwrap_or_default(),
         };
         let error = refusal.unwrap_or_else(|| disconnected(&self.args));
         drop((self, seat));

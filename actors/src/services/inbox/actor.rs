@@ -33,6 +33,7 @@
 
 use super::turns::{Item, Turns};
 use crate::env::Env;
+use crate::supervision::{Role, Task, Tasks};
 use crate::write::router::Router;
 use leasehold_backend::{Hints, InboxEntry, StoreResult};
 use leasehold_contract::EngineResult;
@@ -44,7 +45,6 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::AbortHandle;
 
 /// Entries on their way at once.
 pub const IN_FLIGHT_MAX: usize = 1024;
@@ -92,15 +92,6 @@ pub struct InboxArgs {
     pub hints: Hints,
 }
 
-/// Ends a task with its owner.
-struct Task(AbortHandle);
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
 /// The stage of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -137,7 +128,7 @@ pub struct InboxState {
     put_off: BTreeMap<i64, PutOff>,
     turns: Turns,
     alarm: Option<Task>,
-    _listener: Task,
+    tasks: Tasks,
 }
 
 impl Actor for InboxActor {
@@ -150,7 +141,8 @@ impl Actor for InboxActor {
         myself: ActorRef<Self::Msg>,
         args: Self::Arguments,
     ) -> Result<Self::State, ActorProcessingErr> {
-        let listener = listen(args.env.announcements.hints(), args.hints, myself.clone());
+        let tasks = Tasks::of(myself.get_cell(), &args.env.tree, None);
+        tasks.spawn(Role::Intake, listen(args.env.announcements.hints(), args.hints, myself.clone()));
         let mut state = InboxState {
             env: args.env,
             router: args.router,
@@ -164,7 +156,7 @@ impl Actor for InboxActor {
             put_off: BTreeMap::new(),
             turns: Turns::default(),
             alarm: None,
-            _listener: listener,
+            tasks,
         };
         // The first look comes with the partitions.
         state.rest();
@@ -183,20 +175,17 @@ impl Actor for InboxActor {
 }
 
 /// Passes hints on.
-fn listen(mut announced: Hints, mut told: Hints, actor: ActorRef<InboxMsg>) -> Task {
-    let task = tokio::spawn(async move {
-        loop {
-            tokio::select! {
-                biased;
-                () = announced.next() => {}
-                () = told.next() => {}
-            }
-            if actor.cast(InboxMsg::Hint).is_err() {
-                return;
-            }
+async fn listen(mut announced: Hints, mut told: Hints, actor: ActorRef<InboxMsg>) {
+    loop {
+        tokio::select! {
+            biased;
+            () = announced.next() => {}
+            () = told.next() => {}
         }
-    });
-    Task(task.abort_handle())
+        if actor.cast(InboxMsg::Hint).is_err() {
+            return;
+        }
+    }
 }
 
 impl InboxState {
@@ -233,20 +222,21 @@ impl InboxState {
             return;
         }
         let (sleep, myself) = (self.env.clock.sleep(self.env.options.inbox_sweep_every), self.myself.clone());
-        let task = tokio::spawn(async move {
+        let task = self.tasks.hold(Role::Intake, async move {
             sleep.await;
             if myself.cast(InboxMsg::Tick).is_err() {
                 tracing::debug!("the time to look into the inbox came after its actor had gone");
             }
         });
-        self.alarm = Some(Task(task.abort_handle()));
+        self.alarm = Some(task);
     }
 
     fn read(&mut self) {
         self.stage = Stage::Reading;
         let (env, myself, after) = (self.env.clone(), self.myself.clone(), self.after);
-        tokio::spawn(async move {
-            let page = env.backend.inbox(after, PAGE).await;
+        self.tasks.spawn(Role::Intake, async move {
+            let read = env.read(|store| async move { store.inbox(after, PAGE).await });
+            let page = env.tasks.guard(Role::Intake, Box::pin(read)).await;
             if myself.cast(InboxMsg::Page(page)).is_err() {
                 tracing::debug!("a page of the inbox came after its actor had gone");
             }
@@ -319,7 +309,7 @@ impl InboxState {
     /// Submits entries of one partition together.
     fn submit(&self, group: Vec<Item>) {
         let (router, myself) = (self.router.clone(), self.myself.clone());
-        tokio::spawn(async move {
+        self.tasks.spawn(Role::Intake, async move {
             let names: Vec<_> = group.iter().map(|(id, admit)| (admit.number(), *id)).collect();
             let commands = group.into_iter().map(|(_, admit)| (admit.into_command(), false)).collect();
             let replies = router.submit_bulk(commands).await;

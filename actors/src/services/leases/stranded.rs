@@ -5,6 +5,7 @@
 //! capability starts the search, unless a later release has created the store.
 
 use crate::engine::EngineHandle;
+use crate::supervision::Role;
 use leasehold_backend::StoreError;
 use leasehold_contract::{EngineResult, Leases, UnblockExecution};
 use leasehold_core::capability::CapabilitySet;
@@ -32,7 +33,7 @@ impl EngineHandle {
             return;
         }
         let engine = self.clone();
-        tokio::spawn(async move {
+        self.env.tasks.spawn(Role::Request, async move {
             let mut left: BTreeMap<Partition, Option<Uuid>> =
                 engine.env.options.partitions.flows().map(|index| (index, None)).collect();
             loop {
@@ -58,7 +59,8 @@ impl EngineHandle {
     async fn requeue_in(&self, partition: Partition, after: &mut Option<Uuid>) -> EngineResult<()> {
         let reason = BlockingReason::WaitingForCapableWorker;
         while self.runs() {
-            let page = self.env.read_order.heads.pass(self.env.backend.list_executions(partition, *after, PAGE)).await;
+            let read = self.env.tasks.guard(Role::Request, self.env.backend.list_executions(partition, *after, PAGE));
+            let page = self.env.read_order.heads.pass(read).await;
             if let Err(error @ StoreError::Corrupt(_)) = &page {
                 tracing::warn!(%partition, %error, "the search for blocked executions ends at a damaged record");
                 break;

@@ -6,12 +6,14 @@ mod errors;
 pub(crate) mod findings;
 pub(crate) mod kinds;
 mod metrics;
+pub(crate) mod supervision;
 mod throughput;
 
 pub(crate) use crate::cluster::describe::describe_cluster;
 pub(crate) use errors::{errors_here, list_errors};
 pub(crate) use findings::list_findings;
 pub(crate) use kinds::list_kinds;
+pub(crate) use supervision::describe_supervision;
 pub(crate) use throughput::{read_throughput, throughput_here};
 
 use crate::engine::{EngineHandle, remote_calls};

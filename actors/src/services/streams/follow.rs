@@ -4,6 +4,7 @@ use super::page::{self, Query};
 use super::tail::Tail;
 use crate::engine::EngineHandle;
 use crate::services::executions::reads::in_record;
+use crate::supervision::Role;
 use leasehold_contract::{
     EngineError, EngineResult, Feed, FollowEnd, FollowExecution, FollowFeed, FollowItem, Followed, FrameVisibility,
 };
@@ -14,7 +15,7 @@ use leasehold_core::state::PublicState;
 use leasehold_core::stream::{Closure, FrameId, StreamHead, StreamId};
 use std::collections::VecDeque;
 use std::time::Duration;
-use tokio_util::task::AbortOnDropHandle;
+use tokio::sync::oneshot;
 
 const OP: &str = "follow_execution";
 
@@ -75,10 +76,10 @@ impl Follower {
     async fn next(mut self) -> EngineResult<Option<(Followed, Self)>> {
         if self.ready.is_empty() && !self.ended {
             // A task finishes its read even if the reader stops polling, so no permit stays taken.
-            self = match AbortOnDropHandle::new(tokio::spawn(self.refill())).await {
-                Ok(refilled) => refilled?,
-                Err(error) => return Err(EngineError::bug(BugKind::Panic, error.to_string())),
-            };
+            let (port, refilled) = oneshot::channel();
+            let tasks = self.tail.engine.env.tasks.clone();
+            let _task = tasks.hold(Role::Request, async move { drop(port.send(self.refill().await)) });
+            self = refilled.await.map_err(|_| EngineError::bug(BugKind::Panic, "the reader of a stream"))??;
         }
         Ok(self.ready.pop_front().map(|item| (item, self)))
     }

@@ -4,33 +4,35 @@
 //! changes are durable it names its epoch, which is its consent.
 
 use super::parked::Parked;
+use super::phase::Phase;
 use super::state::State;
 
 impl State {
     /// Takes the handover as far as it can go.
     pub(super) fn hand_over(&mut self) {
-        if self.lost || self.handover.port.is_none() && !self.handover.is_given {
+        if self.is_lost() || self.handover.port.is_none() && self.phase != Phase::Given {
             return;
         }
         // Until it is loaded, the partition may still be taking a new epoch.
-        if self.recovered {
-            (self.recovered, self.handover.closed_life) = (false, Some(self.life));
+        if self.serves() {
+            self.phase = Phase::Leaving;
+            self.handover.is_withdrawn = true;
             self.router.routes().set(self.partition, None);
             self.dispatcher.gone(self.partition);
-            self.ready.withdrawn();
-            self.drop_requests();
+            self.scanners.ready.withdrawn();
+            self.end_life();
         }
-        if self.handover.closed_life.is_none() {
+        if !self.handover.is_withdrawn {
             return;
         }
         self.return_undecided();
-        if self.handover.closed_life == Some(self.life)
-            && self.last_staged <= self.durable
+        if self.phase == Phase::Leaving
+            && self.commit.last_staged <= self.commit.durable
             && let Some(port) = self.handover.port.take()
         {
-            self.handover.is_given = true;
+            self.phase = Phase::Given;
             // Without a giver the steward takes the partition again.
-            port.send(self.slot.epoch()).unwrap_or_default();
+            port.send(self.commit.slot.epoch()).unwrap_or_default();
             // The mailbox is worked off, and later senders get their commands back.
             drop(self.myself.drain());
         }
@@ -46,8 +48,8 @@ impl State {
                 Parked::Due(_) | Parked::Own(_) | Parked::Watch(..) | Parked::ClaimedBefore(..) => {}
             }
         }
-        submits.extend(self.isolation.take_all());
-        self.tickets.clear();
+        submits.extend(self.commit.isolation.take_all());
+        self.scanners.tickets.clear();
         if !submits.is_empty() {
             self.router.pass_on(submits);
         }

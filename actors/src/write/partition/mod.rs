@@ -6,6 +6,13 @@
 //! [`Slot`](crate::write::slot::Slot). Each answer waits until the last change it may have read is durable. The
 //! actor never awaits the store: loads, scans and commits run in other tasks and return as messages.
 //!
+//! | folder | job |
+//! |---|---|
+//! | `scanners/` | Reads the head, the queues and the timers, in tasks that end with the life |
+//! | `leases/` | Supervises workers: attempts through their leases, keyed actors through the tenure |
+//! | `reconcilers/` | Supervises the linked children that deliver intents, keep limits up and fire stored timers |
+//! | `commit/` | Decides, stages and answers |
+//!
 //! # Authority
 //!
 //! The store accepts commits only under the partition's current epoch and nonce. A command that waits for no
@@ -15,13 +22,15 @@
 //!
 //! After a failed commit, the actor discards its records and reloads under a new epoch. If a command caused
 //! the failure, the commands are retried one by one to isolate it. If the partition has another owner, the
-//! actor fails all waiting callers and stops.
+//! actor fails all waiting callers and stops. It also stops after a panic in one of its tasks, or when a reconciler
+//! has failed too often. The node then restarts it.
 
 mod commit;
 mod handover;
 mod leases;
 mod outlook;
 mod parked;
+mod phase;
 mod reconcilers;
 mod reload;
 mod scanners;
@@ -30,13 +39,15 @@ mod state;
 use crate::env::Env;
 use crate::node::lease::NodeLease;
 use crate::shared::hub::EventHub;
-use crate::write::commit_queue::{CommitListener, CommitterHandle, Settled};
+use crate::write::commit_queue::CommitterHandle;
 use crate::write::dispatcher::DispatcherHandle;
 pub use crate::write::messages::{ClaimRequest, ClaimSink, Outlook, PartitionHandle, PartitionMsg, Submit, Watcher};
 use leasehold_backend::Taken;
 use leasehold_core::ids::NodeId;
 pub use leases::claims::task;
-use ractor::{Actor, ActorProcessingErr, ActorRef};
+use phase::Start;
+pub(crate) use phase::TAKEN_BY_ANOTHER;
+use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use state::State;
 use std::sync::Arc;
 
@@ -75,23 +86,30 @@ impl Actor for PartitionActor {
         myself: ActorRef<Self::Msg>,
         args: Self::Arguments,
     ) -> Result<Self::State, ActorProcessingErr> {
-        Ok(State::new(myself, args))
-    }
-
-    async fn post_start(&self, _: ActorRef<Self::Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
-        state.begin_life();
-        Ok(())
+        let start = if args.taken.previous_owner.is_none() { Start::Empty } else { Start::Taken };
+        let mut state = State::new(myself, args);
+        state.begin_life(start);
+        Ok(state)
     }
 
     async fn handle(
         &self,
-        myself: ActorRef<Self::Msg>,
+        _: ActorRef<Self::Msg>,
         message: Self::Msg,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         state.handle(message);
-        if state.is_lost() {
-            myself.stop(Some("the partition was given up".to_owned()));
+        Ok(())
+    }
+
+    async fn handle_supervisor_evt(
+        &self,
+        _: ActorRef<Self::Msg>,
+        event: SupervisionEvent,
+        state: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        if let Some((child, cause)) = crate::supervision::ended(event) {
+            state.reconciler_ended(child, &cause);
         }
         Ok(())
     }
@@ -99,19 +117,5 @@ impl Actor for PartitionActor {
     async fn post_stop(&self, _: ActorRef<Self::Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
         state.end();
         Ok(())
-    }
-}
-
-/// Turns the end of a commit into a message.
-struct Listener {
-    actor: ActorRef<PartitionMsg>,
-    life: u64,
-}
-
-impl CommitListener for Listener {
-    fn settled(&self, commit: u64, settled: Settled) {
-        if self.actor.cast(PartitionMsg::Settled { commit, settled, life: self.life }).is_err() {
-            tracing::debug!(commit, "a commit ended after its partition's actor did");
-        }
     }
 }

@@ -7,25 +7,25 @@ use std::sync::Arc;
 
 impl State {
     pub(super) fn outlook(&mut self) -> Outlook {
-        let ids: Vec<_> = self.leases.ids().collect();
+        let ids: Vec<_> = self.leases.table.ids().collect();
         let keys: Vec<_> = ids.iter().copied().map(RecordKey::Execution).collect();
-        let is_busy = !self.recovered
+        let is_busy = !self.serves()
             || self.want(&keys)
             || !self.parked.is_empty()
-            || self.last_staged > self.durable
-            || self.outbound.running > 0
-            || self.outbound.is_pending(self.durable)
-            || self.flows.next().is_some()
-            || self.timers.is_reading();
-        let leased = |id| Some((Arc::clone(self.hot.execution(id)?), self.leases.promised_until(id)?));
-        let timers = [self.timers.next_due(), self.flows.next_due(), self.outbound.next_due()];
+            || self.commit.last_staged > self.commit.durable
+            || self.leases.admissions.running > 0
+            || self.reconcilers.is_pending(self.commit.durable)
+            || self.reconcilers.flows.next().is_some()
+            || self.scanners.timers.is_reading();
+        let leased = |id| Some((Arc::clone(self.commit.hot.execution(id)?), self.leases.table.promised_until(id)?));
+        let timers = [self.scanners.timers.next_due(), self.reconcilers.flows.next_due(), self.reconcilers.next_due()];
         Outlook {
             is_busy,
-            version: (self.life, self.last_staged),
+            version: (self.life, self.commit.last_staged),
             timer: timers.into_iter().flatten().min(),
-            alarm: self.timers.alarm(),
+            alarm: self.scanners.timers.alarm(),
             leased: ids.into_iter().filter_map(leased).collect(),
-            ready: self.ready.lanes().cloned().collect(),
+            ready: self.scanners.ready.lanes().cloned().collect(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Defines the states of work that waits for records or for a handover.
+//! Defines the states of work that waits for records.
 
 use crate::write::messages::{ClaimRequest, ClaimSink, Submit, Watcher};
 use leasehold_contract::EngineResult;
@@ -29,14 +29,4 @@ pub(crate) enum Tried {
     Decided(EngineResult<Reply>, u64),
     /// Records were missing and have been asked for.
     Missing,
-}
-
-/// The stage of a handover.
-#[derive(Default)]
-pub(super) struct Handover {
-    /// Receives the epoch.
-    pub port: Option<oneshot::Sender<u64>>,
-    /// The life that has stopped deciding. After a failed commit the next life must stop again.
-    pub closed_life: Option<u64>,
-    pub is_given: bool,
 }

@@ -13,6 +13,7 @@ mod placement;
 mod readiness;
 mod schedules;
 mod scripted;
+mod supervision;
 mod work;
 
 use crate::fixture::{Fixture, START, completion, settle};

@@ -137,8 +137,8 @@ names! {
     UpdateApiKey RotateApiKey => |args| vec![whole!(args), Label(&args.key)];
     GetApiKey RevokeApiKey => |args| vec![Label(&args.key)];
     GetRetention TrimRetention ReadRemovalHorizon ReconcileIndex ReconcileFlowCounters ReconcileSchedules CheckJournals
-    ReconcileBudgetCounters ReconcileQuotaCounters DescribeCluster ListApiKeys ListAudit CheckMailboxes
-        => |_| Vec::new();
+    ReconcileBudgetCounters ReconcileQuotaCounters DescribeCluster DescribeSupervision ListApiKeys ListAudit
+    CheckMailboxes => |_| Vec::new();
 }
 
 macro_rules! concerns {

@@ -42,7 +42,7 @@ impl Group {
             _ if words.contains(' ') => Self::Further,
             _ if ["api-key", "audit", "read-token", "whoami"].contains(&words) => Self::Access,
             _ if ["completions", "man", "profile"].contains(&words) => Self::Shell,
-            _ if words == "nodes" => Self::Operating,
+            _ if ["nodes", "supervision"].contains(&words) => Self::Operating,
             Some((_, "suspension")) => Self::Waits,
             Some((_, "budgets" | "quotas")) => Self::Limits,
             Some((_, "retention" | "workers")) | None => Self::Operating,

@@ -39,6 +39,7 @@ const LISTS: &[List] = &[
     list("errors", "items", "id"),
     list("workers", "items", "worker_instance_id"),
     list("nodes", "items", "node_id"),
+    list("supervision", "items", "kind"),
     list("audit", "items", "audit_id"),
     list("flow show", "members", "execution_id"),
     list("flow list", "flows", "flow_id"),

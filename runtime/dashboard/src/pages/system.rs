@@ -1,9 +1,10 @@
-//! Shows the server as a whole: its nodes and partitions, stuck work, and retention.
+//! Shows the server as a whole: its nodes and partitions, stuck work, retention and the supervision tree.
 
 use crate::parts::figures::figures;
 use crate::prelude::*;
 use leasehold_contract::{
-    ClusterDescription, EngineStats, GetRetention, Keep, NodeDescription, NodeState, ReadStats, RetentionSettings,
+    ClusterDescription, DescribeSupervision, EngineStats, GetRetention, Keep, NodeDescription, NodeState, ReadStats,
+    RetentionSettings, SupervisionTree,
 };
 
 pub(super) const ROUTES: &[Route] = &[Route::get("/system", |cx| Box::pin(show(cx)))];
@@ -14,10 +15,11 @@ async fn show(cx: &Cx) -> Answer {
             Denial::NamespaceRefused.error("this page shows the whole server, and you are confined to one namespace")
         );
     }
-    let (cluster, stats, retention) = futures::join!(
+    let (cluster, stats, retention, tree) = futures::join!(
         Box::pin(cx.cluster()),
         cx.engine.read_stats(ReadStats { limit: Some(1), ..ReadStats::default() }),
         Box::pin(cx.cached("system", SHARED_MS, async { cx.engine.get_retention(GetRetention::default()).await })),
+        cx.engine.describe_supervision(DescribeSupervision::default()),
     );
     let stats = stats?;
     let body = html! {
@@ -36,6 +38,10 @@ async fn show(cx: &Cx) -> Answer {
             (stuck(&stats))
             (card("Retention", html! {}, retention.as_deref().map_or_else(failed, kept)))
         }
+        (card("Supervision", html! { small { "since each node started" } }, match &tree {
+            Ok(tree) => supervised(cx, tree),
+            Err(error) => failed(error),
+        }))
     };
     Page::new(Section::System, "System", body).live().reply()
 }
@@ -135,6 +141,31 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
             @else { (table("Nodes", headings, rows)) }
         },
     )
+}
+
+fn supervised(cx: &Cx, tree: &SupervisionTree) -> Markup {
+    let rows = html! {
+        @for row in &tree.items {
+            @let (above, name) = row.kind.split_at(row.kind.rfind('/').map_or(0, |at| at + 1));
+            tr {
+                th.two.wrap scope="row" {
+                    span.faint { (above.replace('/', " › ")) } (name.replace('_', " "))
+                    @if let Some((at, cause)) = row.failed_at.zip(row.last_failure.as_ref()) {
+                        small { "Failed " (cx.ago(at.0)) ": " (cause) }
+                    }
+                }
+                td.num { (count(row.running)) }
+                td.num.toned[row.recent > 0].bad[row.recent > 0] { (count(row.restarts)) }
+            }
+        }
+    };
+    html! {
+        @if !tree.missing_nodes.is_empty() {
+            (notice(Tone::Late, html! { "The counts of " (tree.missing_nodes.join(", ")) " are missing." }))
+        }
+        (table("Supervision", &["Beneath the node", ">Running", ">Restarts"], rows))
+        (shell("leasehold supervision"))
+    }
 }
 
 fn stuck(stats: &EngineStats) -> Markup {

@@ -84,6 +84,9 @@ macro_rules! rows_of_search {
                 /// Show the nodes with their states and their partitions, as the answering node knows them.
                 call describe_cluster(DescribeCluster) -> ClusterDescription:
                     GET "/v1/cluster" [needs(Read, Server), added, cli("nodes")];
+                /// Show the supervision tree of all nodes, folded by kind, with restarts and the last failure.
+                call describe_supervision(DescribeSupervision) -> SupervisionTree:
+                    GET "/v1/supervision" [needs(Read, Server), added, cli("supervision")];
             }
             /// Subscriptions to the durable event log.
             events: Events {

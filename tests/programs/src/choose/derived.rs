@@ -25,6 +25,7 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
         2 => leasehold_contract::DescribeCluster::default().into(),
         3 => leasehold_contract::ListKinds::default().into(),
         4 => leasehold_contract::ListFindings::default().into(),
+        5 => leasehold_contract::DescribeSupervision::default().into(),
         _ => leasehold_contract::ReadStats { wait_ms: Some(1000), ..Default::default() }.into(),
     },
     |draw, id| leasehold_contract::ReadLaneDemand::new(draw.lane_of(id)).into(),

@@ -6,6 +6,7 @@ use crate::apps::keyed::kind::{Delivery, Kind, Letter};
 use crate::apps::keyed::shell::{Running, Turned};
 use crate::apps::tenure::LOOK_EVERY;
 use crate::engine::EngineHandle;
+use crate::supervision::Role;
 use leasehold_contract::EngineError;
 use leasehold_core::error::BugKind;
 use std::pin::pin;
@@ -32,22 +33,30 @@ pub(super) fn start(
     seat: OwnedSemaphorePermit,
     queue: mpsc::Receiver<Letter>,
 ) {
-    tokio::spawn(Supervisor { engine: engine.clone(), kind: kind.clone(), context, _seat: seat }.run(queue));
+    let supervisor = Supervisor { engine: engine.clone(), kind: kind.clone(), context, _seat: seat };
+    engine.env.tasks.spawn(Role::KeyedActor, supervisor.run(Letters(queue)));
+}
+
+/// The waiting messages of one key.
+struct Letters(mpsc::Receiver<Letter>);
+
+impl Drop for Letters {
+    /// The caller of an ask may find the next owner. A tell ends with this node.
+    fn drop(&mut self) {
+        self.0.close();
+        while let Ok(Letter { message, port, .. }) = self.0.try_recv() {
+            drop(port.map(|port| port.send(Ok(Delivery::Returned(message)))));
+        }
+    }
 }
 
 impl Supervisor {
     /// Runs until the key is idle, the epoch ends or the node stops.
-    async fn run(self, mut queue: mpsc::Receiver<Letter>) {
+    async fn run(self, mut letters: Letters) {
         tokio::select! {
             biased;
             () = self.engine.node.stopped.cancelled() => {}
-            () = self.serve(&mut queue) => return,
-        }
-        self.kind.retire(&self.context.key, &self.context.tenure, || false);
-        queue.close();
-        // The caller of an ask may find the next owner. A tell ends with this node.
-        while let Ok(Letter { message, port, .. }) = queue.try_recv() {
-            drop(port.map(|port| port.send(Ok(Delivery::Returned(message)))));
+            () = self.serve(&mut letters.0) => {}
         }
     }
 
@@ -135,7 +144,9 @@ impl Supervisor {
         if let Some(actor) = actor {
             actor.stop().await;
         }
-        EngineError::bug(BugKind::Panic, format!("the application's actor {kind:?} of the key {key:?} has panicked"))
+        let cause = format!("the application's actor {kind:?} of the key {key:?} has panicked");
+        self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.tenure.partition), &cause);
+        EngineError::bug(BugKind::Panic, cause)
     }
 
     /// Closes the mailbox. Returns asks to their callers, and sends tells to the next epoch in their order.

@@ -6,6 +6,7 @@
 mod failures;
 mod mailboxes;
 mod records;
+mod restarts;
 mod room;
 pub(crate) mod waits;
 mod words;
@@ -67,7 +68,7 @@ pub(crate) async fn list_findings(engine: &EngineHandle, args: ListFindings) -> 
 async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineResult<FindingPage> {
     let stats = super::read_stats(engine, ReadStats { limit: Some(1000), ..ReadStats::default() }).await?;
     let scope = Scope { engine, namespace, stats: &stats };
-    let subjects = ["Waiting work", "Mailboxes", "Failures", "Schedules", "API keys", "The store's memory"];
+    let subjects = ["Waiting work", "Mailboxes", "Failures", "Schedules", "API keys", "The store's memory", "Restarts"];
     let checks = [
         in_time(engine, waits::check(scope).boxed()),
         in_time(engine, mailboxes::check(scope).boxed()),
@@ -75,6 +76,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         in_time(engine, records::schedules(scope).boxed()),
         in_time(engine, records::keys(scope).boxed()),
         in_time(engine, room::check(scope).boxed()),
+        in_time(engine, restarts::check(scope).boxed()),
     ];
     let (mut page, mut fault) = (of_nodes(scope), None);
     for (subject, checked) in subjects.into_iter().zip(join_all(checks).await) {

@@ -5,6 +5,7 @@
 
 use super::release::{Release, answer};
 use crate::env::store_error;
+use crate::supervision::Role;
 use crate::write::partition::leases::table::MemoryRenewal;
 use crate::write::partition::parked::{Parked, Tried};
 use crate::write::partition::scanners::scans::RETRY_PAUSE;
@@ -26,8 +27,8 @@ impl State {
     /// Takes a command in. While commands go one by one, it queues behind
     /// them.
     pub(crate) fn accept(&mut self, submit: Submit) {
-        if self.isolation.is_active() {
-            self.isolation.push(submit);
+        if self.commit.isolation.is_active() {
+            self.commit.isolation.push(submit);
         } else {
             self.begin(submit);
         }
@@ -37,17 +38,17 @@ impl State {
     fn begin(&mut self, submit: Submit) {
         if submit.minted {
             for key in submit.command.minted() {
-                self.hot.absent(key);
+                self.commit.hot.absent(key);
             }
         }
         if let Subject::Execution(id) = submit.command.subject()
-            && self.hot.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
+            && self.commit.hot.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
         {
             // It would carry a mark of them.
-            self.hot.absent(WaitKey::Waits(id.uuid()).into());
+            self.commit.hot.absent(WaitKey::Waits(id.uuid()).into());
         }
-        let crowded = self.crowded_commit.is_some() && !matches!(submit.command, Command::RenewLease(_));
-        if !self.recovered || crowded || self.want(&submit.command.keys()) {
+        let crowded = self.commit.crowded.is_some() && !matches!(submit.command, Command::RenewLease(_));
+        if !self.serves() || crowded || self.want(&submit.command.keys()) {
             self.parked.push_back(Parked::Command(Box::new(submit)));
         } else {
             self.decide_and_hold(submit);
@@ -58,9 +59,9 @@ impl State {
     pub(crate) fn want(&mut self, keys: &[RecordKey]) -> bool {
         let mut missing = false;
         for key in keys {
-            if !self.hot.knows(key) {
+            if !self.commit.hot.knows(key) {
                 missing = true;
-                self.loads.want(key);
+                self.scanners.loads.want(key);
             }
         }
         missing
@@ -73,7 +74,7 @@ impl State {
                 Need::Record(key) => {
                     self.want(&[key]);
                 }
-                Need::Blob(key) => self.loads.want_blob(key),
+                Need::Blob(key) => self.scanners.loads.want_blob(key),
             }
         }
     }
@@ -81,22 +82,22 @@ impl State {
     /// Starts a load of everything wanted, unless one is under way: what is
     /// wanted meanwhile goes out together afterwards.
     pub(crate) fn load_wanted(&mut self) {
-        if !self.recovered || self.lost {
+        if !self.serves() {
             return;
         }
-        let Some((keys, blobs)) = self.loads.begin() else { return };
+        let Some((keys, blobs)) = self.scanners.loads.begin() else { return };
         let (myself, life, wanted) = (self.myself.clone(), self.life, Wanted::new(self.partition, keys, blobs));
         let done = Box::new(move |Wanted { partition, keys, blobs, .. }: Wanted, result: StoreResult<Loaded>| {
             if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
                 tracing::debug!(%partition, "a load ended after its partition's actor did");
             }
         });
-        if !self.loads.must_pause() {
+        if !self.scanners.loads.must_pause() {
             return self.env.load(wanted, done);
         }
         // Claims and steps of flows ask again at once, and a store that is down may refuse at once.
         let (env, pause) = (self.env.clone(), self.env.clock.sleep(RETRY_PAUSE));
-        tokio::spawn(async move {
+        self.tasks.spawn(Role::Scan, async move {
             pause.await;
             env.load(wanted, done);
         });
@@ -107,22 +108,22 @@ impl State {
         if life != self.life {
             return;
         }
-        self.loads.end(result.is_ok());
+        self.scanners.loads.end(result.is_ok());
         match result {
             Ok(loaded) => {
                 for (key, record) in keys.into_iter().zip(loaded.records) {
-                    self.hot.loaded(key.clone(), record);
+                    self.commit.hot.loaded(key.clone(), record);
                     self.note_lane(&key);
                 }
                 for (key, blob) in blobs.into_iter().zip(loaded.blobs) {
-                    self.hot.loaded_blob(key, blob);
+                    self.commit.hot.loaded_blob(key, blob);
                 }
-                self.flows.loaded();
+                self.reconcilers.flows.loaded();
                 self.run_parked();
             }
             Err(error) => {
                 self.env.store_health.note(&error);
-                self.rebasing.stall(true);
+                self.scanners.rebasing.stall(true);
                 let error = store_error::engine_error("load", self.env.backend.tag(), error);
                 self.fail_parked(&error);
             }
@@ -132,7 +133,7 @@ impl State {
     /// Runs what was parked, in order; what still misses something is parked
     /// again.
     pub(crate) fn run_parked(&mut self) {
-        self.loads.end_walks();
+        self.scanners.loads.end_walks();
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) => self.begin(*submit),
@@ -146,17 +147,17 @@ impl State {
     }
 
     fn fail_parked(&mut self, error: &EngineError) {
-        self.loads.end_walks();
+        self.scanners.loads.end_walks();
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) => answer(*submit, Err(error.clone())),
                 Parked::Claim(_, sink, candidates) => {
-                    self.ready.unreserve(&candidates, &self.hot);
+                    self.scanners.ready.unreserve(&candidates, &self.commit.hot);
                     sink(Err(error.clone()));
                 }
                 Parked::Due(ids) => {
                     for id in ids {
-                        self.timers.end_settling(id);
+                        self.scanners.timers.end_settling(id);
                     }
                 }
                 // Tried again as soon as anything can be loaded.
@@ -165,10 +166,10 @@ impl State {
                 Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
             }
         }
-        self.flows.loaded();
+        self.reconcilers.flows.loaded();
         // The command that goes alone was among them, if it was waiting for
         // its records; the next one must not wait for it.
-        self.isolation.answered(None);
+        self.commit.isolation.answered(None);
     }
 
     /// Decides a command whose records are at hand.
@@ -200,23 +201,23 @@ impl State {
         };
         self.alone_decided(commit);
         // Without the node's lease, another owner may have changed what is in memory.
-        let uncertain = commit <= self.durable && !self.node_lease.holds();
+        let uncertain = commit <= self.commit.durable && !self.node_lease.holds();
         self.hold(submit, if uncertain { Err(self.unavailable()) } else { outcome }, commit);
     }
 
     /// The command that goes alone is decided; the next one goes after its
     /// commit.
     fn alone_decided(&mut self, commit: u64) {
-        self.isolation.answered((commit > self.durable).then_some(commit));
+        self.commit.isolation.answered((commit > self.commit.durable).then_some(commit));
     }
 
     /// Lets an answer wait for its commit.
     fn hold(&mut self, submit: Submit, outcome: EngineResult<Reply>, commit: u64) {
-        self.ledger.answer(&submit, outcome.as_ref(), (commit > self.durable).then_some(commit));
-        if commit <= self.durable {
+        self.commit.ledger.answer(&submit, outcome.as_ref(), (commit > self.commit.durable).then_some(commit));
+        if commit <= self.commit.durable {
             answer(submit, outcome);
         } else {
-            self.waiting.add(commit, Release::Answer { submit: Box::new(submit), outcome });
+            self.commit.waiting.add(commit, Release::Answer { submit: Box::new(submit), outcome });
         }
     }
 
@@ -238,8 +239,9 @@ impl State {
         let (changes, outcome, touched) = match self.verdict(command, now, random) {
             Ok(Verdict::Decided(decision)) => {
                 #[cfg(any(test, feature = "chaos"))]
-                self.env
-                    .sight(|| crate::env::observer::Sighting::Decided(self.node, self.partition, self.slot.epoch()));
+                self.env.sight(|| {
+                    crate::env::observer::Sighting::Decided(self.node, self.partition, self.commit.slot.epoch())
+                });
                 #[cfg(any(test, feature = "chaos"))]
                 if let Some(audit) = &self.env.auditor {
                     audit(command, &decision, now);
@@ -253,13 +255,13 @@ impl State {
             }
             Err(_) => {
                 tracing::error!(partition = %self.partition, op = command.name(), "a rule panicked");
-                return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.durable);
+                return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.commit.durable);
             }
         };
-        if let Err(full) = self.outbound.outbox.check_room(command, &changes) {
-            return Tried::Decided(Err(full), self.durable);
+        if let Err(full) = self.reconcilers.outbox.check_room(command, &changes) {
+            return Tried::Decided(Err(full), self.commit.durable);
         }
-        let mut commit = self.hot.staged_in(&touched);
+        let mut commit = self.commit.hot.staged_in(&touched);
         if !changes.is_empty() {
             commit = commit.max(self.stage(changes, now));
         }
@@ -279,19 +281,19 @@ impl State {
     /// Runs the command's rule on the cached records, catching a panic.
     fn verdict(&self, command: &Command, now: TimestampMs, random: f64) -> std::thread::Result<Verdict> {
         let promised_until = match command.subject() {
-            Subject::Execution(id) => self.leases.promised_until(id.uuid()),
+            Subject::Execution(id) => self.leases.table.promised_until(id.uuid()),
             Subject::Flow(_) | Subject::Partition(_) => None,
         };
         let context = Context { now, random, promised_until };
         let format = self.env.format.in_force();
-        let (hot, limits) = (&self.hot, self.env.options.step_limits);
+        let (hot, limits) = (&self.commit.hot, self.env.options.step_limits);
         std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_in(format, command, hot, &context, limits)))
     }
 
     /// Loads what a decision misses, and keeps what it came across meanwhile.
     fn walk_on(&mut self, needs: Vec<Need>) {
         self.want_all(needs);
-        self.loads.begin_walk();
+        self.scanners.loads.begin_walk();
     }
 
     /// Carries out a command of the partition's own, whose answer nobody
@@ -311,7 +313,7 @@ impl State {
 
     /// Makes the partition's first token key where none was ever installed.
     fn ensure_key(&mut self) {
-        if !matches!(self.hot.find(&WaitKey::Keyring.into()), Some(None)) {
+        if !matches!(self.commit.hot.find(&WaitKey::Keyring.into()), Some(None)) {
             return;
         }
         if let Some(seed) = self.env.options.waitpoint_key.seed(self.partition.index, self.env.entropy.as_ref()) {
@@ -326,7 +328,7 @@ impl State {
         let Command::RenewLease(args) = command else { return None };
         let fence = args.fence.shape().ok().flatten()?;
         let id = args.execution_id.uuid();
-        let execution = self.hot.execution(id)?;
+        let execution = self.commit.hot.execution(id)?;
         let same = execution.id == args.execution_id && execution.current_attempt_index() == args.attempt_index;
         if !same || !self.node_lease.holds() {
             return None;
@@ -335,10 +337,10 @@ impl State {
         if !self.rebase_for(command, &moment) {
             return None;
         }
-        match self.leases.renew(id, &fence, args.lease_ttl_ms, moment.now) {
+        match self.leases.table.renew(id, &fence, args.lease_ttl_ms, moment.now) {
             MemoryRenewal::Promised(expires_at) => Some((
                 Reply::RenewLease(Renewed { expires_at, lease_epoch: fence.lease_epoch }),
-                self.leases.get(id)?.stored_in,
+                self.leases.table.get(id)?.stored_in,
             )),
             MemoryRenewal::MustCommit => None,
         }
@@ -354,8 +356,8 @@ impl State {
 
     /// Lets the next of the commands that go alone begin.
     pub(crate) fn run_alone(&mut self) {
-        while self.recovered
-            && let Some(submit) = self.isolation.begin_next()
+        while self.serves()
+            && let Some(submit) = self.commit.isolation.begin_next()
         {
             self.begin(submit);
         }
@@ -364,18 +366,18 @@ impl State {
     /// Tells when an execution has ended; at once if it has.
     pub(crate) fn watch(&mut self, id: Uuid, port: Watcher) {
         let key = RecordKey::Execution(id);
-        if !self.recovered || self.want(std::slice::from_ref(&key)) {
+        if !self.serves() || self.want(std::slice::from_ref(&key)) {
             self.parked.push_back(Parked::Watch(id, port));
             return;
         }
-        let staged_in = self.hot.staged_in(std::slice::from_ref(&key));
-        match self.hot.find(&key).flatten().as_ref().and_then(Record::as_execution) {
+        let staged_in = self.commit.hot.staged_in(std::slice::from_ref(&key));
+        match self.commit.hot.find(&key).flatten().as_ref().and_then(Record::as_execution) {
             None => drop(port.send(Err(EngineError::execution_not_found()))),
-            Some(execution) if execution.vector().is_terminal() && staged_in <= self.durable => {
+            Some(execution) if execution.vector().is_terminal() && staged_in <= self.commit.durable => {
                 drop(port.send(Ok(Arc::clone(execution))));
             }
             Some(_) => {
-                let ports = self.watchers.entry(id).or_default();
+                let ports = self.commit.watchers.entry(id).or_default();
                 ports.retain(|port| !port.is_closed());
                 ports.push(port);
             }

@@ -29,21 +29,21 @@ enum One {
 impl State {
     /// The dispatcher has found a worker for what is ready.
     pub(crate) fn claim_as_asked(&mut self, request: Box<ClaimRequest>, sink: ClaimSink) {
-        self.ready.took(&request);
+        self.scanners.ready.took(&request);
         self.claim(request, sink);
     }
 
     /// A worker wants work.
     fn claim(&mut self, request: Box<ClaimRequest>, sink: ClaimSink) {
-        if self.lost {
+        if self.is_lost() {
             sink(Err(self.unavailable()));
             return;
         }
-        if !self.recovered || self.awaits_scan(&request) {
+        if !self.serves() || self.awaits_scan(&request) {
             self.parked.push_back(Parked::Claim(request, sink, Vec::new()));
             return;
         }
-        let candidates = self.ready.candidates(&request);
+        let candidates = self.scanners.ready.candidates(&request);
         if candidates.is_empty() {
             self.deliver(sink, Vec::new(), &request);
             return;
@@ -56,9 +56,9 @@ impl State {
     /// Which executions a request has claimed and still holds. Before the
     /// leases are loaded nobody knows.
     pub(crate) fn claimed_before(&mut self, request: RequestId, port: oneshot::Sender<Vec<Uuid>>) {
-        if self.recovered {
+        if self.serves() {
             // Whoever asked may have gone.
-            port.send(self.leases.of_request(request)).unwrap_or_default();
+            port.send(self.leases.table.of_request(request)).unwrap_or_default();
         } else {
             self.parked.push_back(Parked::ClaimedBefore(request, port));
         }
@@ -67,7 +67,7 @@ impl State {
     /// Leases candidates whose records and payloads are here; waits for the
     /// others.
     pub(crate) fn claim_candidates(&mut self, mut request: Box<ClaimRequest>, sink: ClaimSink, candidates: Vec<Uuid>) {
-        if candidates.is_empty() || !self.recovered {
+        if candidates.is_empty() || !self.serves() {
             // Parked before the partition was loaded: choose now.
             self.claim(request, sink);
             return;
@@ -77,17 +77,17 @@ impl State {
             missing |= self.want_candidate(*id);
         }
         if missing {
-            self.ready.reserve(&candidates, &self.hot);
+            self.scanners.ready.reserve(&candidates, &self.commit.hot);
             self.parked.push_back(Parked::Claim(request, sink, candidates));
             return;
         }
         let unruled = self.unruled(&candidates);
         if !unruled.is_empty() {
-            self.ready.reserve(&candidates, &self.hot);
+            self.scanners.ready.reserve(&candidates, &self.commit.hot);
             return self.ask_limits(unruled, (request, sink, candidates));
         }
         request.place = None;
-        self.ready.unreserve(&candidates, &self.hot);
+        self.scanners.ready.unreserve(&candidates, &self.commit.hot);
         let mut tasks = Vec::with_capacity(candidates.len());
         let (mut commit, mut later) = (0, Vec::new());
         for &id in &candidates {
@@ -100,22 +100,22 @@ impl State {
             }
         }
         if tasks.is_empty() && !later.is_empty() {
-            self.ready.reserve(&later, &self.hot);
+            self.scanners.ready.reserve(&later, &self.commit.hot);
             self.parked.push_back(Parked::Claim(request, sink, later));
             return;
         }
         // What is missing for the others is on its way; the next claim finds
         // it.
-        self.ready.mark_dirty(&later, &self.hot);
+        self.scanners.ready.mark_dirty(&later, &self.commit.hot);
         self.read_ahead(&candidates);
         self.hand_out(request, sink, tasks, commit);
     }
 
     fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> One {
-        if self.ready.is_in_closed_lane(id, &self.hot) {
+        if self.scanners.ready.is_in_closed_lane(id, &self.commit.hot) {
             return One::Decided(None, 0);
         }
-        let Some(payload) = self.hot.payload(id).cloned() else {
+        let Some(payload) = self.commit.hot.payload(id).cloned() else {
             tracing::error!(execution = %id, "the payload of a ready execution is missing");
             self.drop_from_windows(id);
             return One::Decided(None, 0);
@@ -138,17 +138,17 @@ impl State {
         };
         match outcome {
             Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) => {
-                let task = self.hot.execution(id).and_then(|execution| {
+                let task = self.commit.hot.execution(id).and_then(|execution| {
                     // A method must not run without its state, so the lease is left to lapse.
-                    let actor = ActorTask::of(execution, &self.hot)
+                    let actor = ActorTask::of(execution, &self.commit.hot)
                         .inspect_err(
                             |error| tracing::error!(execution = %id, %error, "a claimed message is unreadable"),
                         )
                         .ok()?;
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
-                    let suspension = has_waited.then(|| last_suspension::cached(&self.hot, execution)).flatten();
+                    let suspension = has_waited.then(|| last_suspension::cached(&self.commit.hot, execution)).flatten();
                     let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
-                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.hot));
+                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.commit.hot));
                     let task = Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution)));
                     Some(Box::new(task.with_actor(actor).with_fair(execution.is_fair())))
                 });
@@ -165,18 +165,18 @@ impl State {
 
     /// Takes an execution that is not what its window says out of it.
     fn drop_from_windows(&mut self, id: Uuid) {
-        self.ready.remove(id, self.slot.commit());
+        self.scanners.ready.remove(id, self.commit.slot.commit());
         // If it is claimable after all, it goes back where it belongs.
-        if let Some(execution) = self.hot.execution(id).cloned() {
+        if let Some(execution) = self.commit.hot.execution(id).cloned() {
             tracing::debug!(execution = %execution.id, queue = queue(&execution).name(), "a window named a wrong candidate");
         }
     }
 
     fn hand_out(&mut self, request: Box<ClaimRequest>, sink: ClaimSink, tasks: Vec<Assignment>, commit: u64) {
-        if commit <= self.durable {
+        if commit <= self.commit.durable {
             self.deliver(sink, tasks, &request);
         } else {
-            self.waiting.add(commit, Release::Tasks { sink, tasks, request });
+            self.commit.waiting.add(commit, Release::Tasks { sink, tasks, request });
         }
     }
 

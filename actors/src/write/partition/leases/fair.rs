@@ -26,7 +26,7 @@ pub(crate) async fn read_presents(env: &Env, dispatcher: &DispatcherHandle, part
         }
         let mut after = None;
         for _ in 0..PRIORITIES_MAX {
-            let page = env.read_order.queues.pass(env.backend.scan_ready(partition, group, after, 1)).await;
+            let page = env.read_order.queues.pass(env.scan_ready(partition, Arc::new(group.clone()), after, 1)).await;
             let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "a fair queue was not read"));
             let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
             if let Some(round) = first.round().filter(|_| !first.is_aged()) {
@@ -54,13 +54,13 @@ fn is_unclaimed(execution: &Execution, events: &[LogEntry]) -> bool {
 impl State {
     /// Takes in the settings of a lane.
     pub(crate) fn note_shares(&mut self, shares: Arc<LaneShares>) {
-        self.ready.set_fair(&shares.lane_id, !shares.fairness.is_off);
+        self.scanners.ready.set_fair(&shares.lane_id, !shares.fairness.is_off);
         self.dispatcher.rounds(self.partition, |rounds| rounds.configure(shares));
     }
 
     /// Returns true if an execution's lane is fair. The first fair key makes it so, here at once and then everywhere.
     fn is_fair(&mut self, execution: &Execution) -> bool {
-        let known = self.ready.is_fair(&execution.lane_id);
+        let known = self.scanners.ready.is_fair(&execution.lane_id);
         if known.is_none() && execution.has_fair_key() {
             let (lane_id, fairness) = (execution.lane_id.clone(), Fairness::default());
             self.env.workers.saw_fair_key(&lane_id);
@@ -109,13 +109,13 @@ impl State {
         let has_woken = old.is_some_and(|old| old.gate().waits_for.is_some());
         let is_late = has_woken && own.is_some_and(|round| rounds.has_passed(new, round));
         own.filter(|_| !is_late).unwrap_or_else(|| {
-            let round = FairRound { number: 0, priority: new.priority, epoch: self.loaded_epoch, is_late };
+            let round = FairRound { number: 0, priority: new.priority, epoch: self.commit.loaded_epoch, is_late };
             FairRound { number: rounds.take(new, round, now), ..round }
         })
     }
 
     fn count_rounds(&self, rounds: &mut Rounds<'_>, before: Option<(&Execution, FairRound)>, new: &Execution) {
-        let is_counted = |round: &FairRound| round.epoch == self.loaded_epoch;
+        let is_counted = |round: &FairRound| round.epoch == self.commit.loaded_epoch;
         if let Some(round) = waiting_round(new).filter(is_counted) {
             rounds.enter(new, round);
         }

@@ -14,8 +14,8 @@ impl State {
     /// Takes over the state of a lane whose record has entered the cache. Ignores other keys.
     pub(crate) fn note_lane(&mut self, key: &RecordKey) {
         let RecordKey::Lane(id) = key else { return };
-        let Some(Some(Record::Lane(lane))) = self.hot.find(key) else { return };
-        if self.ready.set_lane(id, lane.state.hands_out()) {
+        let Some(Some(Record::Lane(lane))) = self.commit.hot.find(key) else { return };
+        if self.scanners.ready.set_lane(id, lane.state.hands_out()) {
             self.env.workers.orders.notify_one();
         }
     }

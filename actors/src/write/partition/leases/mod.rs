@@ -1,9 +1,51 @@
 //! Hands work to workers, and keeps the leases and the tenure under which they run.
 
-pub(super) mod admission;
+mod admission;
 pub(super) mod claims;
 pub(super) mod fair;
-pub(super) mod full_keys;
-pub(super) mod lanes;
+mod full_keys;
+mod lanes;
 pub(super) mod table;
-pub(super) mod tenure;
+mod tenure;
+
+use crate::apps::tenure::Issued;
+use crate::env::Env;
+use crate::supervision::{Presence, Role};
+use crate::write::messages::{ClaimRequest, ClaimSink};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use table::LeaseTable;
+use uuid::Uuid;
+
+/// The workers of a partition. None is linked to it, because their work outlasts a move.
+pub(super) struct Leases {
+    pub table: LeaseTable,
+    attempts: Presence,
+    /// Is issued at the first request.
+    pub tenure: Option<Issued>,
+    pub admissions: Admissions,
+}
+
+/// The claims of one life that ask limits.
+#[derive(Default)]
+pub(super) struct Admissions {
+    /// The number of tasks whose news has not come.
+    pub running: usize,
+    /// Claims that wait for rulings, with their candidates.
+    pub claims: BTreeMap<u64, (Box<ClaimRequest>, ClaimSink, Vec<Uuid>)>,
+    claims_begun: u64,
+    /// Admitted candidates with their tickets, and the monotonic time until which each counts.
+    passes: BTreeMap<Uuid, (Option<u64>, Duration)>,
+}
+
+impl Leases {
+    pub fn new(env: &Env) -> Self {
+        let attempts = env.tree.enter(Role::Attempt, 0);
+        Self { table: LeaseTable::default(), attempts, tenure: None, admissions: Admissions::default() }
+    }
+
+    /// Shows the number of live leases in the tree.
+    pub fn count_attempts(&mut self) {
+        self.attempts.set(self.table.count() as u64);
+    }
+}

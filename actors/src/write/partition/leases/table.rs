@@ -52,6 +52,11 @@ pub enum MemoryRenewal {
 }
 
 impl LeaseTable {
+    /// Returns the number of live leases.
+    pub fn count(&self) -> usize {
+        self.entries.len()
+    }
+
     /// Follows a staged change of an execution.
     pub fn follow(&mut self, execution: &Execution) {
         let id = execution.id.uuid();

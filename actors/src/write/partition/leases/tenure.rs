@@ -6,22 +6,30 @@ use tokio::sync::oneshot;
 
 impl State {
     fn is_in_office(&self) -> bool {
-        self.recovered && !self.lost && self.handover.port.is_none() && !self.handover.is_given
+        self.serves() && self.handover.port.is_none()
     }
 
     /// Sends the present tenure. Drops the port if there is none.
     pub(crate) fn issue_tenure(&mut self, port: oneshot::Sender<Tenure>) {
         self.review_tenure();
         if self.is_in_office() {
-            let issued = self.tenure.get_or_insert_with(|| Issued::new(self.slot.epoch(), self.node_lease.clone()));
+            let issued = self
+                .leases
+                .tenure
+                .get_or_insert_with(|| Issued::new(self.partition, self.commit.slot.epoch(), self.node_lease.clone()));
             drop(port.send(issued.tenure.clone()));
         }
     }
 
     /// Ends the tenure if the partition leaves, reloads or has a new epoch.
     pub(crate) fn review_tenure(&mut self) {
-        if self.tenure.as_ref().is_some_and(|issued| !self.is_in_office() || issued.tenure.epoch != self.slot.epoch()) {
-            self.tenure = None;
+        if self
+            .leases
+            .tenure
+            .as_ref()
+            .is_some_and(|issued| !self.is_in_office() || issued.tenure.epoch != self.commit.slot.epoch())
+        {
+            self.leases.tenure = None;
         }
     }
 }

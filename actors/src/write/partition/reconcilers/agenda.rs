@@ -2,6 +2,7 @@
 //!
 //! The records stay in the store. At that time a turn scans them, and reports the next time.
 
+use leasehold_core::record::AT_ONCE;
 use leasehold_core::time::TimestampMs;
 use std::collections::VecDeque;
 
@@ -47,6 +48,11 @@ impl Agenda {
         let until = Some(until()).filter(|until| at <= *until)?;
         (self.first, self.in_turn) = (None, true);
         Some(until)
+    }
+
+    /// Makes a turn that is under way due again.
+    pub fn abandon(&mut self) {
+        self.end_turn(self.in_turn.then_some(AT_ONCE));
     }
 
     pub fn end_turn(&mut self, next: Option<TimestampMs>) {

@@ -1,9 +1,149 @@
 //! Carries out what commits leave to do: intents, the alarms of limits, stored timers and the rest of flows.
+//!
+//! The first three each have a linked child, which starts with its first turn and is kept for that life. The partition
+//! keeps the outbox and the agendas, so a child that fails loses nothing. Steps of flows are plain decisions.
 
-pub(super) mod agenda;
+mod agenda;
 pub(super) mod flows;
 pub(super) mod flows_left;
-pub(super) mod generated_keys;
-pub(super) mod outbound;
-pub(super) mod outbox;
-pub(super) mod retention;
+mod generated_keys;
+mod outbox;
+mod retention;
+mod turns;
+
+use crate::env::Env;
+use crate::supervision::{Child, Role};
+use crate::write::deferred;
+use agenda::Agenda;
+use flows_left::FlowsLeft;
+use generated_keys::GeneratedKeys;
+use leasehold_backend::Taken;
+use leasehold_core::decision::ChangeSet;
+use leasehold_core::record::limits::Alarm;
+use leasehold_core::record::{Intent, Kinded, Record, Timer};
+use leasehold_core::time::TimestampMs;
+use outbox::Outbox;
+use ractor::{ActorCell, ActorId};
+use retention::Unreported;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// A kind of reconciler.
+#[derive(Clone, Copy)]
+enum Kind {
+    Delivery,
+    Upkeep,
+    Timers,
+}
+
+impl Kind {
+    /// In the order in which they stop.
+    const ALL: [Self; 3] = [Self::Delivery, Self::Upkeep, Self::Timers];
+
+    const fn role(self) -> Role {
+        match self {
+            Self::Delivery => Role::Delivery,
+            Self::Upkeep => Role::Upkeep,
+            Self::Timers => Role::Timers,
+        }
+    }
+}
+
+struct Reconciler {
+    child: Child,
+    /// The number of turns whose report has not come.
+    turns: usize,
+}
+
+/// The children of a partition, and the work that is left for them.
+pub(super) struct Reconcilers {
+    children: [Reconciler; Kind::ALL.len()],
+    /// Held while any request to a partition is under way.
+    busy: Option<watch::Receiver<()>>,
+    /// The monotonic time of the last warning.
+    warned_at: Option<Duration>,
+    pub outbox: Outbox,
+    /// The commit that deletes the last delivered intent.
+    cleared_in: u64,
+    /// The alarms of limits.
+    alarms: Agenda,
+    /// The stored timers.
+    timers: Agenda,
+    /// Delays inherited timers after a life that ended in their turn. One of them may have failed its commit.
+    timers_rest_until: Option<TimestampMs>,
+    pub flows: FlowsLeft,
+    pub generated_keys: GeneratedKeys,
+    pub unreported: Unreported,
+}
+
+impl Reconcilers {
+    pub fn new(env: &Env, taken: &Taken, supervisor: &ActorCell) -> Self {
+        let child = |kind: Kind| Child::new(kind.role(), supervisor.clone(), &env.tree, Some(taken.partition));
+        Self {
+            children: Kind::ALL.map(|kind| Reconciler { child: child(kind), turns: 0 }),
+            busy: None,
+            warned_at: None,
+            outbox: Outbox::default(),
+            cleared_in: 0,
+            alarms: Agenda::default(),
+            timers: Agenda::default(),
+            timers_rest_until: None,
+            flows: FlowsLeft::default(),
+            generated_keys: GeneratedKeys::default(),
+            unreported: Unreported::new(env, taken.partition, taken.previous_owner.is_some()),
+        }
+    }
+
+    /// Finds a running child. A former one may still have a report or an event in the mailbox.
+    fn find(&mut self, id: ActorId) -> Option<(Kind, &mut Reconciler)> {
+        Kind::ALL.into_iter().zip(&mut self.children).find(|(_, one)| one.child.is(id))
+    }
+
+    /// Stops the children, and forgets their work. The next life finds it in the store.
+    pub fn end_life(&mut self, now: TimestampMs) {
+        for reconciler in &mut self.children {
+            reconciler.child.stop();
+            reconciler.turns = 0;
+        }
+        if self.timers.is_in_turn() {
+            self.timers_rest_until = Some(now.plus(deferred::RETRY_MS));
+        }
+        self.outbox = self.outbox.successor();
+        self.cleared_in = 0;
+        self.alarms = Agenda::default();
+        self.timers = Agenda::default();
+    }
+
+    /// Takes in the intents, the first timer and the first alarm that recovery found.
+    pub fn inherit(&mut self, records: Vec<Record>) {
+        for record in records {
+            self.alarms.note(Alarm::within(&record).map(|alarm| alarm.at));
+            self.timers.note(Timer::within(&record).and_then(|timer| Some(timer.at).max(self.timers_rest_until)));
+            if let Some(intent) = record.named::<Intent>() {
+                self.outbox.inherit(intent);
+            }
+        }
+    }
+
+    /// Follows staged changes.
+    pub fn staged(&mut self, set: &ChangeSet, commit: u64) {
+        self.outbox.staged(commit);
+        let written = set.changes.iter().filter_map(|change| change.new.as_ref());
+        self.alarms.stage(written.clone().filter_map(Alarm::within).map(|alarm| alarm.at), commit);
+        self.timers.stage(written.filter_map(Timer::within).map(|timer| timer.at), commit);
+    }
+
+    /// Returns true while a commit or a turn is outstanding.
+    pub fn is_pending(&self, durable: u64) -> bool {
+        self.children.iter().any(|one| one.turns > 0)
+            || !self.outbox.is_empty()
+            || self.alarms.has_staged()
+            || self.timers.has_staged()
+            || self.cleared_in > durable
+    }
+
+    /// Returns the time of the next turn of alarms or timers.
+    pub fn next_due(&self) -> Option<TimestampMs> {
+        self.alarms.next_due().into_iter().chain(self.timers.next_due()).min()
+    }
+}

@@ -168,6 +168,11 @@ impl Outbox {
         can_wait
     }
 
+    /// Makes all deliveries that are under way due again.
+    pub fn abandon(&mut self) {
+        self.sending.clear();
+    }
+
     /// Returns true if the next [`Self::pack`] deletes an intent.
     pub fn has_delivered(&self) -> bool {
         !self.delivered.is_empty()

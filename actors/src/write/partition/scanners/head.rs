@@ -1,25 +1,21 @@
 //! Reads the head of a partition: its leases, ready groups, first timers, intents and unfinished flows.
 //!
-//! On a store with [`JointReads`], many partitions get their epochs and their first pages in one call. The remaining
+//! On a store with joint reads, many partitions get their epochs and their first pages in one call. The remaining
 //! pages are read under the gate of heads, all lists at once. A page is kept when another read fails. That is safe,
 //! because nothing writes to a partition between its new epoch and the end of its load.
 
-use crate::env::Env;
 use crate::env::store_error::may_pass;
+use crate::env::{Env, joint};
 use crate::write::messages::Recovered;
+use crate::write::partition::phase::TAKEN_BY_ANOTHER;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use leasehold_backend::{
-    Backend, DueEntry, HeadLimits, JointReads, PAGE_MAX, ReadyGroup, StoreError, StoreResult, Taken,
-};
+use leasehold_backend::{DueEntry, HeadLimits, PAGE_MAX, ReadyGroup, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::record::{Execution, KeptKind, LaneShares, Record};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
-
-/// Ends the read of a partition that this node no longer owns.
-pub(crate) const TAKEN_BY_ANOTHER: &str = "the partition has another owner";
 
 /// The length of a page of records in a joint read.
 const JOINT_PAGE: usize = 256;
@@ -132,8 +128,8 @@ impl Head {
 
     /// Reads what is missing. After a failure, another call goes on from there.
     pub(crate) async fn read(&mut self, env: &Env, hurry: &CancellationToken) -> StoreResult<()> {
-        if let Some(store) = env.backend.joint_reads() {
-            self.read_jointly(env, store, hurry).await?;
+        if env.backend.joint_reads().is_some() {
+            self.read_jointly(env, hurry).await?;
         }
         let wanted = [self.active.wanted, self.groups.wanted, self.due.wanted];
         if self.taker.is_none() && wanted == [0; 3] && self.kept.iter().all(|list| list.wanted == 0) {
@@ -141,10 +137,10 @@ impl Head {
         }
         let alone = async {
             if let Some(taker) = self.taker {
-                let taken = take(env, taker, vec![self.partition]).await?;
+                let taken = env.tasks.finish(take(env, taker, vec![self.partition])).await?;
                 self.took(taken[0])?;
             }
-            self.complete(env.backend.as_ref()).await
+            self.complete(env).await
         };
         env.read_order.heads.pass_or(hurry.cancelled(), alone).await
     }
@@ -155,10 +151,11 @@ impl Head {
         Ok(())
     }
 
-    async fn read_jointly(&mut self, env: &Env, store: &dyn JointReads, hurry: &CancellationToken) -> StoreResult<()> {
+    async fn read_jointly(&mut self, env: &Env, hurry: &CancellationToken) -> StoreResult<()> {
         let order = &env.read_order;
         if let Some(taker) = self.taker {
-            let taken = order.joint_takes.ask(&taker, self.partition, hurry, |all| take(env, taker, all)).await?;
+            let taken =
+                order.joint_takes.ask(&env.tasks, &taker, self.partition, hurry, |all| take(env, taker, all)).await?;
             self.took(taken)?;
         }
         if !self.may_join {
@@ -167,9 +164,11 @@ impl Head {
         let mut limits = HeadLimits::default();
         (limits.active, limits.groups, limits.due) = (JOINT_PAGE, PAGE_MAX, env.options.due_window.clamp(1, PAGE_MAX));
         limits.kept = KEPT.map(|(kind, wanted, _)| (kind, wanted.min(JOINT_PAGE))).to_vec();
-        let limits = &limits;
-        let read = |all: Vec<Partition>| async move { store.read_heads(&all, limits).await };
-        match order.joint_heads.ask(&(), self.partition, hurry, read).await {
+        let read = |all: Vec<Partition>| {
+            let (store, limits) = (env.backend.clone(), limits.clone());
+            async move { joint::reads_of(&*store).read_heads(&all, &limits).await }.boxed()
+        };
+        match order.joint_heads.ask(&env.tasks, &(), self.partition, hurry, read).await {
             Ok(pages) => {
                 self.active.add(pages.active, limits.active);
                 self.groups.add(pages.groups, limits.groups);
@@ -186,23 +185,25 @@ impl Head {
         Ok(())
     }
 
-    async fn complete(&mut self, store: &dyn Backend) -> StoreResult<()> {
+    async fn complete(&mut self, env: &Env) -> StoreResult<()> {
         let partition = self.partition;
         let mut lists = Vec::new();
         for (list, (kind, ..)) in self.kept.iter_mut().zip(KEPT) {
-            lists.push(list.complete(move |last, asked| {
-                let after = last.map(Record::key);
-                async move { store.scan_kept(partition, kind.into(), after.as_ref(), asked).await }
-            }));
+            lists.push(
+                list.complete(move |last, asked| env.scan_kept(partition, kind.into(), last.map(Record::key), asked)),
+            );
         }
         lists.extend([
-            self.active.complete(move |last, asked| store.scan_active(partition, last.map(|one| one.id.uuid()), asked)),
+            self.active.complete(move |last, asked| {
+                let after = last.map(|one| one.id.uuid());
+                env.read(move |store| async move { store.scan_active(partition, after, asked).await })
+            }),
             self.groups.complete(move |last, asked| {
                 let after = last.cloned();
-                async move { store.ready_groups(partition, after.as_ref(), asked).await }
+                env.read(move |store| async move { store.ready_groups(partition, after.as_ref(), asked).await })
             }),
             self.due.complete(move |last, asked| {
-                store.scan_due(partition, last.map(|one| (one.due_at, one.execution)), asked)
+                env.scan_due(partition, last.map(|one| (one.due_at, one.execution)), asked)
             }),
         ]);
         join_all(lists).await.into_iter().collect()
@@ -227,12 +228,19 @@ impl Head {
 }
 
 /// Takes new epochs. Returns one entry for each partition, which is empty if it has another owner.
-async fn take(env: &Env, (node, nonce): (NodeId, u64), partitions: Vec<Partition>) -> StoreResult<Vec<Option<Taken>>> {
+fn take(
+    env: &Env,
+    (node, nonce): (NodeId, u64),
+    partitions: Vec<Partition>,
+) -> BoxFuture<'static, StoreResult<Vec<Option<Taken>>>> {
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     // An actor that has ended may wait beside its successor.
     let mut distinct = partitions.clone();
     distinct.sort_unstable();
     distinct.dedup();
-    let taken = env.backend.take_partitions(node, nonce, &distinct, floor).await?;
-    Ok(partitions.iter().map(|partition| taken.iter().find(|one| one.partition == *partition).copied()).collect())
+    let store = env.backend.clone();
+    Box::pin(async move {
+        let taken = store.take_partitions(node, nonce, &distinct, floor).await?;
+        Ok(partitions.iter().map(|partition| taken.iter().find(|one| one.partition == *partition).copied()).collect())
+    })
 }

@@ -24,7 +24,7 @@ const fn payload_of(execution: Uuid) -> BlobKey {
 
 impl State {
     fn is_cached(&self, id: Uuid) -> bool {
-        self.hot.knows_blob(&payload_of(id)) && self.hot.knows(&RecordKey::Execution(id))
+        self.commit.hot.knows_blob(&payload_of(id)) && self.commit.hot.knows(&RecordKey::Execution(id))
     }
 
     /// Brings the record and the payload of a candidate into the cache. Returns true if its claim must wait.
@@ -32,47 +32,48 @@ impl State {
         if self.is_cached(id) {
             return false;
         }
-        self.backlog.is_needed = true;
-        if self.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
+        self.scanners.backlog.is_needed = true;
+        if self.scanners.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
             self.env.hurry_loads(self.partition);
             return true;
         }
         let (key, payload) = (RecordKey::Execution(id), payload_of(id));
         // What a load is about must not change meanwhile, or its answer could bring the old version back.
-        if let Some(item) = self.backlog.take(id).filter(|_| !self.loads.awaits(&key, &payload)) {
+        if let Some(item) = self.scanners.backlog.take(id).filter(|_| !self.scanners.loads.awaits(&key, &payload)) {
             if let Some(Ok(execution)) = item.record.as_deref().map(codec::decode) {
-                self.hot.loaded(key.clone(), Some(Record::Execution(Arc::new(execution))));
+                self.commit.hot.loaded(key.clone(), Some(Record::Execution(Arc::new(execution))));
             }
             if item.payload.is_some() {
-                self.hot.loaded_blob(payload, item.payload);
+                self.commit.hot.loaded_blob(payload, item.payload);
             }
         }
         let lacks_record = self.want(&[key]);
-        let lacks_payload = !self.hot.knows_blob(&payload) && (lacks_record || self.hot.execution(id).is_some());
+        let lacks_payload =
+            !self.commit.hot.knows_blob(&payload) && (lacks_record || self.commit.hot.execution(id).is_some());
         if lacks_payload {
-            self.loads.want_blob(payload);
+            self.scanners.loads.want_blob(payload);
         }
         lacks_record || lacks_payload
     }
 
     /// Reads on in the group of a claim. Its executions show how many fit.
     pub(crate) fn read_ahead(&mut self, claimed: &[Uuid]) {
-        if !std::mem::take(&mut self.backlog.is_needed) {
+        if !std::mem::take(&mut self.scanners.backlog.is_needed) {
             return;
         }
-        let Some(sample) = claimed.iter().find_map(|id| self.hot.execution(*id)) else { return };
+        let Some(sample) = claimed.iter().find_map(|id| self.commit.hot.execution(*id)) else { return };
         let Ok(record) = codec::encode(&**sample) else { return };
-        let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.hot.payload(*id))).sum();
+        let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.commit.hot.payload(*id))).sum();
         self.read_next(&group_of(sample), record.len() + payloads / claimed.len());
     }
 
     /// Reads the next executions of a group, which have about so many bytes each.
     pub(crate) fn read_next(&mut self, group: &ReadyGroup, bytes: usize) {
         // The rest of the shelf is for the records behind them.
-        let depth = (self.backlog.share() * 3 / 5 / bytes).min(DEPTH_MAX);
+        let depth = (self.scanners.backlog.share() * 3 / 5 / bytes).min(DEPTH_MAX);
         let (mut unasked, mut is_urgent) = (Vec::new(), false);
-        for (place, (rank, id)) in self.ready.unreserved(group).take(depth).enumerate() {
-            let read = self.backlog.get(id).map_or(Read::Unasked, |item| item.read);
+        for (place, (rank, id)) in self.scanners.ready.unreserved(group).take(depth).enumerate() {
+            let read = self.scanners.backlog.get(id).map_or(Read::Unasked, |item| item.read);
             if read != Read::Ended && !self.is_cached(id) {
                 is_urgent |= place < depth.div_ceil(2).min(self.env.options.claim_batch as usize);
                 unasked.extend((read == Read::Unasked).then_some((rank, id)));
@@ -88,11 +89,13 @@ impl State {
 
     /// Asks only for what the cache lacks. That has no staged change, so the store has its current version.
     fn begin_read(&mut self, group: &ReadyGroup, places: &[(i64, Uuid)], bytes: usize) {
-        let Some(number) = self.backlog.begin_read(group, places, bytes, self.env.clock.monotonic()) else { return };
+        let Some(number) = self.scanners.backlog.begin_read(group, places, bytes, self.env.clock.monotonic()) else {
+            return;
+        };
         let ids = || places.iter().map(|(_, id)| *id);
-        let keys = ids().filter(|id| self.backlog.get(*id).is_some_and(|item| item.record.is_none()));
-        let keys = keys.map(RecordKey::Execution).filter(|key| !self.hot.knows(key)).collect();
-        let blobs = ids().map(payload_of).filter(|key| !self.hot.knows_blob(key)).collect();
+        let keys = ids().filter(|id| self.scanners.backlog.get(*id).is_some_and(|item| item.record.is_none()));
+        let keys = keys.map(RecordKey::Execution).filter(|key| !self.commit.hot.knows(key)).collect();
+        let blobs = ids().map(payload_of).filter(|key| !self.commit.hot.knows_blob(key)).collect();
         let (myself, mut wanted) = (self.myself.clone(), Wanted::new(self.partition, keys, blobs));
         wanted.blob_bytes_max = Some(OUTLIER_FACTOR * bytes);
         let done = move |wanted, result| drop(myself.cast(PartitionMsg::ReadAhead { number, wanted, result }));
@@ -103,10 +106,10 @@ impl State {
     pub(crate) fn read_ended(&mut self, number: u64, wanted: &Wanted, result: StoreResult<Loaded>) {
         // The claims then load for themselves, and report a failure that lasts.
         let loaded = result.inspect_err(|error| tracing::debug!(%error, "a read ahead failed")).unwrap_or_default();
-        self.backlog.end_read(number, wanted, loaded);
+        self.scanners.backlog.end_read(number, wanted, loaded);
         for parked in std::mem::take(&mut self.parked) {
             match parked {
-                Parked::Claim(request, sink, chosen) if self.recovered && !chosen.is_empty() => {
+                Parked::Claim(request, sink, chosen) if self.serves() && !chosen.is_empty() => {
                     self.claim_candidates(request, sink, chosen);
                 }
                 other => self.parked.push_back(other),

@@ -6,6 +6,7 @@
 
 use super::sweep::{PAGE, Scan, Sweep};
 use crate::env::time::{Moment, StepCount};
+use crate::supervision::Role;
 use crate::write::partition::PartitionMsg;
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;
@@ -19,8 +20,8 @@ impl State {
     /// Reads the time, and begins a sweep when the clock has stepped.
     pub(crate) fn moment(&mut self) -> Moment {
         let moment = self.env.time.moment();
-        if moment.steps() != self.rebasing.seen {
-            let new_era = moment.steps().all != self.rebasing.seen.all;
+        if moment.steps() != self.scanners.rebasing.seen {
+            let new_era = moment.steps().all != self.scanners.rebasing.seen.all;
             self.begin_sweep(moment.steps(), new_era.then(HashSet::new));
         }
         moment
@@ -30,23 +31,23 @@ impl State {
     pub(crate) fn sweep_after_recovery(&mut self) {
         let steps = self.env.time.moment().steps();
         if steps != StepCount::default() {
-            self.rebasing.swept_back = 0;
+            self.scanners.rebasing.swept_back = 0;
             self.begin_sweep(steps, None);
         }
     }
 
     fn begin_sweep(&mut self, steps: StepCount, changed: Option<HashSet<Uuid>>) {
-        let back = steps.back != self.rebasing.swept_back;
+        let back = steps.back != self.scanners.rebasing.swept_back;
         if back {
-            self.flows.end_graces();
+            self.reconcilers.flows.end_graces();
         }
-        self.rebasing.seen = steps;
-        self.rebasing.round += 1;
-        self.rebasing.sweep = Some(Sweep {
-            pending: self.leases.ids().chain(self.timers.claimed()).collect(),
+        self.scanners.rebasing.seen = steps;
+        self.scanners.rebasing.round += 1;
+        self.scanners.rebasing.sweep = Some(Sweep {
+            pending: self.leases.table.ids().chain(self.scanners.timers.claimed()).collect(),
             scan: if back { Scan::After(None) } else { Scan::Done },
             scanning: false,
-            after_commit: self.last_staged,
+            after_commit: self.commit.last_staged,
             changed,
             stalled: false,
         });
@@ -65,8 +66,8 @@ impl State {
 
     /// Rebases an execution that is in memory. Returns false while records of its flow are missing.
     fn rebase(&mut self, id: Uuid, moment: &Moment) -> bool {
-        let Some(execution) = self.hot.execution(id) else { return true };
-        let by_ms = match &self.rebasing.sweep {
+        let Some(execution) = self.commit.hot.execution(id) else { return true };
+        let by_ms = match &self.scanners.rebasing.sweep {
             Some(Sweep { changed: Some(changed), .. }) if !changed.contains(&id) => {
                 moment.stepped_since_past(execution.last_mutation_at)
             }
@@ -76,11 +77,11 @@ impl State {
             return true;
         }
         let command = Rebase { execution_id: execution.id, by_ms }.into_command();
-        let promise = self.leases.get(id).cloned();
+        let promise = self.leases.table.get(id).cloned();
         match (self.decide_at(&command, moment.now, 0.0), promise) {
             (Tried::Missing, _) => return false,
             (Tried::Decided(Ok(Reply::Rebase(Rebased { moved: true })), _), Some(promise)) => {
-                self.leases.carry_promise(id, &promise, by_ms);
+                self.leases.table.carry_promise(id, &promise, by_ms);
             }
             (Tried::Decided(Ok(_), _), _) => {}
             (Tried::Decided(Err(error), _), _) => {
@@ -92,24 +93,24 @@ impl State {
 
     /// Carries the sweep on as far as the records in memory allow.
     pub(crate) fn sweep(&mut self) {
-        if self.rebasing.sweep.as_ref().is_none_or(|sweep| sweep.stalled) || !self.recovered || self.lost {
+        if self.scanners.rebasing.sweep.as_ref().is_none_or(|sweep| sweep.stalled) || !self.serves() {
             return;
         }
         let moment = self.moment();
         let mut pending =
-            self.rebasing.sweep.as_mut().map(|sweep| std::mem::take(&mut sweep.pending)).unwrap_or_default();
+            self.scanners.rebasing.sweep.as_mut().map(|sweep| std::mem::take(&mut sweep.pending)).unwrap_or_default();
         pending.retain(|id| self.want(&[RecordKey::Execution(*id)]) || !self.rebase(*id, &moment));
-        let Some(sweep) = &mut self.rebasing.sweep else { return };
+        let Some(sweep) = &mut self.scanners.rebasing.sweep else { return };
         sweep.pending = pending;
         if !sweep.pending.is_empty() || sweep.scanning {
             return;
         }
         match sweep.scan {
             Scan::Done => {
-                self.rebasing.swept_back = self.rebasing.seen.back;
-                self.rebasing.sweep = None;
+                self.scanners.rebasing.swept_back = self.scanners.rebasing.seen.back;
+                self.scanners.rebasing.sweep = None;
             }
-            Scan::After(after) if sweep.after_commit <= self.durable => {
+            Scan::After(after) if sweep.after_commit <= self.commit.durable => {
                 sweep.scanning = true;
                 self.scan_timers(after);
             }
@@ -119,9 +120,11 @@ impl State {
 
     fn scan_timers(&self, after: Option<(TimestampMs, Uuid)>) {
         let (env, myself) = (self.env.clone(), self.myself.clone());
-        let (partition, round) = (self.partition, self.rebasing.round);
-        tokio::spawn(async move {
-            let result = env.read_order.heads.pass(env.backend.scan_due(partition, after, PAGE)).await;
+        let (partition, round) = (self.partition, self.scanners.rebasing.round);
+        let tasks = self.tasks.clone();
+        self.tasks.spawn(Role::Scan, async move {
+            let scan = env.read_order.heads.pass(env.scan_due(partition, after, PAGE));
+            let result = tasks.guard(Role::Scan, Box::pin(scan)).await;
             if let Err(error) = &result {
                 env.store_health.note(error);
             }

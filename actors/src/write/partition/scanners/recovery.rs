@@ -3,59 +3,62 @@
 //! Recovery takes a new epoch if needed, then reads the partition's [head](super::head). The
 //! same path serves start-up, a restart after a panic, a takeover and a reload after a failed commit.
 //!
-//! A busy store or an unknown outcome causes a retry. Any other error stops the actor.
+//! A busy store, an unknown outcome or a call that panics causes a retry. Any other error stops the actor.
 
-use super::head::{Head, TAKEN_BY_ANOTHER};
+use super::head::Head;
 use super::scans::RETRY_PAUSE;
-use crate::env::cache::CachePart;
+use crate::env::Env;
 use crate::env::store_error::{engine_error, may_pass};
+use crate::supervision::{Role, Scope};
 use crate::write::messages::Recovered;
 use crate::write::partition::PartitionMsg;
-use crate::write::partition::commit::hot::Hot;
 use crate::write::partition::commit::release::answer;
 use crate::write::partition::leases::fair::read_presents;
 use crate::write::partition::leases::table::LeaseTable;
 use crate::write::partition::parked::Parked;
+use crate::write::partition::phase::{Phase, Start, TAKEN_BY_ANOTHER};
 use crate::write::partition::reconcilers::flows_left::FlowsLeft;
 use crate::write::partition::state::State;
+use futures::FutureExt;
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::command::{Operation, Settle};
 use leasehold_core::error::EngineError;
 use leasehold_core::record::{Holder, Record, RecordKey};
-use ractor::ActorStatus;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// The longest wait of a partition with a fair lane for the others, whose stored rounds may be lower than its own.
 const PRESENT_WAIT: Duration = Duration::from_millis(500);
 
+/// Reads a head, until that succeeds or fails for good.
+async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &CancellationToken) -> StoreResult<Recovered> {
+    while let Err(error) = tasks.guard(Role::Recovery, head.read(env, hurry).boxed()).await {
+        if error != StoreError::refused(TAKEN_BY_ANOTHER) {
+            env.store_health.note(&error);
+        }
+        if !may_pass(&error) {
+            return Err(error);
+        }
+        env.clock.sleep(RETRY_PAUSE).await;
+    }
+    Ok(head.finish(env))
+}
+
 impl State {
     /// Begins to load what a life starts with.
-    pub(crate) fn begin_life(&mut self) {
-        self.recovered = false;
+    pub(in crate::write::partition) fn begin_life(&mut self, start: Start) {
+        self.phase = Phase::Loading;
         let (env, myself, partition, life) = (self.env.clone(), self.myself.clone(), self.partition, self.life);
-        let taker = self.retake.then_some((self.node, self.nonce));
-        let mut head = Head::new(partition, taker, self.first_life_is_empty && life == 1, self.timers.first_page());
-        self.hurry = CancellationToken::new();
-        let (hurry, loading) =
-            (self.hurry.clone(), partition.holds_executions().then(|| env.read_order.begin_loading()));
+        let taker = (start == Start::Retake).then_some((self.node, self.nonce));
+        let head = Head::new(partition, taker, start == Start::Empty, self.scanners.timers.first_page());
+        self.scanners.hurry = CancellationToken::new();
+        let hurry = self.scanners.hurry.clone();
+        let loading = partition.holds_executions().then(|| env.read_order.begin_loading());
+        let tasks = self.tasks.clone();
         let dispatcher = self.dispatcher.clone();
         dispatcher.forget_rounds(partition);
-        tokio::spawn(async move {
-            let result = loop {
-                let Err(error) = head.read(&env, &hurry).await else { break Ok(head.finish(&env)) };
-                if error != StoreError::refused(TAKEN_BY_ANOTHER) {
-                    env.store_health.note(&error);
-                }
-                if !may_pass(&error) {
-                    break Err(error);
-                }
-                tracing::debug!(%partition, %error, "loading a partition failed; trying again");
-                env.clock.sleep(RETRY_PAUSE).await;
-                if myself.get_status() >= ActorStatus::Stopping {
-                    return;
-                }
-            };
+        self.tasks.spawn(Role::Recovery, async move {
+            let result = read_head(&env, &tasks, head, &hurry).await;
             let fair = result.as_ref().ok().filter(|head| head.shares.iter().any(|shares| !shares.fairness.is_off));
             if let Some(head) = fair {
                 read_presents(&env, &dispatcher, partition, head).await;
@@ -76,54 +79,53 @@ impl State {
 
     /// The load has ended.
     pub(crate) fn recovered(&mut self, result: StoreResult<Recovered>, life: u64) {
-        if life != self.life || self.lost {
+        if life != self.life || self.is_lost() {
             return;
         }
         let recovered = match result {
             Ok(recovered) => recovered,
             Err(error) => {
                 tracing::debug!(partition = %self.partition, %error, "a partition cannot be loaded");
-                self.lose();
+                self.lose(error.to_string());
                 return;
             }
         };
         if let Some(taken) = recovered.taken {
-            self.slot.reset(taken.epoch);
-            self.retake = false;
+            self.commit.slot.reset(taken.epoch);
         }
-        self.durable = self.slot.commit() - 1;
-        self.recovered = true;
-        self.history.recover(&self.env, &self.ledger, recovered.ended);
+        self.commit.durable = self.commit.slot.commit() - 1;
+        self.phase = Phase::Serving;
+        self.commit.history.recover(&self.env, &self.commit.ledger, recovered.ended);
         self.recover_lanes(recovered.empty);
         self.env.tails.reload(self.partition);
-        self.ready.recover(recovered.groups);
-        self.loaded_epoch = self.slot.epoch();
+        self.scanners.ready.recover(recovered.groups);
+        self.commit.loaded_epoch = self.commit.slot.epoch();
         recovered.shares.into_iter().for_each(|shares| self.note_shares(shares));
         self.open_wanted();
-        for ticket in std::mem::take(&mut self.tickets).into_values() {
+        for ticket in std::mem::take(&mut self.scanners.tickets).into_values() {
             // Leases to reclaim are offered only at the end of this turn.
-            self.tickets_done.push(ticket.clone());
+            self.scanners.tickets_done.push(ticket.clone());
             self.read_lane(ticket);
         }
-        self.timers.recover(recovered.due);
-        self.outbound.inherit(recovered.outbound);
+        self.scanners.timers.recover(recovered.due);
+        self.reconcilers.inherit(recovered.outbound);
         let mut gone = Vec::new();
         for execution in recovered.active {
-            self.leases.inherit(&execution);
-            self.ready.inherit(&execution);
-            self.timers.inherit(&execution);
-            if let Some(lease) = self.leases.get(execution.id.uuid())
+            self.leases.table.inherit(&execution);
+            self.scanners.ready.inherit(&execution);
+            self.scanners.timers.inherit(&execution);
+            if let Some(lease) = self.leases.table.get(execution.id.uuid())
                 && self.env.backend.exclusive()
                 && matches!(lease.holder, Holder::Node(node) if node != self.node)
             {
                 gone.push((execution.id, lease.fence.lease_epoch));
             }
-            self.hot.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
+            self.commit.hot.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
         }
         for record in recovered.flows_left {
             let now = self.env.time.now();
-            self.flows.note(&record, now);
-            self.hot.loaded(record.key(), Some(record));
+            self.reconcilers.flows.note(&record, now);
+            self.commit.hot.loaded(record.key(), Some(record));
         }
         self.sweep_after_recovery();
         if self.env.options.automatic {
@@ -139,39 +141,29 @@ impl State {
     /// decided on state that never came to be.
     pub(crate) fn restart(&mut self, epoch: Option<u64>) {
         self.life += 1;
-        self.ledger.discard();
-        self.retake = epoch.is_none();
-        if let Some(epoch) = epoch {
-            self.slot.reset(epoch);
-        }
-        self.unannounced = None;
-        self.hot = Hot::new(CachePart::new(self.env.cache.clone())).in_store(self.env.options.partitions);
-        self.loads.restart();
-        self.ready.restart();
-        self.backlog.restart();
-        self.crowded_commit = None;
-        self.drop_requests();
-        self.timers.restart();
-        self.flows = FlowsLeft::default();
-        self.leases = LeaseTable::default();
+        self.commit.restart(&self.env, epoch);
+        self.scanners.restart();
+        self.end_life();
+        self.reconcilers.flows = FlowsLeft::default();
+        self.leases.table = LeaseTable::default();
         // Due work is found again by the window; who watches looks again.
         self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Own(_)));
-        for (id, ports) in std::mem::take(&mut self.watchers) {
+        for (id, ports) in std::mem::take(&mut self.commit.watchers) {
             self.parked.extend(ports.into_iter().map(|port| Parked::Watch(id, port)));
         }
-        self.begin_life();
+        self.begin_life(if epoch.is_some() { Start::Taken } else { Start::Retake });
     }
 
     /// Returns the deadline of the first command that waits for the head.
     pub(crate) fn first_deadline(&self) -> Option<Duration> {
-        if self.recovered {
+        if self.serves() {
             return None;
         }
         let parked = self.parked.iter().find_map(|parked| match parked {
             Parked::Command(submit) => Some(submit.deadline),
             _ => None,
         });
-        parked.into_iter().chain(self.isolation.first_deadline()).min()
+        parked.into_iter().chain(self.commit.isolation.first_deadline()).min()
     }
 
     /// Refuses the commands whose deadline has come while the head cannot be read.
@@ -186,7 +178,7 @@ impl State {
                 other => self.parked.push_back(other),
             }
         }
-        while let Some(submit) = self.isolation.pop_overdue(now) {
+        while let Some(submit) = self.commit.isolation.pop_overdue(now) {
             answer(submit, Err(error.clone()));
         }
     }

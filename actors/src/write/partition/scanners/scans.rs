@@ -1,12 +1,15 @@
 //! Fills the windows from the store. Timers are always read; a queue is read once its lane has a worker.
 
 use super::ready::Refill;
-use crate::env::Env;
 use crate::env::read_order::LaneTicket;
 use crate::env::store_error::{engine_error, may_pass};
+use crate::env::{Env, joint};
+use crate::supervision::{Role, Scope};
 use crate::write::partition::parked::Parked;
 use crate::write::partition::state::State;
 use crate::write::partition::{ClaimRequest, PartitionMsg};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use leasehold_backend::{DueEntry, ReadyGroup, StoreResult};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::LaneId;
@@ -19,8 +22,9 @@ use tokio_util::sync::CancellationToken;
 /// The pause before a failed read is tried again.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Reports a failed scan and delays its result, because the next scan follows at once.
-async fn paced<T>(env: &Env, result: StoreResult<T>) -> StoreResult<T> {
+/// Runs a scan. Reports a failure or a panic and delays that result, because the next scan follows at once.
+async fn paced<T>(env: &Env, tasks: &Scope, scan: BoxFuture<'_, StoreResult<T>>) -> StoreResult<T> {
+    let result = tasks.guard(Role::Scan, scan).await;
     if let Err(error) = &result {
         env.store_health.note(error);
         env.clock.sleep(RETRY_PAUSE).await;
@@ -35,30 +39,33 @@ async fn first_scan(
     group: &Arc<ReadyGroup>,
     asked: usize,
 ) -> StoreResult<Vec<Arc<Execution>>> {
-    if let Some(store) = env.backend.joint_reads() {
-        let read = |all: Vec<Partition>| async move { store.read_queues(&all, group, asked).await };
-        match env.read_order.joint_queues.ask(&(group.clone(), asked), partition, &CancellationToken::new(), read).await
-        {
+    if env.backend.joint_reads().is_some() {
+        let read = |all: Vec<Partition>| {
+            let (store, group) = (env.backend.clone(), group.clone());
+            async move { joint::reads_of(&*store).read_queues(&all, &group, asked).await }.boxed()
+        };
+        let key = (group.clone(), asked);
+        match env.read_order.joint_queues.ask(&env.tasks, &key, partition, &CancellationToken::new(), read).await {
             // The damage may be in another partition.
             Err(error) if !may_pass(&error) => tracing::debug!(%partition, %error, "a queue is read alone"),
             result => return result,
         }
     }
-    env.read_order.queues.pass(env.backend.scan_ready(partition, group, None, asked)).await
+    env.read_order.queues.pass(env.scan_ready(partition, group.clone(), None, asked)).await
 }
 
 impl State {
     /// Gives the groups of all wanted lanes their windows.
     pub(crate) fn open_wanted(&mut self) {
-        self.ready.open_lanes(|lane| self.env.read_order.is_wanted(lane));
+        self.scanners.ready.open_lanes(|lane| self.env.read_order.is_wanted(lane));
     }
 
     /// Reads a lane for its first worker, and holds the ticket meanwhile.
     pub(crate) fn read_lane(&mut self, ticket: LaneTicket) {
         let Some(lane) = ticket.lane.clone() else { return self.open_wanted() };
-        self.ready.open_lane(&lane);
-        if !self.recovered || self.ready.is_reading(&lane) {
-            self.tickets.insert(lane, ticket);
+        self.scanners.ready.open_lane(&lane);
+        if !self.serves() || self.scanners.ready.is_reading(&lane) {
+            self.scanners.tickets.insert(lane, ticket);
         }
     }
 
@@ -68,36 +75,36 @@ impl State {
             return false;
         }
         for lane in &request.lanes {
-            self.ready.open_lane(lane);
+            self.scanners.ready.open_lane(lane);
         }
-        request.lanes.iter().any(|lane| self.ready.is_reading(lane))
+        request.lanes.iter().any(|lane| self.scanners.ready.is_reading(lane))
     }
 
     /// Scans the store where windows have room.
     pub(crate) fn refill(&mut self) {
-        if !self.recovered || self.lost {
+        if !self.serves() {
             return;
         }
         let (partition, life) = (self.partition, self.life);
-        if let Some((after, asked)) = self.timers.begin_scan() {
-            let (env, myself) = (self.env.clone(), self.myself.clone());
-            tokio::spawn(async move {
-                let result = paced(&env, env.backend.scan_due(partition, after, asked).await).await;
+        if let Some((after, asked)) = self.scanners.timers.begin_scan() {
+            let (env, tasks, myself) = (self.env.clone(), self.tasks.clone(), self.myself.clone());
+            self.tasks.spawn(Role::Scan, async move {
+                let result = paced(&env, &tasks, env.scan_due(partition, after, asked).boxed()).await;
                 drop(myself.cast(PartitionMsg::DueScanned { asked, result, life }));
             });
         }
-        for Refill { group, after, asked, is_first } in self.ready.begin_scans() {
-            self.backlog.begin_scan(group.clone(), self.durable);
+        for Refill { group, after, asked, is_first } in self.scanners.ready.begin_scans() {
+            self.scanners.backlog.begin_scan(group.clone(), self.commit.durable);
             let wants = |parked: &Parked| matches!(parked, Parked::Claim(request, ..) if request.lanes.contains(&group.lane_id));
             let gated = is_first && !self.parked.iter().any(wants);
-            let (env, myself) = (self.env.clone(), self.myself.clone());
-            tokio::spawn(async move {
-                let result = if gated {
-                    first_scan(&env, partition, &group, asked).await
+            let (env, tasks, myself) = (self.env.clone(), self.tasks.clone(), self.myself.clone());
+            self.tasks.spawn(Role::Scan, async move {
+                let scan = if gated {
+                    first_scan(&env, partition, &group, asked).boxed()
                 } else {
-                    env.backend.scan_ready(partition, &group, after, asked).await
+                    env.scan_ready(partition, group.clone(), after, asked).boxed()
                 };
-                let result = paced(&env, result).await;
+                let result = paced(&env, &tasks, scan).await;
                 drop(myself.cast(PartitionMsg::ReadyScanned { group, asked, result, life }));
             });
         }
@@ -108,7 +115,7 @@ impl State {
         if life != self.life {
             return;
         }
-        self.timers.end_scan(result.ok(), asked);
+        self.scanners.timers.end_scan(result.ok(), asked);
     }
 
     /// Takes in a scan of a queue.
@@ -123,14 +130,14 @@ impl State {
             return;
         }
         let found = result.iter().filter(|_| self.env.read_order.is_wanted(&group.lane_id)).flatten();
-        let found = found.filter(|execution| self.hot.execution(execution.id.uuid()).is_none());
-        self.backlog.end_scan(group, found, self.env.clock.monotonic());
-        if self.ready.end_scan(group, result.as_deref().ok(), asked) {
+        let found = found.filter(|execution| self.commit.hot.execution(execution.id.uuid()).is_none());
+        self.scanners.backlog.end_scan(group, found, self.env.clock.monotonic());
+        if self.scanners.ready.end_scan(group, result.as_deref().ok(), asked) {
             let failure = result.err().map(|error| engine_error("claim", self.env.backend.tag(), error));
             self.first_scan_ended(&group.lane_id, failure.as_ref());
         }
         // The last claim could look no further than the end of the window.
-        if let Some(bytes) = self.backlog.usual_bytes(group) {
+        if let Some(bytes) = self.scanners.backlog.usual_bytes(group) {
             self.read_next(group, bytes);
         }
     }
@@ -148,8 +155,8 @@ impl State {
                 other => self.parked.push_back(other),
             }
         }
-        if !self.ready.is_reading(lane) {
-            self.tickets_done.extend(self.tickets.remove(lane));
+        if !self.scanners.ready.is_reading(lane) {
+            self.scanners.tickets_done.extend(self.scanners.tickets.remove(lane));
         }
     }
 }

@@ -3,6 +3,7 @@
 //! `Timers` holds the next timers of executions. The lease table holds those of leases. The actor
 //! sleeps until the earliest one, so an idle partition never queries the store.
 
+use crate::supervision::Role;
 use crate::write::partition::PartitionMsg;
 use crate::write::partition::parked::{Parked, Tried};
 use crate::write::partition::state::State;
@@ -20,15 +21,15 @@ impl State {
     /// Something may be due.
     pub(crate) fn tick(&mut self) {
         let monotonic = self.env.clock.monotonic();
-        if let Some(until) = self.timers.take_alarm() {
+        if let Some(until) = self.scanners.timers.take_alarm() {
             let late = monotonic.saturating_sub(until);
             if late > STALL {
                 // Renewals queued behind the stall must not find their leases
                 // lapsed.
-                self.leases.extend(u64::try_from(late.as_millis()).unwrap_or(u64::MAX));
+                self.leases.table.extend(u64::try_from(late.as_millis()).unwrap_or(u64::MAX));
             }
         }
-        if !self.recovered {
+        if !self.serves() {
             return self.refuse_overdue(monotonic);
         }
         if !self.env.options.automatic {
@@ -36,13 +37,13 @@ impl State {
         }
         let now = self.env.time.now();
         let turn = self.env.options.due_turn;
-        for (id, entry) in self.leases.to_flush(now, turn) {
+        for (id, entry) in self.leases.table.to_flush(now, turn) {
             self.flush_renewal(id, &entry);
         }
-        let mut due = self.leases.lapsed(now, turn);
-        due.extend(self.timers.due(now, turn));
-        due.retain(|id| self.timers.begin_settling(*id));
-        self.flows.tick(now);
+        let mut due = self.leases.table.lapsed(now, turn);
+        due.extend(self.scanners.timers.due(now, turn));
+        due.retain(|id| self.scanners.timers.begin_settling(*id));
+        self.reconcilers.flows.tick(now);
         self.settle_all(due);
     }
 
@@ -85,7 +86,7 @@ impl State {
                     tracing::error!(execution = %id, %error, "what is due could not be settled");
                 }
             }
-            self.timers.end_settling(id);
+            self.scanners.timers.end_settling(id);
         }
         if !later.is_empty() {
             self.parked.push_back(Parked::Due(later));
@@ -97,10 +98,15 @@ impl State {
         if let Some(deadline) = self.first_deadline() {
             return self.wake_at(deadline);
         }
-        if !self.recovered || !self.env.options.automatic || self.lost {
+        if !self.serves() || !self.env.options.automatic {
             return;
         }
-        let timers = [self.timers.next_due(), self.leases.next_due(), self.flows.next_due(), self.outbound.next_due()];
+        let timers = [
+            self.scanners.timers.next_due(),
+            self.leases.table.next_due(),
+            self.reconcilers.flows.next_due(),
+            self.reconcilers.next_due(),
+        ];
         let Some(at) = timers.into_iter().flatten().min() else { return };
         // Not in this millisecond, so that a settlement under way is not
         // chased in circles.
@@ -108,15 +114,14 @@ impl State {
     }
 
     fn wake_at(&mut self, until: Duration) {
-        self.timers.wake_at(until, || {
+        self.scanners.timers.wake_at(until, || {
             let (sleep, myself, partition) = (self.env.clock.sleep_until(until), self.myself.clone(), self.partition);
-            let task = tokio::spawn(async move {
+            self.tasks.hold(Role::Alarm, async move {
                 sleep.await;
                 if myself.cast(PartitionMsg::Tick).is_err() {
                     tracing::debug!(%partition, "an alarm rang after its partition's actor had gone");
                 }
-            });
-            task.abort_handle()
+            })
         });
     }
 }

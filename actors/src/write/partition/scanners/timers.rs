@@ -1,13 +1,13 @@
 //! Holds the next timers of a partition's executions, and the alarm that wakes its actor.
 
 use super::window::Window;
+use crate::supervision::Task;
 use leasehold_backend::{DueEntry, PAGE_MAX};
 use leasehold_core::index::{next_due, stored_due};
 use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
-use tokio::task::AbortHandle;
 use uuid::Uuid;
 
 type Key = (TimestampMs, Uuid);
@@ -21,7 +21,7 @@ pub(crate) struct Timers {
     /// Executions whose timer has fired, and whose records are being loaded.
     settling: HashSet<Uuid>,
     /// The task that sends the next tick, with its monotonic time.
-    alarm: Option<(Duration, AbortHandle)>,
+    alarm: Option<(Duration, Task)>,
 }
 
 fn stored_key(execution: &Execution) -> Option<Key> {
@@ -143,9 +143,8 @@ impl Timers {
     }
 
     /// Starts an alarm, unless one rings by that time.
-    pub fn wake_at(&mut self, until: Duration, start: impl FnOnce() -> AbortHandle) {
+    pub fn wake_at(&mut self, until: Duration, start: impl FnOnce() -> Task) {
         if self.alarm.as_ref().is_none_or(|(set, _)| *set > until) {
-            self.stop_alarm();
             self.alarm = Some((until, start()));
         }
     }
@@ -156,8 +155,6 @@ impl Timers {
     }
 
     pub fn stop_alarm(&mut self) {
-        if let Some((_, alarm)) = self.alarm.take() {
-            alarm.abort();
-        }
+        self.alarm = None;
     }
 }

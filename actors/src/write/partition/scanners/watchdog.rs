@@ -14,16 +14,16 @@ const OVERDUE_MS: u64 = 60_000;
 impl State {
     /// Counts stuck executions by reason. Returns `None` while the partition is not loaded.
     pub(crate) fn stuck(&self) -> Option<[(&'static str, u64); 4]> {
-        if !self.recovered {
+        if !self.serves() {
             return None;
         }
         let limit = self.env.time.now().minus(OVERDUE_MS);
         let mut overdue = BTreeSet::new();
         if self.env.options.automatic {
-            overdue.extend(self.timers.due(limit, usize::MAX));
-            overdue.extend(self.leases.lapsed(limit, usize::MAX));
+            overdue.extend(self.scanners.timers.due(limit, usize::MAX));
+            overdue.extend(self.leases.table.lapsed(limit, usize::MAX));
         }
-        let unwritten = self.ledger.changes().filter(|(.., at)| *at <= limit);
+        let unwritten = self.commit.ledger.changes().filter(|(.., at)| *at <= limit);
         let unwritten: BTreeSet<_> = unwritten.filter_map(|(_, new, _)| Some(new.as_ref()?.id)).collect();
         let (not_queued, no_timer) = self.unindexed();
         Some([
@@ -36,7 +36,7 @@ impl State {
 
     /// Counts the executions that no queue has, and those that no timer has.
     fn unindexed(&self) -> (u64, u64) {
-        let tally = lock(&self.ledger.tally);
+        let tally = lock(&self.commit.ledger.tally);
         if !tally.stock.is_exact() {
             return (0, 0);
         }
@@ -44,16 +44,16 @@ impl State {
         tally.stock.add_to(&mut depths, None);
         let mut timed = tally.stock.timed as i64;
         let mut leased =
-            depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.leases.ids().count() as i64;
+            depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.leases.table.ids().count() as i64;
         let mut queued: BTreeMap<_, _> = depths.iter().map(|(lane, depth)| (lane, depth.queued as i64)).collect();
         // The windows already show staged changes.
-        for (version, by) in self.ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
+        for (version, by) in self.commit.ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             let Some(execution) = version else { continue };
             timed += by * i64::from(stored_due(execution).is_some());
             leased += by * i64::from(is_leased(execution));
             *queued.entry(&execution.lane_id).or_default() += by * i64::from(is_queued(execution));
         }
-        for (lane, length) in self.ready.lengths() {
+        for (lane, length) in self.scanners.ready.lengths() {
             match (length, queued.get_mut(lane)) {
                 (Some(length), Some(count)) => *count -= length as i64,
                 _ => drop(queued.remove(lane)),
@@ -62,7 +62,7 @@ impl State {
         let missing = |count: i64| count.max(0) as u64;
         (
             queued.into_values().map(missing).sum(),
-            missing(leased) + self.timers.count_stored().map_or(0, |stored| missing(timed - stored as i64)),
+            missing(leased) + self.scanners.timers.count_stored().map_or(0, |stored| missing(timed - stored as i64)),
         )
     }
 }

@@ -71,7 +71,9 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
     let is_own_lane =
         lane.is_some_and(|lane| !cx.is_confined() || lane_owner(lane) == cx.namespace.as_ref().map(Namespace::as_str));
     Some(match found.code.as_str() {
-        "store_failing" | "store_filling" | "node_missing" | "executions_stuck" if !cx.is_confined() => {
+        "store_failing" | "store_filling" | "node_missing" | "executions_stuck" | "restarts_repeat"
+            if !cx.is_confined() =>
+        {
             ("Open system", links.system())
         }
         "key_expiring" if !cx.is_confined() && cx.has(Scope::Admin) => ("Show the keys", links.access()),

@@ -4,6 +4,7 @@ use crate::nodes::cart::CartMsg::{self, Add, Local, Panic};
 use crate::nodes::cart::{Shop, ask};
 use crate::nodes::rig::{PATIENCE, Rig, partition_of, pass, until};
 use leasehold_actors::partition::PartitionMsg;
+use leasehold_contract::{DescribeSupervision, Stats};
 use leasehold_sdk::{ActorMessage, ActorOptions, Actors, KeyedActor};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -32,6 +33,10 @@ async fn a_panic_fails_its_message_and_those_behind_it_get_a_new_actor() {
     assert_eq!(before.seen().await.items, [1]);
     assert!(panic.failed().await.contains(r#""cart" of the key "a" has panicked"#));
     assert_eq!((behind.seen().await.items, shop.living()), (vec![2], 1));
+    let tree = node.engine.describe_supervision(DescribeSupervision::default()).await.unwrap();
+    let row = tree.items.into_iter().find(|row| row.kind == "partition/worker/keyed_actor").unwrap();
+    assert_eq!((row.running, row.restarts), (1, 1));
+    assert!(row.last_failure.unwrap().contains(&partition_of("a").to_string()));
     assert!(ask(node, "bad", Add(3)).failed().await.starts_with("panic"));
 }
 

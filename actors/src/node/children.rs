@@ -1,0 +1,78 @@
+//! Restarts the children of the node.
+//!
+//! A duty or a partition restarts alone. The end of the dispatcher, the inbox or a committer ends the life.
+//! Nothing supervises the node, so past the bound it goes on restarting them, after the longest pause.
+
+use super::{NodeMsg, NodeState};
+use crate::supervision::{Child, Job, Restarts, Role};
+use crate::write::partition::TAKEN_BY_ANOTHER;
+use leasehold_core::partition::Partition;
+use ractor::{ActorId, ActorRef};
+use std::collections::BTreeMap;
+
+/// The reason with which ractor ends a drained actor. Only a handover drains one.
+const HANDED_OVER: &str = "Drained";
+
+/// A background loop of the node.
+pub struct Duty {
+    pub(crate) role: Role,
+    pub(crate) start: Box<dyn Fn() -> Job + Send + Sync>,
+}
+
+/// The duties, and the recent failures of the other children.
+#[derive(Default)]
+pub(super) struct Children {
+    duties: Vec<(Duty, Child)>,
+    partitions: BTreeMap<Partition, Restarts>,
+    lives: Restarts,
+}
+
+impl NodeState {
+    pub(super) fn supervise(&mut self, myself: &ActorRef<NodeMsg>, duties: Vec<Duty>) {
+        for duty in duties {
+            let mut child = Child::new(duty.role, myself.get_cell(), &self.args.env.tree, None);
+            child.run(|_| (duty.start)());
+            self.children.duties.push((duty, child));
+        }
+    }
+
+    pub(super) fn child_ended(&mut self, myself: &ActorRef<NodeMsg>, id: ActorId, cause: &str) {
+        if let Some((duty, child)) = self.children.duties.iter_mut().find(|(_, child)| child.is(id)) {
+            child.fail();
+            return child.run(|_| (duty.start)());
+        }
+        let Some(life) = self.life.as_mut() else { return };
+        if let Some(role) = life.role_of(id) {
+            self.args.env.tree.fail(role, None, cause);
+            self.life_failed(myself);
+        } else if let Some(partition) = life.forget(id).filter(|_| cause != HANDED_OVER) {
+            self.args.routes.set(partition, None);
+            life.dispatcher_handle().gone(partition);
+            self.partition_ended(myself, partition, cause);
+        }
+    }
+
+    /// Takes the partition again after its pause. A heartbeat may do so sooner.
+    fn partition_ended(&mut self, myself: &ActorRef<NodeMsg>, partition: Partition, cause: &str) {
+        let env = &self.args.env;
+        tracing::debug!(%partition, cause, "a partition's actor has ended");
+        env.failure_log.partition_lost();
+        if cause != TAKEN_BY_ANOTHER {
+            env.tree.fail(Role::Partition, Some(partition), cause);
+        }
+        let restarts = self.children.partitions.entry(partition).or_default();
+        let pause = restarts.fail(env.clock.monotonic());
+        if restarts.is_past_bound() {
+            tracing::error!(%partition, cause, "released after too many failures; the next heartbeat tries again");
+        } else {
+            self.send_after(pause, myself, NodeMsg::Retake);
+        }
+    }
+
+    pub(super) fn life_failed(&mut self, myself: &ActorRef<NodeMsg>) {
+        tracing::error!("a part of the node has failed; beginning a new life");
+        self.end_life();
+        let pause = self.children.lives.fail(self.args.env.clock.monotonic());
+        self.send_after(pause, myself, NodeMsg::Begin(None));
+    }
+}

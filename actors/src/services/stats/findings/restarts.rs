@@ -1,0 +1,28 @@
+//! Finds the actors and tasks that keep failing.
+
+use super::Scope;
+use super::words::{finding, rough};
+use crate::services::stats::describe_supervision;
+use crate::supervision::{RECENT, Role};
+use leasehold_contract::{DescribeSupervision, EngineResult, FindingPage, Severity};
+
+/// The recent restarts of one kind from which a person should look.
+const REPEATED: u64 = 3;
+
+pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
+    let mut page = FindingPage::default();
+    if scope.namespace.is_some() {
+        return Ok(page);
+    }
+    let tree = describe_supervision(scope.engine, DescribeSupervision::default()).await?;
+    // One killed worker lets many leases lapse, and needs nobody.
+    for row in tree.items.into_iter().filter(|row| row.recent >= REPEATED && row.kind != Role::Attempt.path()) {
+        let summary = format!("{} has failed {} times in {}.", row.kind, row.recent, rough(RECENT.as_millis() as u64));
+        let detail = format!("The last failure: {}.", row.last_failure.unwrap_or_default());
+        let mut found = finding("restarts_repeat", Severity::Warning, summary, detail, &["supervision"]);
+        found.count = row.recent;
+        found.subject = Some(row.kind);
+        page.items.push(found);
+    }
+    Ok(page)
+}

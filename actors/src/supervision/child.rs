@@ -1,0 +1,131 @@
+//! Runs a reconciler or a duty as an actor that is linked to its supervisor.
+//!
+//! The child runs its jobs side by side. A panic in one stops the child, and ractor sends the supervisor an event.
+//! The supervisor keeps all state, and gives the unfinished jobs to the child's successor.
+
+use super::restarts::Restarts;
+use super::roles::Role;
+use super::tasks::{Scope, Tasks};
+use super::tree::{Presence, Tree};
+use futures::future::BoxFuture;
+use leasehold_core::partition::Partition;
+use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A turn of a reconciler, or the loop of a duty.
+pub(crate) type Job = BoxFuture<'static, ()>;
+
+/// Returns the actor whose end an event reports, and the cause.
+pub(crate) fn ended(event: SupervisionEvent) -> Option<(ActorId, String)> {
+    match event {
+        SupervisionEvent::ActorFailed(cell, error) => {
+            tracing::error!(%error, "an actor has failed");
+            Some((cell.get_id(), error.to_string()))
+        }
+        SupervisionEvent::ActorTerminated(cell, _, reason) => Some((cell.get_id(), reason.unwrap_or_default())),
+        _ => None,
+    }
+}
+
+/// A supervisor's handle on one child, over all its restarts. Dropping it stops the child.
+pub(crate) struct Child {
+    role: Role,
+    partition: Option<Partition>,
+    supervisor: ActorCell,
+    tree: Arc<Tree>,
+    restarts: Restarts,
+    /// The monotonic time at which the pause after the last failure ends.
+    resumes_at: Duration,
+    running: Option<Running>,
+}
+
+struct Running {
+    actor: ActorRef<(Scope, Job)>,
+    /// The supervisor ends these itself, because ractor stops children in an order that no seed repeats.
+    jobs: Tasks,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.actor.kill();
+    }
+}
+
+impl Child {
+    /// Returns a child that starts with its first job.
+    pub fn new(role: Role, supervisor: ActorCell, tree: &Arc<Tree>, partition: Option<Partition>) -> Self {
+        let restarts = Restarts::default();
+        Self { role, partition, supervisor, tree: tree.clone(), restarts, resumes_at: Duration::ZERO, running: None }
+    }
+
+    /// Sends a job. `job` gets the id of the actor that will run it.
+    pub fn run(&mut self, job: impl FnOnce(ActorId) -> Job) {
+        let running = self.running.take().unwrap_or_else(|| self.start());
+        // If the actor has ended, its supervisor is about to hear of that.
+        drop(running.actor.cast((running.jobs.0.clone(), job(running.actor.get_id()))));
+        self.running = Some(running);
+    }
+
+    fn start(&self) -> Running {
+        let child = ChildActor { role: self.role, tree: self.tree.clone(), resumes_at: self.resumes_at };
+        let (actor, _) = ActorRuntime::spawn_linked_instant(None, child, (), self.supervisor.clone())
+            .expect("only a name that is taken fails here");
+        Running { jobs: Tasks::of(actor.get_cell(), &self.tree, self.partition), actor }
+    }
+
+    /// Returns true for the id of the actor that runs now.
+    pub fn is(&self, id: ActorId) -> bool {
+        self.running.as_ref().is_some_and(|running| running.actor.get_id() == id)
+    }
+
+    /// Stops the actor and its jobs.
+    pub fn stop(&mut self) {
+        self.running = None;
+    }
+
+    /// Ends the jobs of an actor that has failed. Its successor begins with a pause.
+    pub fn fail(&mut self) {
+        self.stop();
+        let now = self.tree.clock.monotonic();
+        self.resumes_at = now + self.restarts.fail(now);
+    }
+
+    /// Returns true if it has failed too often.
+    pub fn is_past_bound(&self) -> bool {
+        self.restarts.is_past_bound()
+    }
+}
+
+struct ChildActor {
+    role: Role,
+    tree: Arc<Tree>,
+    resumes_at: Duration,
+}
+
+impl Actor for ChildActor {
+    type Msg = (Scope, Job);
+    type State = Presence;
+    type Arguments = ();
+
+    async fn pre_start(&self, _: ActorRef<Self::Msg>, (): ()) -> Result<Presence, ActorProcessingErr> {
+        Ok(self.tree.enter(self.role, 1))
+    }
+
+    async fn post_start(&self, _: ActorRef<Self::Msg>, _: &mut Presence) -> Result<(), ActorProcessingErr> {
+        if self.tree.clock.monotonic() < self.resumes_at {
+            self.tree.clock.sleep_until(self.resumes_at).await;
+        }
+        Ok(())
+    }
+
+    async fn handle(
+        &self,
+        _: ActorRef<Self::Msg>,
+        (scope, job): Self::Msg,
+        _: &mut Presence,
+    ) -> Result<(), ActorProcessingErr> {
+        scope.spawn_job(self.role, job);
+        Ok(())
+    }
+}

@@ -1,0 +1,16 @@
+//! Gives every actor and task of a node an owner, and records their failures (ADR 0081).
+//!
+//! A [`Child`] is a linked actor that its supervisor restarts by the policy of [`Restarts`]. [`Tasks`] end with their
+//! owner, and report a panic to it. The [`Tree`] counts both by [`Role`], for people to see.
+
+mod child;
+mod restarts;
+mod roles;
+mod tasks;
+mod tree;
+
+pub(crate) use child::{Child, Job, ended};
+pub(crate) use restarts::Restarts;
+pub(crate) use roles::Role;
+pub(crate) use tasks::{Scope, Task, Tasks};
+pub(crate) use tree::{Presence, RECENT, Tree};

@@ -1,0 +1,50 @@
+//! Holds the one policy for restarts: at once, then after pauses that double, up to a bound.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The bound: so many restarts within [`WINDOW`].
+const RESTARTS_MAX: usize = 10;
+const WINDOW: Duration = Duration::from_mins(1);
+
+/// The pause before the second restart.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+
+/// The recent failures of one child.
+#[derive(Debug, Default)]
+pub(crate) struct Restarts {
+    failures: VecDeque<Duration>,
+}
+
+impl Restarts {
+    /// Notes a failure at a monotonic time. Returns the pause before the restart, which is about 5 s past the bound.
+    pub fn fail(&mut self, now: Duration) -> Duration {
+        self.failures.retain(|at| now.saturating_sub(*at) <= WINDOW);
+        if self.is_past_bound() {
+            self.failures.pop_front();
+        }
+        let earlier = self.failures.len();
+        self.failures.push_back(now);
+        earlier.checked_sub(1).map_or(Duration::ZERO, |doublings| FIRST_PAUSE * (1 << doublings))
+    }
+
+    /// Returns true if the last failure was one too many.
+    pub fn is_past_bound(&self) -> bool {
+        self.failures.len() > RESTARTS_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_double_up_to_the_bound_and_a_quiet_minute_resets_them() {
+        let mut restarts = Restarts::default();
+        let mut fail = |second| (restarts.fail(Duration::from_secs(second)).as_millis(), restarts.is_past_bound());
+        for pause in [0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560] {
+            assert_eq!(fail(0), (pause, false));
+        }
+        assert_eq!([fail(1), fail(2), fail(63)], [(5120, true), (5120, true), (0, false)]);
+    }
+}

@@ -1,0 +1,63 @@
+//! Lists the kinds of actors and tasks, each with its place beneath the node.
+
+macro_rules! roles {
+    ($($(#[$doc:meta])* $role:ident $path:literal)*) => {
+        /// A kind of actor or task.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Role {
+            $($(#[$doc])* $role,)*
+        }
+
+        impl Role {
+            /// All roles, each behind its supervisor.
+            pub const ALL: &[Self] = &[$(Self::$role),*];
+
+            /// Returns its name in the API.
+            pub const fn path(self) -> &'static str {
+                match self {
+                    $(Self::$role => $path,)*
+                }
+            }
+        }
+    };
+}
+
+roles! {
+    Partition "partition"
+    Recovery "partition/scanner/recovery"
+    Scan "partition/scanner/scan"
+    /// Wakes a partition at its next timer.
+    Alarm "partition/scanner/alarm"
+    Delivery "partition/reconciler/delivery"
+    Upkeep "partition/reconciler/limits"
+    Timers "partition/reconciler/timers"
+    /// Asks the limits of a claim.
+    Admission "partition/worker/admission"
+    /// A leased execution, wherever its worker runs.
+    Attempt "partition/worker/attempt"
+    KeyedActor "partition/worker/keyed_actor"
+    Cluster "duty/cluster"
+    Census "duty/census"
+    Findings "duty/findings"
+    Cache "duty/cache"
+    Bulk "duty/bulk"
+    Ageing "duty/ageing"
+    LaneOrders "duty/lane_orders"
+    WorkerSweep "duty/worker_sweep"
+    Retention "duty/retention"
+    Dispatcher "dispatcher"
+    Committer "committer"
+    Heartbeat "heartbeat"
+    Inbox "inbox"
+    /// Waits for entries of the inbox, reads them or submits them.
+    Intake "inbox/intake"
+    Fleet "fleet"
+    /// Registers the node, takes partitions, or buries the node.
+    Ownership "task/ownership"
+    /// A load, a joint read, or a call that has outlived its partition.
+    Read "task/read"
+    /// Listens to a peer, claims there, or moves partitions.
+    Peer "task/peer"
+    /// Serves a feed, or finishes what a caller has begun.
+    Request "task/request"
+}

@@ -1,0 +1,157 @@
+//! Starts tasks that end with their owner. No other file of this crate may start a task.
+
+use super::roles::Role;
+use super::tree::{Presence, Tree};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use leasehold_backend::{StoreError, StoreResult};
+use leasehold_core::partition::Partition;
+use leasehold_fleet::panic_message;
+use ractor::ActorCell;
+use std::any::Any;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+/// One task, which ends when this is dropped.
+pub(crate) type Task = AbortOnDropHandle<()>;
+
+struct Owner {
+    tree: Arc<Tree>,
+    partition: Option<Partition>,
+    /// Ends the tasks in an order that a seed repeats.
+    ended: CancellationToken,
+    on_panic: Box<dyn Fn(String) + Send + Sync>,
+}
+
+/// Starts tasks for one owner.
+#[derive(Clone)]
+pub(crate) struct Scope(Arc<Owner>);
+
+/// The tasks of one owner. They end when this is dropped.
+pub(crate) struct Tasks(pub Scope);
+
+impl Tasks {
+    /// Returns the tasks of an actor. A panic in one of them stops that actor, with the cause as its reason.
+    pub fn of(actor: ActorCell, tree: &Arc<Tree>, partition: Option<Partition>) -> Self {
+        Self(Scope::new(tree, partition, move |cause| actor.stop(Some(cause))))
+    }
+}
+
+impl std::ops::Deref for Tasks {
+    type Target = Scope;
+
+    fn deref(&self) -> &Scope {
+        &self.0
+    }
+}
+
+impl Drop for Tasks {
+    fn drop(&mut self) {
+        self.0.0.ended.cancel();
+    }
+}
+
+impl Scope {
+    pub fn new(
+        tree: &Arc<Tree>,
+        partition: Option<Partition>,
+        on_panic: impl Fn(String) + Send + Sync + 'static,
+    ) -> Self {
+        let ended = CancellationToken::new();
+        Self(Arc::new(Owner { tree: tree.clone(), partition, ended, on_panic: Box::new(on_panic) }))
+    }
+
+    /// Runs work until it ends or the owner does.
+    pub fn spawn(&self, role: Role, work: impl Future<Output = ()> + Send + 'static) {
+        self.start(role, Some(self.0.tree.enter(role, 1)), self.0.ended.clone(), work.boxed());
+    }
+
+    /// Runs work until it ends or its handle is dropped. It may outlast the owner, for example to report its end.
+    pub fn hold(&self, role: Role, work: impl Future<Output = ()> + Send + 'static) -> Task {
+        Task::new(self.start(role, Some(self.0.tree.enter(role, 1)), CancellationToken::new(), work.boxed()))
+    }
+
+    /// Runs work of an actor that already counts under this role.
+    pub(super) fn spawn_job(&self, role: Role, work: BoxFuture<'static, ()>) {
+        self.start(role, None, self.0.ended.clone(), work);
+    }
+
+    fn start(
+        &self,
+        role: Role,
+        presence: Option<Presence>,
+        ended: CancellationToken,
+        work: BoxFuture<'static, ()>,
+    ) -> JoinHandle<()> {
+        let scope = self.clone();
+        tokio::spawn(async move {
+            let _presence = presence;
+            #[cfg(any(test, feature = "chaos"))]
+            let work = async {
+                scope.0.tree.panic_if_planted(role);
+                work.await;
+            };
+            let outcome = tokio::select! {
+                biased;
+                () = ended.cancelled() => return,
+                outcome = scope.catch(role, work) => outcome,
+            };
+            if let Err(cause) = outcome {
+                (scope.0.on_panic)(format!("{}: {cause}", role.path()));
+            }
+        })
+    }
+
+    /// Runs work in the calling task. Records a panic, and returns its text.
+    pub async fn catch<T>(&self, role: Role, work: impl Future<Output = T>) -> Result<T, String> {
+        AssertUnwindSafe(work).catch_unwind().await.map_err(|panic| self.record(role, &*panic))
+    }
+
+    fn record(&self, role: Role, panic: &(dyn Any + Send)) -> String {
+        let cause = panic_message(panic);
+        let partition = self.0.partition;
+        tracing::error!(
+            kind = role.path(),
+            partition = partition.map(tracing::field::display),
+            cause,
+            "a task panicked"
+        );
+        self.0.tree.fail(role, partition, &cause);
+        cause
+    }
+
+    /// Turns a panic into the error of a busy store. The calls must be safe to repeat, so this is not for commits.
+    pub async fn guard<T>(&self, role: Role, calls: BoxFuture<'_, StoreResult<T>>) -> StoreResult<T> {
+        self.catch(role, calls).await.unwrap_or_else(|cause| Err(StoreError::busy(format!("a call panicked: {cause}"))))
+    }
+
+    /// Runs a call to the store in the calling task. If that task ends first, the call goes on in this scope.
+    ///
+    /// A call that is cut off costs its connection.
+    pub async fn finish<T: 'static>(&self, call: BoxFuture<'static, T>) -> T {
+        let mut begun = Begun { scope: self, call: None };
+        let outcome = begun.call.insert(call).await;
+        begun.call = None;
+        outcome
+    }
+}
+
+/// A call that has no outcome yet.
+struct Begun<'a, T: 'static> {
+    scope: &'a Scope,
+    call: Option<BoxFuture<'static, T>>,
+}
+
+impl<T> Drop for Begun<'_, T> {
+    fn drop(&mut self) {
+        if let Some(call) = self.call.take()
+            && !std::thread::panicking()
+            && tokio::runtime::Handle::try_current().is_ok()
+        {
+            self.scope.spawn(Role::Read, call.map(drop));
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Counts the running actors and tasks of a node, and keeps the failures of each kind.
+
+use super::roles::Role;
+use crate::shared::meters::lock;
+use leasehold_backend::Clock;
+use leasehold_contract::Supervised;
+use leasehold_core::partition::Partition;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The time for which a restart counts as recent.
+pub(crate) const RECENT: Duration = Duration::from_mins(10);
+
+/// The most recent restarts that are counted for one role.
+const RECENT_MAX: usize = 1000;
+
+const CAUSE_CHARS: usize = 300;
+
+#[derive(Default)]
+struct Failures {
+    count: u64,
+    /// The monotonic times of the latest.
+    times: VecDeque<Duration>,
+    last: Option<String>,
+}
+
+#[derive(Default)]
+struct Row {
+    running: AtomicU64,
+    failures: Mutex<Failures>,
+    /// The number of next tasks that panic at their start.
+    #[cfg(any(test, feature = "chaos"))]
+    planted: AtomicU64,
+}
+
+/// The supervision tree of a node, folded by role.
+pub(crate) struct Tree {
+    pub(super) clock: Arc<dyn Clock>,
+    rows: [Row; Role::ALL.len()],
+}
+
+impl Tree {
+    pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new(Self { clock, rows: std::array::from_fn(|_| Row::default()) })
+    }
+
+    /// Counts so many as running.
+    pub fn enter(self: &Arc<Self>, role: Role, count: u64) -> Presence {
+        let mut presence = Presence { tree: self.clone(), role, count: 0 };
+        presence.set(count);
+        presence
+    }
+
+    /// Records a failure.
+    pub fn fail(&self, role: Role, partition: Option<Partition>, cause: &str) {
+        let mut text = partition.map(|partition| format!("{partition}: ")).unwrap_or_default();
+        text.extend(cause.chars().take(CAUSE_CHARS));
+        let mut failures = lock(&self.rows[role as usize].failures);
+        failures.count += 1;
+        failures.last = Some(text);
+        if failures.times.len() == RECENT_MAX {
+            failures.times.pop_front();
+        }
+        failures.times.push_back(self.clock.monotonic());
+    }
+
+    pub fn describe(&self, role: Role, now: TimestampMs) -> Supervised {
+        let row = &self.rows[role as usize];
+        let failures = lock(&row.failures);
+        let monotonic = self.clock.monotonic();
+        let mut ages = failures.times.iter().map(|at| monotonic.saturating_sub(*at));
+        let mut view = Supervised::default();
+        role.path().clone_into(&mut view.kind);
+        view.running = row.running.load(Ordering::Relaxed);
+        view.restarts = failures.count;
+        view.recent = ages.clone().filter(|age| *age <= RECENT).count() as u64;
+        view.failed_at = ages.next_back().map(|age| Rfc3339(now.minus(age.as_millis() as u64)));
+        view.last_failure.clone_from(&failures.last);
+        view
+    }
+}
+
+#[cfg(any(test, feature = "chaos"))]
+impl Tree {
+    pub fn plant_panics(&self, role: Role, count: u64) {
+        self.rows[role as usize].planted.store(count, Ordering::Relaxed);
+    }
+
+    pub(super) fn panic_if_planted(&self, role: Role) {
+        let planted = &self.rows[role as usize].planted;
+        let taken = planted.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
+        assert!(taken.is_err(), "a planted panic");
+    }
+}
+
+/// Counts as running until it is dropped.
+pub(crate) struct Presence {
+    tree: Arc<Tree>,
+    role: Role,
+    count: u64,
+}
+
+impl Presence {
+    pub fn set(&mut self, count: u64) {
+        if count != self.count {
+            self.tree.rows[self.role as usize].running.fetch_add(count.wrapping_sub(self.count), Ordering::Relaxed);
+            self.count = count;
+        }
+    }
+}
+
+impl Drop for Presence {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}

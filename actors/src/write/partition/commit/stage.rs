@@ -1,0 +1,103 @@
+//! Stages changes for the committer, and updates all that is derived from records.
+
+use super::release::Release;
+use crate::env::failure_log;
+use crate::write::commit_queue::{Client, CommitListener, Settled};
+use crate::write::messages::PartitionMsg;
+use crate::write::partition::state::State;
+use crate::write::slot::{COMMIT_BYTES, blob_bytes};
+use leasehold_core::decision::ChangeSet;
+use leasehold_core::record::{Execution, Record};
+use leasehold_core::time::TimestampMs;
+use ractor::ActorRef;
+use std::sync::Arc;
+
+impl State {
+    /// Stages changes and brings everything derived from records up to date.
+    /// Returns the commit they go out with.
+    pub(crate) fn stage(&mut self, mut changes: ChangeSet, time: TimestampMs) -> u64 {
+        self.give_rounds(&mut changes, time);
+        self.commit.history.follow(&mut changes);
+        self.reconcilers.generated_keys.follow(&self.env, self.partition, &mut changes, time);
+        let records = changes.changes.clone();
+        let blobs = changes.blobs.clone();
+        let heard = self.commit.events.is_heard();
+        let told = changes.events.iter().filter(|entry| heard && !entry.facts.is_empty());
+        let events: Vec<_> = told.map(|entry| entry.event.clone()).collect();
+        self.reconcilers.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
+        leasehold_core::mailbox::thin_events(&mut changes);
+        #[cfg(any(test, feature = "chaos"))]
+        if let Some(audit) = &self.env.stage_auditor {
+            audit(self.partition, self.commit.slot.epoch(), &changes);
+        }
+        let staged = self.commit.slot.stage(changes, time);
+        let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
+        if std::mem::replace(&mut self.commit.last_staged, staged.commit) != staged.commit {
+            self.commit.staged_bytes = 0;
+        }
+        self.commit.staged_bytes += blob_bytes(&derived);
+        if self.commit.staged_bytes >= COMMIT_BYTES {
+            self.commit.crowded = Some(staged.commit);
+        }
+        self.commit.hot.stage(&derived, staged.commit);
+        self.scanners.backlog.follow(&derived, staged.commit);
+        self.reconcilers.staged(&derived, staged.commit);
+        self.env.search.follow(self.partition, &derived);
+        for change in &derived.changes {
+            let old = change.old.as_ref().and_then(Record::as_execution);
+            let new = change.new.as_ref().and_then(Record::as_execution);
+            self.follow(old, new, staged.commit);
+            self.reconcilers.flows.follow(change, time);
+            self.commit.ledger.stage(change, &derived.changes, staged.commit, time);
+            self.follow_lanes(change);
+            self.reconcilers.unreported.follow(change, staged.commit);
+            if let Some(notice) = crate::shared::tails::Notice::of(change) {
+                self.commit.waiting.add(staged.commit, Release::Stream(notice));
+            }
+        }
+        for event in events {
+            self.commit.waiting.add(staged.commit, Release::Event(Arc::new(event)));
+        }
+        if staged.announce {
+            self.commit.unannounced = Some(staged.turn);
+        }
+        staged.commit
+    }
+
+    /// Tells the committer that something is staged.
+    pub(crate) fn announce(&mut self) {
+        let Some(turn) = self.commit.unannounced.take() else { return };
+        let listener = Arc::new(Listener { actor: self.myself.clone(), life: self.life });
+        let client = Client { slot: self.commit.slot.clone(), listener, turn };
+        self.commit.committer.announce(self.partition, self.env.backend.committers_of(self.partition), client);
+    }
+
+    fn follow(&mut self, old: Option<&Arc<Execution>>, new: Option<&Arc<Execution>>, commit: u64) {
+        self.scanners.ready.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);
+        self.scanners.timers.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);
+        if let Some(execution) = new {
+            self.leases.table.follow_staged(execution, commit);
+            self.scanners.rebasing.follow(execution.id.uuid());
+            if old.is_some_and(|old| failure_log::is_failure(old, execution)) {
+                self.commit.waiting.add(commit, Release::Failure(Arc::clone(execution)));
+            }
+            if execution.vector().is_terminal() {
+                self.commit.waiting.add(commit, Release::Ended(Arc::clone(execution)));
+            }
+        }
+    }
+}
+
+/// Turns the end of a commit into a message.
+struct Listener {
+    actor: ActorRef<PartitionMsg>,
+    life: u64,
+}
+
+impl CommitListener for Listener {
+    fn settled(&self, commit: u64, settled: Settled) {
+        if self.actor.cast(PartitionMsg::Settled { commit, settled, life: self.life }).is_err() {
+            tracing::debug!(commit, "a commit ended after its partition's actor did");
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Gives the reconcilers their turns, takes in their reports, and restarts one that fails.
+
+use super::Kind;
+use crate::env::Env;
+use crate::write::deferred;
+use crate::write::limits::PAUSE;
+use crate::write::limits::upkeep::Upkeep;
+use crate::write::messages::{PartitionMsg, Report};
+use crate::write::partition::commit::quota_names::NAMES_MAX;
+use crate::write::partition::parked::Parked;
+use crate::write::partition::state::State;
+use crate::write::router::Router;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::decision::ChangeSet;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{AT_ONCE, Intent};
+use leasehold_core::time::TimestampMs;
+use ractor::ActorId;
+use std::sync::Arc;
+use std::time::Duration;
+
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// Delays a failure, because the next try follows at once.
+async fn paced<T>(env: &Env, result: EngineResult<T>) -> EngineResult<T> {
+    if result.is_err() {
+        env.clock.sleep(PAUSE).await;
+    }
+    result
+}
+
+/// One piece of work for a reconciler. It may be cut off and repeated.
+enum Turn {
+    Deliver(Partition, Vec<Arc<Intent>>),
+    /// Act on the alarms of limits up to this time.
+    Tend(TimestampMs),
+    ListQuotas,
+    /// Fire the stored timers up to this time.
+    Fire(TimestampMs),
+}
+
+impl Turn {
+    const fn kind(&self) -> Kind {
+        match self {
+            Self::Deliver(..) => Kind::Delivery,
+            Self::Tend(_) | Self::ListQuotas => Kind::Upkeep,
+            Self::Fire(_) => Kind::Timers,
+        }
+    }
+
+    async fn run(self, router: &Router, home: Partition) -> Report {
+        let env = router.env();
+        let upkeep = Upkeep { env, router, home };
+        match self {
+            Self::Deliver(target, intents) => {
+                let sent = deferred::deliver(router, home, target, &intents).await;
+                Report::Delivered(target, paced(env, sent.map(|()| intents.len())).await)
+            }
+            Self::Tend(until) => Report::Tended(paced(env, upkeep.turn(until).await).await),
+            Self::ListQuotas => Report::Listed(paced(env, upkeep.quota_ids(NAMES_MAX).await).await),
+            Self::Fire(until) => {
+                let (next, failure) = deferred::fire_due(router, home, until).await;
+                Report::Fired(next, failure)
+            }
+        }
+    }
+}
+
+impl State {
+    /// Hands out the turns that are due.
+    pub(crate) fn reconcile(&mut self) {
+        if !self.serves() {
+            return;
+        }
+        while let Some(turn) = self.next_turn() {
+            self.assign(turn);
+        }
+        let reconcilers = &mut self.reconcilers;
+        if let Some(outbox) = reconcilers.outbox.if_changed() {
+            crate::shared::meters::lock(&self.commit.ledger.tally).oldest_post = outbox.oldest_post();
+        }
+        if self.leases.admissions.running > 0 || reconcilers.is_pending(self.commit.durable) {
+            reconcilers.busy.get_or_insert_with(|| self.env.outbound.subscribe());
+        } else if reconcilers.busy.is_some() && !self.parked.iter().any(|parked| matches!(parked, Parked::Own(_))) {
+            reconcilers.busy = None;
+        }
+    }
+
+    fn next_turn(&mut self) -> Option<Turn> {
+        let durable = self.commit.durable;
+        let until = || if self.env.options.automatic { self.env.time.now() } else { AT_ONCE };
+        let delivery = self.reconcilers.outbox.begin(durable);
+        delivery
+            .map(|(target, intents)| Turn::Deliver(target, intents))
+            .or_else(|| self.reconcilers.alarms.begin_turn(durable, until).map(Turn::Tend))
+            .or_else(|| self.reconcilers.timers.begin_turn(durable, until).map(Turn::Fire))
+            .or_else(|| self.commit.hot.quota_names.begin_listing().then_some(Turn::ListQuotas))
+    }
+
+    fn assign(&mut self, turn: Turn) {
+        let (router, myself, home) = (self.router.clone(), self.myself.clone(), self.partition);
+        let reconciler = &mut self.reconcilers.children[turn.kind() as usize];
+        reconciler.turns += 1;
+        reconciler.child.run(|child| {
+            Box::pin(async move {
+                let report = Box::new(turn.run(&router, home).await);
+                // The successor of an actor that has ended starts from the records.
+                drop(myself.cast(PartitionMsg::Reconciled { report, child }));
+            })
+        });
+    }
+
+    /// Takes in the report of a turn.
+    pub(crate) fn turn_ended(&mut self, report: Report, child: ActorId) {
+        let Some((_, reconciler)) = self.reconcilers.find(child) else { return };
+        reconciler.turns -= 1;
+        match report {
+            Report::Delivered(target, Ok(count)) => {
+                if !self.reconcilers.outbox.end(target, count) {
+                    self.clear_delivered();
+                }
+            }
+            Report::Delivered(target, Err(error)) => {
+                self.reconcilers.outbox.end(target, 0);
+                self.request_failed("delivery", &error);
+            }
+            Report::Tended(next) => {
+                let next = next.inspect_err(|error| self.request_failed("upkeep", error));
+                self.reconcilers.alarms.end_turn(next.unwrap_or(Some(AT_ONCE)));
+            }
+            Report::Fired(next, failure) => {
+                self.reconcilers.timers.end_turn(next);
+                if let Some(error) = failure {
+                    self.request_failed("timer", &error);
+                }
+            }
+            Report::Listed(ids) => {
+                let ids = ids.inspect_err(|error| self.request_failed("list of quotas", error));
+                self.commit.hot.quota_names.end_listing(ids.ok());
+            }
+        }
+    }
+
+    /// Hands the turns of a failed child to its successor. Past the bound, the partition restarts instead.
+    pub(crate) fn reconciler_ended(&mut self, child: ActorId, cause: &str) {
+        let Some((kind, reconciler)) = self.reconcilers.find(child) else { return };
+        reconciler.turns = 0;
+        reconciler.child.fail();
+        if reconciler.child.is_past_bound() {
+            return self.lose(format!("too many failures of {cause}"));
+        }
+        match kind {
+            Kind::Delivery => self.reconcilers.outbox.abandon(),
+            Kind::Upkeep => {
+                self.reconcilers.alarms.abandon();
+                self.commit.hot.quota_names.end_listing(None);
+            }
+            Kind::Timers => self.reconcilers.timers.abandon(),
+        }
+        self.go_on();
+    }
+
+    /// Deletes the delivered intents that no commit has taken along.
+    pub(crate) fn clear_delivered(&mut self) {
+        if self.serves() && self.reconcilers.outbox.has_delivered() {
+            let now = self.moment().now;
+            self.reconcilers.cleared_in = self.stage(ChangeSet::default(), now);
+        }
+    }
+
+    /// Warns of a failure that will not pass by itself. The node reports the others.
+    pub(crate) fn request_failed(&mut self, step: &'static str, error: &EngineError) {
+        let (now, partition) = (self.env.clock.monotonic(), self.partition);
+        if !error.is_retryable() && self.reconcilers.warned_at.is_none_or(|at| at + WARN_EVERY <= now) {
+            self.reconcilers.warned_at = Some(now);
+            tracing::warn!(%partition, step, %error, "a limit, an intent or a timer fails; its work waits");
+        }
+    }
+}
