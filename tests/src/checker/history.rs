@@ -2,6 +2,7 @@
 
 use super::contents::{Contents, Stored};
 use super::journals::Journals;
+use super::thinned::Thinned;
 use super::{Assumptions, Report, Rule};
 use leasehold_core::event::{Event, Fact, LeaseFact, UNCLAIMED};
 use leasehold_core::ids::{AttemptId, AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
@@ -34,8 +35,7 @@ struct Lease {
 /// The history of one execution, derived from its events.
 #[derive(Default)]
 struct History {
-    /// True for an actor's message. The log leaves out its first leases, so only its other events are judged.
-    is_thinned: bool,
+    thinned: Thinned,
     leases: Vec<Lease>,
     /// Leases that were given back together with the attempts that they began.
     withdrawn: Vec<Lease>,
@@ -56,8 +56,8 @@ struct History {
 /// Checks the log of a partition.
 pub fn check(contents: &Contents, journals: &Journals, assumptions: Assumptions, report: &mut Report) {
     let histories = contents.executions.iter().map(|(id, stored)| {
-        let is_thinned = matches!(stored.execution.message(), Ok(Some(message)) if message.is_actor);
-        (*id, History { is_thinned, ..History::default() })
+        let thinned = Thinned::of(stored, journals.get(id).and_then(|entries| entries.first()), assumptions);
+        (*id, History { thinned, ..History::default() })
     });
     let mut histories: BTreeMap<Uuid, History> = histories.collect();
     let mut last: Option<TimestampMs> = None;
@@ -78,15 +78,21 @@ pub fn check(contents: &Contents, journals: &Journals, assumptions: Assumptions,
     }
     for (id, stored) in &contents.executions {
         if !contents.may_lack_events(*id, assumptions) {
-            let history = histories.remove(id).unwrap_or_default();
+            let mut history = histories.remove(id).unwrap_or_default();
+            // The first lease of a message that still runs has left no fact yet.
+            if let Some([opening, _]) = history.thinned.unseen_lease().filter(|_| stored.execution.lease.is_some()) {
+                let execution = &stored.execution;
+                history.follow(
+                    &Event { execution_id: execution.id, at: execution.last_mutation_at, facts: vec![opening] },
+                    report,
+                );
+            }
             let entries = journals.get(id).map_or(&[][..], Vec::as_slice);
             history.compare(stored, report);
             history.compare_retries(stored, entries, assumptions, report);
-            if !history.is_thinned {
-                history.compare_lease(stored, report);
-                history.compare_attempts(stored, report);
-                history.compare_reclaims(stored, entries, assumptions, report);
-            }
+            history.compare_lease(stored, report);
+            history.compare_attempts(stored, report);
+            history.compare_reclaims(stored, entries, assumptions, report);
         }
     }
 }
@@ -94,7 +100,7 @@ pub fn check(contents: &Contents, journals: &Journals, assumptions: Assumptions,
 impl History {
     fn follow(&mut self, event: &Event, report: &mut Report) {
         let id = event.execution_id;
-        for fact in &event.facts {
+        for fact in &self.thinned.restore(event) {
             let revives = matches!(fact, Fact::Replayed { .. });
             let anytime = matches!(fact, Fact::Completed { .. } | Fact::CreateRefused { .. });
             report.ensure(self.ended == revives || anytime, id, Rule::AfterEnd, || {
@@ -145,9 +151,6 @@ impl History {
         let id = event.execution_id;
         if matches!(what, LeaseFact::Released { reason } if reason == "failed_retry_scheduled") {
             self.retries.push(event.at);
-        }
-        if self.is_thinned {
-            return;
         }
         if matches!(what, LeaseFact::Acquired { .. } | LeaseFact::Reclaimed { .. }) {
             return self.open(event, what, told, report);

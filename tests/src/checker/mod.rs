@@ -28,6 +28,7 @@ mod schedules;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod thinned;
 mod waits;
 
 pub use rule::Rule;
@@ -67,6 +68,8 @@ pub struct Report {
     pub events: usize,
     /// The violations found.
     pub violations: Vec<Violation>,
+    /// The number of those that are a removal which has begun and not ended.
+    pub half_removed: usize,
 }
 
 impl Report {

@@ -6,7 +6,7 @@ use leasehold_backend::Backend;
 use leasehold_core::event::Fact;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::FlowKey;
-use leasehold_core::record::{BlobKey, BlobKind, KeptKind, Record, WaitKey};
+use leasehold_core::record::{BlobKey, BlobKind, Execution, KeptKind, Record, WaitKey};
 use leasehold_core::retention::{Horizon, Reminded, Reminder};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -28,6 +28,11 @@ const UNDER_EXECUTIONS: [KeptKind; 11] = {
         K::MessageKey,
     ]
 };
+
+/// Returns true for a message that has failed for good. The reminder of a poison outlasts its skip or its replay.
+fn may_have_poisoned(execution: &Execution) -> bool {
+    execution.is_message() && (execution.is_lost() && !execution.is_rejected() || execution.replay_count > 0)
+}
 
 /// Checks a partition, and takes the events of rightly removed executions out of `contents`.
 pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: Assumptions, report: &mut Report) {
@@ -74,10 +79,14 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
                     // A sweep also leaves one for an execution that unwinds, trims its journal or pauses a mailbox.
                     let owner = contents.executions.get(&id.uuid());
                     owner.is_some_and(|owner| {
-                        owner.execution.is_message() || matches!(owner.execution.journal(), Ok(Some(_)))
+                        may_have_poisoned(&owner.execution) || matches!(owner.execution.journal(), Ok(Some(_)))
                     }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
                 }
-                Some(reminder) => !matches!(reminder.of, Reminded::Remains(_) | Reminded::FlowRemains(_)),
+                Some(Reminder { of: Reminded::Remains(_) | Reminded::FlowRemains(_), .. }) => {
+                    report.half_removed += 1;
+                    false
+                }
+                Some(_) => true,
                 None => {
                     record.key().kept().and_then(|(_, name)| stored(Uuid::from_slice(name.get(1..17)?).ok()?)).is_some()
                 }

@@ -2,15 +2,19 @@
 //! it, not only its effect at the end.
 
 use leasehold_actors::Auditor;
+use leasehold_actors::env::StageAuditor;
 use leasehold_contract::{CloseWaitpointOutcome, SignalOutcome};
 use leasehold_core::command::flow::{DrainOutcome, FlowReply, ReconcileOutcome};
 use leasehold_core::command::{Command, ExpireSuspensionOutcome, Reply};
 use leasehold_core::decision::{Change, ChangeSet, Decision};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::invariant::{check_changes, check_flow_changes, check_time_order, check_wait_changes};
+use leasehold_core::invariant::{
+    check_changes, check_execution, check_flow_changes, check_time_order, check_wait_changes,
+};
 use leasehold_core::record::{Record, RecordKey, WaitRecord};
 use leasehold_core::suspension::SignalEffect;
 use leasehold_core::time::TimestampMs;
+use leasehold_memory::MemoryStore;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,12 +42,28 @@ impl Audit {
                 if audit.has_stepped_back() || is_behind { Ok(()) } else { check_time_order(&decision.changes) };
             if let Err(broken) = judge(command, decision, now).and(in_order.map_err(|violation| violation.to_string()))
             {
-                let mut found = audit.found.lock().unwrap_or_else(PoisonError::into_inner);
-                if found.len() < KEPT_MAX {
-                    found.insert(format!("{}: {broken}", command.name()));
-                }
+                audit.note(format!("{}: {broken}", command.name()));
             }
         })
+    }
+
+    /// Returns the callback for the changes that a node stages. It skips those that the store will refuse.
+    pub fn stage_auditor(&self, store: MemoryStore) -> StageAuditor {
+        let audit = self.clone();
+        Arc::new(move |partition, epoch, set| {
+            if store.epoch(partition) <= Some(epoch)
+                && let Err(broken) = judge_staged(set)
+            {
+                audit.note(format!("staged in {partition}: {broken}"));
+            }
+        })
+    }
+
+    fn note(&self, broken: String) {
+        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        if found.len() < KEPT_MAX {
+            found.insert(broken);
+        }
     }
 
     /// Notes a step back of the clock. Times need not be in order from then on.
@@ -67,11 +87,28 @@ impl Audit {
     }
 }
 
-fn judge(command: &Command, decision: &Decision, now: TimestampMs) -> Result<(), String> {
-    let set = &decision.changes;
+fn judge_changes(set: &ChangeSet) -> Result<(), String> {
     check_changes(set).and_then(|()| check_wait_changes(set)).map_err(|violation| violation.to_string())?;
     crate::checker::limits::check_decision(set)?;
-    check_flow_changes(set).map_err(|violation| violation.to_string())?;
+    check_flow_changes(set).map_err(|violation| violation.to_string())
+}
+
+/// Checks a decision again after its partition has added rounds, counts, timers and intents, and thinned its events.
+fn judge_staged(set: &ChangeSet) -> Result<(), String> {
+    if !set.sends.is_empty() || !set.posts.is_empty() {
+        return Err(format!("an effect has no intent: {set:?}"));
+    }
+    let executions = || set.changes.iter().filter_map(|change| change.new.as_ref()?.as_execution());
+    if executions().any(|new| new.is_brief() && new.total_attempt_count <= 1) {
+        // The rules on changes need the facts that are thinned here. The checker restores and judges them.
+        return executions().try_for_each(|new| check_execution(new)).map_err(|violation| violation.to_string());
+    }
+    judge_changes(set)
+}
+
+fn judge(command: &Command, decision: &Decision, now: TimestampMs) -> Result<(), String> {
+    let set = &decision.changes;
+    judge_changes(set)?;
     decision.outcome.as_ref().map_or(Ok(()), |reply| said(command, reply, set, now))
 }
 

@@ -27,6 +27,7 @@ pub mod limits;
 mod oracle;
 mod program;
 mod retention;
+mod runtime;
 mod subscriber;
 mod users;
 mod world;
@@ -41,7 +42,6 @@ use oracle::Oracle;
 use program::Program;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::Duration;
 pub use users::USER_CASES;
 use world::{CLUSTER_CONFIG, World};
 
@@ -135,17 +135,9 @@ async fn world(seed: u64, is_clustered: bool) -> World {
 }
 
 fn run_acts(seed: u64, acts: impl AsyncFnOnce(&mut Outcome)) -> Outcome {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .expect("a runtime on the current thread");
     let mut outcome = Outcome { seed, ..Outcome::default() };
-    let played = runtime.block_on(async {
-        // Paused time passes only at barriers, and at once when all tasks wait for each other.
-        tokio::time::timeout(Duration::from_hours(1), acts(&mut outcome)).await
-    });
-    outcome.violations.extend(played.err().map(|_| "the seed does not end".to_owned()));
+    let played = runtime::run(runtime::PATIENCE, acts(&mut outcome));
+    outcome.violations.extend(played.err().map(str::to_owned));
     outcome
 }
 

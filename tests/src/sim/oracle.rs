@@ -118,10 +118,16 @@ impl Oracle {
         let mut opened = BTreeSet::new();
         let mut ended: BTreeMap<LeaseId, Vec<String>> = BTreeMap::new();
         let mut cancelled = BTreeSet::new();
+        let mut of_first_attempts = BTreeSet::new();
         let mut replays: BTreeMap<ExecutionId, u32> = BTreeMap::new();
         for logged in log {
             let event = &logged.event;
             for fact in &event.facts {
+                if let Fact::Lease { lease_id, attempt_index, .. } = fact
+                    && attempt_index.0 == 0
+                {
+                    of_first_attempts.insert(*lease_id);
+                }
                 match fact {
                     Fact::Lease { what, lease_id, .. } => match what {
                         LeaseFact::Acquired { .. } | LeaseFact::Reclaimed { .. } => {
@@ -151,15 +157,19 @@ impl Oracle {
                 }
             }
         }
-        // The log leaves out the first leases of an actor's message, so its record must show them.
-        let messages = kept::executions(backend, PARTITIONS).await;
-        for (lease, (id, fence)) in &self.claimed {
+        // The first attempt of an actor's message has no openings in the log. Its record or a later fact shows them.
+        let executions = kept::executions(backend, PARTITIONS).await;
+        for (lease, (id, _)) in &self.claimed {
             if let Some(message) =
-                messages.get(id).filter(|one| matches!(one.message(), Ok(Some(link)) if link.is_actor))
+                executions.get(id).filter(|one| matches!(one.message(), Ok(Some(link)) if link.is_actor))
             {
-                opened.extend((fence.lease_epoch <= Some(message.lease_epoch)).then_some(*lease));
-                if message.vector().terminal_outcome() == TerminalOutcome::Success
-                    && fence.lease_epoch == Some(message.lease_epoch)
+                let former = backend.list_attempts(*id, None, 1).await.expect("nothing goes wrong here");
+                let first = former.first().map(AsRef::as_ref).or(message.attempt.as_ref());
+                let stored = first.filter(|first| first.index.0 == 0 && first.lease_id == *lease);
+                if stored.is_some() || of_first_attempts.contains(lease) {
+                    opened.insert(*lease);
+                }
+                if stored.is_some_and(|first| first.lifecycle == leasehold_core::state::AttemptLifecycle::EndedSuccess)
                 {
                     ended.entry(*lease).or_default().push("completed".to_owned());
                 }

@@ -127,8 +127,13 @@ impl World {
     }
 
     /// A world with two to five nodes. It has no faults until [`Self::disturb`].
+    ///
+    /// Every second one begins with an older format, and is switched during the faults. A lone node would switch at once.
     pub async fn clustered(seed: u64, partitions: PartitionConfig) -> Self {
         let mut world = Self::empty(seed, partitions);
+        if let Some(format) = [4, 5].get((seed / 5 % 4) as usize) {
+            world.store = world.store.clone().of_format(*format);
+        }
         let (clock, store) = (world.clock.clone(), world.store.clone());
         world.cluster = Some(Cluster::new(seed, clock, store, world.options(), world.audit.clone()));
         world.revive().await;
@@ -224,6 +229,7 @@ impl World {
         let backend = Arc::new(MemoryBackend::with_faults(self.store.clone(), self.clock.clone(), self.plan.clone()));
         let mut env = Env::new(backend.clone(), self.clock.clone(), self.entropy.clone(), self.options());
         env.auditor = Some(self.audit.auditor());
+        env.stage_auditor = Some(self.audit.stage_auditor(self.store.clone()));
         let starting = tokio::spawn(EngineHandle::start(env));
         for _ in 0..200 {
             settle().await;

@@ -189,6 +189,7 @@ impl Cluster {
                 audit(command, decision, now);
             }
         }));
+        env.stage_auditor = Some(self.audit.stage_auditor(self.store.clone()));
         env.observer = Some(Arc::new(move |sighting| {
             if let Some(cluster) = cluster.upgrade() {
                 if let Sighting::Decided(_, partition, epoch) = sighting {

@@ -194,8 +194,9 @@ async fn close(mut world: World, ledger: &Ledger, outcome: &mut Outcome) {
     ledger.report(outcome);
     let assumptions = Assumptions { clock_stepped_back: world.audit().has_stepped_back(), ..Assumptions::default() };
     let mut report = checker::check_store_assuming(&ledger.store, PARTITIONS, assumptions).await;
+    // Only a removal that is half done may still end. Retention must not erase any other violation meanwhile.
     for _ in 0..REMOVAL_SECONDS {
-        if report.violations.is_empty() {
+        if report.violations.is_empty() || report.violations.len() > report.half_removed {
             break;
         }
         world.advance(1000).await;
