@@ -2,7 +2,7 @@
 
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::{ExecutionId, LaneId};
-use crate::record::{Execution, Extension, Extras};
+use crate::record::{Execution, Extension, Extras, Tag};
 use crate::search::last_error;
 use crate::state::PublicState;
 use serde::{Deserialize, Serialize, Serializer};
@@ -36,7 +36,7 @@ pub struct Hook {
 struct StoredHook(String);
 
 impl Extension for StoredHook {
-    const TAG: u16 = 185;
+    const TAG: u16 = Tag::StoredHook as u16;
 }
 
 /// The number of replays before the last failure for which the hook was started.
@@ -44,7 +44,7 @@ impl Extension for StoredHook {
 pub(crate) struct HookStarted(pub u32);
 
 impl Extension for HookStarted {
-    const TAG: u16 = 186;
+    const TAG: u16 = Tag::HookStarted as u16;
 }
 
 pub(crate) fn refusal(cause: &dyn Display) -> EngineError {

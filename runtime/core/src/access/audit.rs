@@ -1,7 +1,7 @@
 //! Defines the audit: who called which operation on what, and how the call ended.
 
 use super::{ApiKeyId, ApiKeySecret};
-use crate::record::{Extension, Extensions, KeptKind, Kinded, Named, Record, RecordKey};
+use crate::record::{Extension, Extensions, KeptKind, Kinded, Named, Record, RecordKey, Tag};
 use crate::text::{KIND_BYTES_MAX, fitted};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -79,7 +79,7 @@ impl AuditDetail {
 }
 
 impl Extension for AuditDetail {
-    const TAG: u16 = 151;
+    const TAG: u16 = Tag::AuditDetail as u16;
 }
 
 /// An audited call in an event.

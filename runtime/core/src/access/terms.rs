@@ -4,7 +4,7 @@ use super::key::{can_confine, refuse};
 use super::{ApiKey, CreateApiKey, KEY_LISTS_MAX, lane_owner};
 use crate::error::EngineError;
 use crate::ids::{BudgetId, LaneId, Namespace, QuotaPolicyId};
-use crate::record::{Extension, PRIORITY_MAX};
+use crate::record::{Extension, PRIORITY_MAX, Tag};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub struct KeyTerms {
 }
 
 impl Extension for KeyTerms {
-    const TAG: u16 = 150;
+    const TAG: u16 = Tag::KeyTerms as u16;
 }
 
 /// A term that `update_api_key` can remove. A list is removed by an empty one.

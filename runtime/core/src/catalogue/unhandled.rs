@@ -2,7 +2,7 @@
 
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, LaneId, LeaseEpoch, LeaseFence};
-use crate::record::{Execution, Extension};
+use crate::record::{Execution, Extension, Tag};
 use crate::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -85,7 +85,7 @@ pub struct Unhandled {
 }
 
 impl Extension for Unhandled {
-    const TAG: u16 = 100;
+    const TAG: u16 = Tag::Unhandled as u16;
 }
 
 impl Execution {

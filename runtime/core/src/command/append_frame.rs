@@ -8,7 +8,7 @@ use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseFence};
 use crate::partition::fnv1a64;
 use crate::policy::StreamPolicy;
-use crate::record::{Execution, Extension, KeptKind, Kinded};
+use crate::record::{Execution, Extension, KeptKind, Kinded, Tag};
 use crate::stream::{
     FRAME_BYTES_MAX, Frame, FrameId, PATCH_KIND, StoredFrame, StreamHead, StreamId, StreamMode, StreamSummary,
 };
@@ -63,7 +63,7 @@ pub struct AppendFrameOutcome {
 struct AppendDigest(u64);
 
 impl Extension for AppendDigest {
-    const TAG: u16 = 50;
+    const TAG: u16 = Tag::AppendDigest as u16;
 }
 
 const fn outcome(stream_id: FrameId, summary_version: Option<u64>) -> AppendFrameOutcome {

@@ -11,7 +11,7 @@ use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId};
 use crate::log::Notice;
-use crate::record::{BlobKey, BlobKind, Execution, Extension, Idempotency, IdempotencyKey, Kinded, Record};
+use crate::record::{BlobKey, BlobKind, Execution, Extension, Idempotency, IdempotencyKey, Kinded, Record, Tag};
 use crate::retention::{Reminded, Reminder};
 use crate::state::{EligibilityState, PublicState};
 use crate::time::TimestampMs;
@@ -33,7 +33,7 @@ const TOKEN_MS: u64 = 600_000;
 pub(super) struct KeepsKey;
 
 impl Extension for KeepsKey {
-    const TAG: u16 = 66;
+    const TAG: u16 = Tag::KeepsKey as u16;
 }
 
 /// The digest of a `submit_token`.

@@ -12,7 +12,7 @@ use crate::error::EngineError;
 use crate::event::UNCLAIMED;
 use crate::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseFence};
 use crate::record::{
-    Attempt, AttemptKey, Execution, Extension, Holder, KeptKind, Lease, Lineage, Pending, Record, RecordKey,
+    Attempt, AttemptKey, Execution, Extension, Holder, KeptKind, Lease, Lineage, Pending, Record, RecordKey, Tag,
 };
 use crate::state::{AttemptLifecycle, OwnershipState, Park, PublicState, StateVector};
 use crate::stream::StreamId;
@@ -66,7 +66,7 @@ impl Decide for GiveBack {
 struct HandedOut(LeaseEpoch);
 
 impl Extension for HandedOut {
-    const TAG: u16 = 1;
+    const TAG: u16 = Tag::HandedOut as u16;
 }
 
 /// Records the fate of a claimed task, and answers false if that comes too late.

@@ -12,7 +12,7 @@ use crate::ids::{
     AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseFence, LeaseId, RequestId, SuspensionId, WorkerId,
     WorkerInstanceId,
 };
-use crate::record::{Attempt, AttemptTimeout, Execution, Extension, Holder, Lease, Lineage, Pending, Record};
+use crate::record::{Attempt, AttemptTimeout, Execution, Extension, Holder, Lease, Lineage, Pending, Record, Tag};
 use crate::state::{AttemptLifecycle, AttemptType, Park, SuspendedFor, TerminalOutcome};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 pub(super) struct Rerun(pub LeaseEpoch);
 
 impl Extension for Rerun {
-    const TAG: u16 = 3;
+    const TAG: u16 = Tag::Rerun as u16;
 }
 
 /// A lease that was issued, as its worker needs it.

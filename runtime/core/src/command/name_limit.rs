@@ -6,7 +6,7 @@ use crate::error::EngineError;
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig};
 use crate::record::limits::{Budget, LimitId, Quota};
-use crate::record::{Extension, Extensions, Named};
+use crate::record::{Extension, Extensions, Named, Tag};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use std::sync::Arc;
 struct LimitName(String);
 
 impl Extension for LimitName {
-    const TAG: u16 = 187;
+    const TAG: u16 = Tag::LimitName as u16;
 }
 
 impl Extensions {

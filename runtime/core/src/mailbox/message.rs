@@ -2,7 +2,7 @@
 
 use super::{DEADLOCK, MailboxAddress, OnFailure, REJECTED, STATE_CHANGED};
 use crate::error::EngineError;
-use crate::record::{Execution, Extension};
+use crate::record::{Execution, Extension, Tag};
 use crate::state::{PublicState, TerminalOutcome};
 use crate::steps::NEVER;
 use crate::time::TimestampMs;
@@ -32,7 +32,7 @@ pub struct Message {
 }
 
 impl Extension for Message {
-    const TAG: u16 = 120;
+    const TAG: u16 = Tag::Message as u16;
 }
 
 /// Marks an execution whose last replay keeps finished steps, also in its children, though a state has changed.
@@ -40,7 +40,7 @@ impl Extension for Message {
 pub(crate) struct KeepsSteps;
 
 impl Extension for KeepsSteps {
-    const TAG: u16 = 121;
+    const TAG: u16 = Tag::KeepsSteps as u16;
 }
 
 /// Returns true if a failure of this category lets the next message run, whatever `on_failure` says.

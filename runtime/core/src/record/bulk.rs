@@ -4,7 +4,7 @@
 //! them. After a crash the stored targets are sent again. Each execution carries the id of the last job that changed
 //! it, so the repeat changes nothing and is counted once.
 
-use super::{Execution, Extension, Extensions, KeptKind, Named, RecordKey};
+use super::{Execution, Extension, Extensions, KeptKind, Named, RecordKey, Tag};
 use crate::ids::{BulkId, ExecutionId, FlowId};
 use crate::search::{Filter, Place};
 use crate::state::wire_enum;
@@ -94,7 +94,7 @@ pub struct IncompleteFlows {
 }
 
 impl Extension for IncompleteFlows {
-    const TAG: u16 = 31;
+    const TAG: u16 = Tag::IncompleteFlows as u16;
 }
 
 /// A job with its progress.

@@ -1,7 +1,7 @@
 //! The execution: the durable unit of work with one state vector.
 
 use super::attempt::Attempt;
-use super::extensions::Extension;
+use super::extensions::{Extension, Tag};
 use super::extras::Extras;
 use super::grant::Grant;
 use super::lease::Lease;
@@ -315,7 +315,7 @@ impl Execution {
 struct RanksFrom(TimestampMs);
 
 impl Extension for RanksFrom {
-    const TAG: u16 = 141;
+    const TAG: u16 = Tag::RanksFrom as u16;
 }
 
 /// The highest priority; the lowest is 0.

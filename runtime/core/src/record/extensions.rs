@@ -14,13 +14,74 @@ pub trait Extension: bincode::Encode + bincode::Decode<()> {
     const TAG: u16;
 }
 
-/// Returns the first format that may hold a tag. The lists of released formats are closed.
-const fn first_format(tag: u16) -> Format {
-    match tag {
-        1..=3 | 10 | 20..=26 | 30..=32 | 50 | 60 | 61 | 75 | 80..=83 => Format::FOUR,
-        62..=66 | 100 | 110..=113 | 120 | 121 | 130..=132 | 140..=144 | 150 | 151 | 170 | 185..=187 => Format::FIVE,
-        _ => Format::SIX,
-    }
+macro_rules! tags {
+    ($($name:ident = $number:literal since $format:ident,)*) => {
+        /// All stored tags. Two of one number do not compile.
+        #[repr(u16)]
+        pub(crate) enum Tag {
+            $($name = $number,)*
+        }
+
+        /// Returns the first format that may hold a tag. An unknown one needs the newest.
+        const fn first_format(tag: u16) -> Format {
+            match tag {
+                $($number => Format::$format,)*
+                _ => Format::NEWEST,
+            }
+        }
+    };
+}
+
+// Each line serves one type. A released format gains no tag. `docs/stores/records.md` describes the values.
+tags! {
+    HandedOut = 1 since FOUR,
+    Lingering = 2 since FOUR,
+    Rerun = 3 since FOUR,
+    Contenders = 10 since FOUR,
+    Closure = 20 since FOUR,
+    Refused = 21 since FOUR,
+    Queue = 22 since FOUR,
+    Owner = 23 since FOUR,
+    Period = 24 since FOUR,
+    StopOrder = 25 since FOUR,
+    Ties = 26 since FOUR,
+    Beneath = 30 since FOUR,
+    IncompleteFlows = 31 since FOUR,
+    KeptFailures = 32 since FOUR,
+    AppendDigest = 50 since FOUR,
+    Journal = 60 since FOUR,
+    Parent = 61 since FOUR,
+    Linger = 62 since FIVE,
+    Marks = 63 since FIVE,
+    Predecessor = 64 since FIVE,
+    AwaitingEnd = 65 since FIVE,
+    KeepsKey = 66 since FIVE,
+    ResetCalendar = 75 since FOUR,
+    Keyed = 80 since FOUR,
+    QuotaKey = 81 since FOUR,
+    OwnTerms = 82 since FOUR,
+    AwaitingKey = 83 since FOUR,
+    Unhandled = 100 since FIVE,
+    Holes = 110 since FIVE,
+    RestsSince = 111 since FIVE,
+    DroppedInARow = 112 since FIVE,
+    ReplaceUnclaimed = 113 since FIVE,
+    Message = 120 since FIVE,
+    KeepsSteps = 121 since FIVE,
+    Posted = 130 since FIVE,
+    BlocksMailbox = 131 since FIVE,
+    PostedSpawn = 132 since FIVE,
+    FairKey = 140 since FIVE,
+    RanksFrom = 141 since FIVE,
+    FairRound = 142 since FIVE,
+    Fairness = 143 since FIVE,
+    OwesRounds = 144 since FIVE,
+    KeyTerms = 150 since FIVE,
+    AuditDetail = 151 since FIVE,
+    Pages = 170 since FIVE,
+    StoredHook = 185 since FIVE,
+    HookStarted = 186 since FIVE,
+    LimitName = 187 since FIVE,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

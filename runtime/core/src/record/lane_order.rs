@@ -1,6 +1,6 @@
 //! Defines the records that carry an operator's lane state to every partition.
 
-use super::{Extension, Extensions, KeptKind, Named, RecordKey};
+use super::{Extension, Extensions, KeptKind, Named, RecordKey, Tag};
 use crate::ids::LaneId;
 use crate::state::LaneState;
 use crate::time::TimestampMs;
@@ -29,7 +29,7 @@ pub struct LaneOrder {
 pub(crate) struct OwesRounds;
 
 impl Extension for OwesRounds {
-    const TAG: u16 = 144;
+    const TAG: u16 = Tag::OwesRounds as u16;
 }
 
 impl LaneOrder {

@@ -1,6 +1,6 @@
 //! Defines the settings of a fair lane, and an execution's key and round in it.
 
-use super::{Execution, Extension, Extensions, Extras, KeptKind, Named, RecordKey};
+use super::{Execution, Extension, Extensions, Extras, KeptKind, Named, RecordKey, Tag};
 use crate::error::EngineError;
 use crate::ids::LaneId;
 use bincode::{Decode, Encode};
@@ -17,7 +17,7 @@ pub struct Fairness {
 }
 
 impl Extension for Fairness {
-    const TAG: u16 = 143;
+    const TAG: u16 = Tag::Fairness as u16;
 }
 
 /// A partition's copy of a lane's [`Fairness`].
@@ -47,7 +47,7 @@ impl Named for LaneShares {
 struct FairKey(Arc<str>);
 
 impl Extension for FairKey {
-    const TAG: u16 = 140;
+    const TAG: u16 = Tag::FairKey as u16;
 }
 
 /// The place of an execution in a fair lane.
@@ -64,7 +64,7 @@ pub struct FairRound {
 }
 
 impl Extension for FairRound {
-    const TAG: u16 = 142;
+    const TAG: u16 = Tag::FairRound as u16;
 }
 
 impl Extras {

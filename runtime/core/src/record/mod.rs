@@ -39,6 +39,7 @@ pub use execution::{
     AttemptTimeout, Execution, ExecutionSpec, PRIORITY_MAX, Pending, Progress, RANK_PER_PRIORITY, ResultRef, band,
     last_of_band,
 };
+pub(crate) use extensions::Tag;
 pub use extensions::{Extension, Extensions};
 pub use extras::Extras;
 pub use grant::{Grant, GrantPurpose};

@@ -1,6 +1,6 @@
 //! Defines the records of schedules and of their declared sets.
 
-use super::{Extension, Extensions, KeptKind, Named, RecordKey};
+use super::{Extension, Extensions, KeptKind, Named, RecordKey, Tag};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId, Namespace};
 use crate::partition::{PartitionConfig, PartitionFamily};
@@ -216,7 +216,7 @@ pub struct Schedule {
 pub(crate) struct Holes(pub Vec<(TimestampMs, TimestampMs)>);
 
 impl Extension for Holes {
-    const TAG: u16 = 110;
+    const TAG: u16 = Tag::Holes as u16;
 }
 
 /// The instant up to which a paused or retired schedule still owes its times. Without it, that is the cursor.
@@ -224,7 +224,7 @@ impl Extension for Holes {
 pub(crate) struct RestsSince(pub TimestampMs);
 
 impl Extension for RestsSince {
-    const TAG: u16 = 111;
+    const TAG: u16 = Tag::RestsSince as u16;
 }
 
 /// The number of times that were dropped while the last run was open.
@@ -232,7 +232,7 @@ impl Extension for RestsSince {
 pub(crate) struct DroppedInARow(pub u64);
 
 impl Extension for DroppedInARow {
-    const TAG: u16 = 112;
+    const TAG: u16 = Tag::DroppedInARow as u16;
 }
 
 /// Marks a schedule whose last run gives way to the next time, unless a worker has started it.
@@ -240,7 +240,7 @@ impl Extension for DroppedInARow {
 pub(crate) struct ReplaceUnclaimed;
 
 impl Extension for ReplaceUnclaimed {
-    const TAG: u16 = 113;
+    const TAG: u16 = Tag::ReplaceUnclaimed as u16;
 }
 
 impl Schedule {

@@ -3,7 +3,7 @@
 use super::age::{DAY_MS, check_age};
 use crate::error::EngineError;
 use crate::ids::LaneId;
-use crate::record::{Execution, Extension, Extensions, KeptKind, Named, RecordKey};
+use crate::record::{Execution, Extension, Extensions, KeptKind, Named, RecordKey, Tag};
 use crate::state::TerminalOutcome;
 use crate::time::TimestampMs;
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ impl fmt::Display for Keep {
 pub struct KeptFailures(pub BTreeMap<Option<LaneId>, u64>);
 
 impl Extension for KeptFailures {
-    const TAG: u16 = 32;
+    const TAG: u16 = Tag::KeptFailures as u16;
 }
 
 impl KeptFailures {

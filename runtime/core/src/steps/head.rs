@@ -3,7 +3,7 @@
 use super::{EntryKind, StepEntry, StepPark};
 use crate::error::{EngineError, StateKind};
 use crate::ids::{ExecutionId, LeaseEpoch};
-use crate::record::{AT_ONCE, Execution, Extension, RecordKey, Timer};
+use crate::record::{AT_ONCE, Execution, Extension, RecordKey, Tag, Timer};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
@@ -81,7 +81,7 @@ pub(crate) struct Unwinding {
 }
 
 impl Extension for Journal {
-    const TAG: u16 = 60;
+    const TAG: u16 = Tag::Journal as u16;
 }
 
 impl Span {
@@ -165,7 +165,7 @@ pub struct Parent {
 }
 
 impl Extension for Parent {
-    const TAG: u16 = 61;
+    const TAG: u16 = Tag::Parent as u16;
 }
 
 impl Parent {

@@ -3,7 +3,7 @@
 use super::{EntryKind, Journal, KEPT_MAX, StepEntry};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, LeaseEpoch, LeaseId};
-use crate::record::{Execution, Extension, StoredCommand};
+use crate::record::{Execution, Extension, StoredCommand, Tag};
 use crate::state::PublicState;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -16,7 +16,7 @@ pub(crate) struct Linger {
 }
 
 impl Extension for Linger {
-    const TAG: u16 = 62;
+    const TAG: u16 = Tag::Linger as u16;
 }
 
 /// A step whose undo has ended without success.
@@ -44,7 +44,7 @@ pub(crate) struct Marks {
 }
 
 impl Extension for Marks {
-    const TAG: u16 = 63;
+    const TAG: u16 = Tag::Marks as u16;
 }
 
 impl Marks {
@@ -77,7 +77,7 @@ impl Marks {
 pub(crate) struct Predecessor(pub Option<ExecutionId>);
 
 impl Extension for Predecessor {
-    const TAG: u16 = 64;
+    const TAG: u16 = Tag::Predecessor as u16;
 }
 
 /// All that waits until an execution has settled.
@@ -88,7 +88,7 @@ pub(crate) struct Awaiting {
 }
 
 impl Extension for Awaiting {
-    const TAG: u16 = 65;
+    const TAG: u16 = Tag::AwaitingEnd as u16;
 }
 
 impl Execution {

@@ -3,7 +3,7 @@
 use super::{ChildRole, Parent};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
-use crate::record::{Execution, Extension};
+use crate::record::{Execution, Extension, Tag};
 use crate::state::PublicState;
 use crate::trace::TraceContext;
 use bincode::{Decode, Encode};
@@ -13,7 +13,7 @@ use bincode::{Decode, Encode};
 pub(crate) struct Posted;
 
 impl Extension for Posted {
-    const TAG: u16 = 130;
+    const TAG: u16 = Tag::Posted as u16;
 }
 
 /// Marks a child that a message waits for through its parents. Only such a child can be part of a deadlock.
@@ -21,7 +21,7 @@ impl Extension for Posted {
 pub(crate) struct BlocksMailbox;
 
 impl Extension for BlocksMailbox {
-    const TAG: u16 = 131;
+    const TAG: u16 = Tag::BlocksMailbox as u16;
 }
 
 /// The part of an ended child that a later spawn could resume.
@@ -50,7 +50,7 @@ pub struct PostedSpawn {
 }
 
 impl Extension for PostedSpawn {
-    const TAG: u16 = 132;
+    const TAG: u16 = Tag::PostedSpawn as u16;
 }
 
 impl PostedSpawn {

@@ -4,7 +4,7 @@ use super::{FlowKey, InEdge, Listed, OutEdge};
 use crate::error::EngineError;
 use crate::flow::EdgeGroup;
 use crate::ids::{ExecutionId, FlowId};
-use crate::record::{Execution, Extension};
+use crate::record::{Execution, Extension, Tag};
 use crate::time::TimestampMs;
 
 /// The number of members per page.
@@ -62,7 +62,7 @@ impl Beneath {
 }
 
 impl Extension for Beneath {
-    const TAG: u16 = 30;
+    const TAG: u16 = Tag::Beneath as u16;
 }
 
 impl Execution {

@@ -5,7 +5,7 @@ use super::gate::LimitId;
 use crate::calendar::Calendar;
 use crate::error::EngineError;
 use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};
-use crate::record::{AT_ONCE, Extension, Extensions, Named, RecordKey};
+use crate::record::{AT_ONCE, Extension, Extensions, Named, RecordKey, Tag};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub(crate) fn add(sums: &mut Amounts, amounts: &Amounts) {
 pub(crate) struct Period(pub u64);
 
 impl Extension for Period {
-    const TAG: u16 = 24;
+    const TAG: u16 = Tag::Period as u16;
 }
 
 /// The times at which a budget resets, in place of an interval.
@@ -44,7 +44,7 @@ pub struct ResetCalendar {
 }
 
 impl Extension for ResetCalendar {
-    const TAG: u16 = 75;
+    const TAG: u16 = Tag::ResetCalendar as u16;
 }
 
 /// The fate of a running execution whose report breaches a hard limit.

@@ -3,7 +3,7 @@
 use super::budget::{Amounts, Budget, DIMENSIONS_MAX, add};
 use super::quota::Quota;
 use crate::error::EngineError;
-use crate::record::Extension;
+use crate::record::{Extension, Tag};
 use bincode::{Decode, Encode};
 
 /// The room that a closed budget needs in order to open. `Budget::closed` follows from it.
@@ -11,7 +11,7 @@ use bincode::{Decode, Encode};
 struct Closure(Amounts);
 
 impl Extension for Closure {
-    const TAG: u16 = 20;
+    const TAG: u16 = Tag::Closure as u16;
 }
 
 /// The sum of the amounts that were spent since the last reset and did not count.
@@ -19,7 +19,7 @@ impl Extension for Closure {
 struct Refused(Amounts);
 
 impl Extension for Refused {
-    const TAG: u16 = 21;
+    const TAG: u16 = Tag::Refused as u16;
 }
 
 /// Marks a budget or a quota policy that an operator has stopped.
@@ -27,7 +27,7 @@ impl Extension for Refused {
 pub(crate) struct StopOrder;
 
 impl Extension for StopOrder {
-    const TAG: u16 = 25;
+    const TAG: u16 = Tag::StopOrder as u16;
 }
 
 impl Quota {

@@ -2,7 +2,7 @@
 
 use super::quota::Quota;
 use crate::error::EngineError;
-use crate::record::{Extension, band};
+use crate::record::{Extension, Tag, band};
 use crate::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
@@ -19,7 +19,7 @@ pub(crate) struct Contenders {
 }
 
 impl Extension for Contenders {
-    const TAG: u16 = 10;
+    const TAG: u16 = Tag::Contenders as u16;
 }
 
 fn add(counts: &mut Counts, rank: i64, by: i64, least: i64) {

@@ -2,7 +2,7 @@
 
 use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig, PartitionFamily};
-use crate::record::{Extension, KeptKind, RecordKey};
+use crate::record::{Extension, KeptKind, RecordKey, Tag};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use uuid::Uuid;
@@ -66,5 +66,5 @@ pub struct Lingering {
 }
 
 impl Extension for Lingering {
-    const TAG: u16 = 2;
+    const TAG: u16 = Tag::Lingering as u16;
 }

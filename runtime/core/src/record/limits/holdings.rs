@@ -3,7 +3,7 @@
 use super::alarm::name_of;
 use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use crate::partition::Partition;
-use crate::record::{Extension, KeptKind, Named, RecordKey};
+use crate::record::{Extension, KeptKind, Named, RecordKey, Tag};
 use bincode::{Decode, Encode};
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ impl Named for Holdings {
 pub(crate) struct Owner(pub ExecutionId);
 
 impl Extension for Owner {
-    const TAG: u16 = 23;
+    const TAG: u16 = Tag::Owner as u16;
 }
 
 /// The budgets in which the present lease of an execution has reserved, each with its partition.
@@ -48,5 +48,5 @@ pub(crate) struct Ties {
 }
 
 impl Extension for Ties {
-    const TAG: u16 = 26;
+    const TAG: u16 = Tag::Ties as u16;
 }

@@ -11,7 +11,7 @@ use super::closure::StopOrder;
 use super::quota::{AUDIT_MS, Quota, QuotaTerms};
 use crate::error::EngineError;
 use crate::ids::QuotaPolicyId;
-use crate::record::{Execution, Extension, Extras, KeptKind, RecordKey};
+use crate::record::{Execution, Extension, Extras, KeptKind, RecordKey, Tag};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use sha1::{Digest, Sha1};
@@ -30,7 +30,7 @@ pub struct QuotaKey {
 }
 
 impl Extension for QuotaKey {
-    const TAG: u16 = 81;
+    const TAG: u16 = Tag::QuotaKey as u16;
 }
 
 impl QuotaKey {
@@ -97,7 +97,7 @@ impl KeyRange {
 struct Keyed(QuotaPolicyId, Arc<str>);
 
 impl Extension for Keyed {
-    const TAG: u16 = 80;
+    const TAG: u16 = Tag::Keyed as u16;
 }
 
 /// The terms in which a key departs from its policy.
@@ -112,7 +112,7 @@ pub struct OwnTerms {
 }
 
 impl Extension for OwnTerms {
-    const TAG: u16 = 82;
+    const TAG: u16 = Tag::OwnTerms as u16;
 }
 
 /// The time up to which a stopped key stays for executions that it has refused.
@@ -122,7 +122,7 @@ impl Extension for OwnTerms {
 struct Awaiting(TimestampMs);
 
 impl Extension for Awaiting {
-    const TAG: u16 = 83;
+    const TAG: u16 = Tag::AwaitingKey as u16;
 }
 
 impl Extras {

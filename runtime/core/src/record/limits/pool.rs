@@ -4,7 +4,7 @@ use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
-use crate::record::{Extension, KeptKind, Named, RecordKey};
+use crate::record::{Extension, KeptKind, Named, RecordKey, Tag};
 use bincode::{Decode, Encode};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -78,7 +78,7 @@ impl Named for PooledSlots {
 struct Pages(BTreeSet<u16>);
 
 impl Extension for Pages {
-    const TAG: u16 = 170;
+    const TAG: u16 = Tag::Pages as u16;
 }
 
 impl Quota {

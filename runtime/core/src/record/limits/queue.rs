@@ -7,7 +7,7 @@
 use super::alarm::CALLS_MAX;
 use super::budget::{Amounts, Budget};
 use crate::error::EngineError;
-use crate::record::Extension;
+use crate::record::{Extension, Tag};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
@@ -29,7 +29,7 @@ struct Queue {
 }
 
 impl Extension for Queue {
-    const TAG: u16 = 22;
+    const TAG: u16 = Tag::Queue as u16;
 }
 
 impl Queue {
