@@ -7,6 +7,18 @@ export default defineConfig(
   { ignores: ["dist", "src/api/schema.ts", "test/docs", "interop"] },
   js.configs.recommended,
   {
+    rules: {
+      "no-restricted-syntax": [
+        "error",
+        ...[
+          "VariableDeclarator[id.type='ArrayPattern'][init.type='ArrayExpression']",
+          "VariableDeclarator[id.type='ArrayPattern'][init.expression.type='ArrayExpression']",
+          "AssignmentExpression[left.type='ArrayPattern'][right.type='ArrayExpression']",
+        ].map((selector) => ({ selector, message: "Write one assignment a line. Swap through a named value." })),
+      ],
+    },
+  },
+  {
     files: ["**/*.ts"],
     extends: [ts.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },

@@ -10,11 +10,15 @@ import { z } from "zod";
 import { engine, folder, node, root, until, worker } from "../test/rig.js";
 import { shop } from "./shop.js";
 
-const [budget, LOOK, REFUND] = [crypto.randomUUID(), ["look", { item: "tea" }], ["refund", { cents: 5 }]];
+const budget = crypto.randomUUID();
+const LOOK = ["look", { item: "tea" }];
+const REFUND = ["refund", { cents: 5 }];
 const ask = (...turns: unknown[]) => ({ prompt: JSON.stringify(turns) });
 
 async function world(tokens = 1000, stopWork?: "suspend", codec?: Codec) {
-  const [leasehold, file, own] = [await engine({ codec }), join(folder(), "effects"), worker({ codec })];
+  const leasehold = await engine({ codec });
+  const file = join(folder(), "effects");
+  const own = worker({ codec });
   const { client } = leasehold;
   await client.createBudget(budget, { limits: { tokens }, stopWork });
   return {
@@ -169,7 +173,8 @@ test("parallel agents ask in turn, a timeout denies, and a policy cannot change 
 
 test("a tool may throw, yield, or run an agent whose tokens count", async () => {
   const { file, start, spent } = await world();
-  const [inputSchema, inner] = [z.object({}), durable(new ToolLoopAgent(shop(file)), { budget })];
+  const inputSchema = z.object({});
+  const inner = durable(new ToolLoopAgent(shop(file)), { budget });
   const execute = vi.fn().mockRejectedValueOnce(new Transient("busy")).mockRejectedValueOnce(new Error("broken"));
   async function* consult() {
     yield "Wait";
@@ -200,7 +205,8 @@ test("a handler without steps and a wrong option are refused", async () => {
 });
 
 test("the manual", async () => {
-  const [{ leasehold, client, file }, path] = [await world(), join(root, "interop/generated/manual.ts")];
+  const { leasehold, client, file } = await world();
+  const path = join(root, "interop/generated/manual.ts");
   writeFileSync(path, /^```ts\n(.*?)^```/ms.exec(readFileSync(join(root, "../../docs/agents.md"), "utf8"))![1]!);
   vi.stubGlobal("model", shop(file).model).stubGlobal("bank", { refund: String });
   await leasehold.start(((await import(path)) as { worker: Worker }).worker);

@@ -148,7 +148,8 @@ describe.for(Object.entries(orms))("%s", ([library, open]) => {
   test("within creates an execution only by a commit", async () => {
     const { db, within, url: store } = await application(open);
     const url = await serve(`kind = "postgres"\npostgres.url = "${store}"`);
-    const [client, shipped] = [new Client({ url }), [] as unknown[]];
+    const client = new Client({ url });
+    const shipped: unknown[] = [];
     await worker({ url })
       .on("ship", (order) => shipped.push(order))
       .start();

@@ -3,7 +3,9 @@
 // PREFETCH is the worker's option of that name. It prints a line of JSON.
 import { Client, task, Worker } from "leasehold";
 
-const [N, FN, CONC] = [process.env.N ?? 10_000, process.env.FN ?? 1000, process.env.CONC ?? 16].map(Number);
+const N = Number(process.env.N ?? 10_000);
+const FN = Number(process.env.FN ?? 1000);
+const CONC = Number(process.env.CONC ?? 16);
 const prefetch = Number(process.env.PREFETCH ?? 0);
 const payload = { p: "x".repeat(1024 - 12) };
 const lane = `bench-${process.pid}`;
@@ -12,9 +14,11 @@ const client = new Client();
 const worker = new Worker("bench", { slots: CONC, prefetch });
 
 async function measure(scenario, n, work) {
-  const [begun, cpu] = [performance.now(), process.cpuUsage()];
+  const begun = performance.now();
+  const cpu = process.cpuUsage();
   await work();
-  const [seconds, { user, system }] = [(performance.now() - begun) / 1000, process.cpuUsage(cpu)];
+  const seconds = (performance.now() - begun) / 1000;
+  const { user, system } = process.cpuUsage(cpu);
   const figures = { throughput_per_s: Math.round(n / seconds), cpu_us_per_job_worker: Math.round((user + system) / n) };
   console.log(JSON.stringify({ system: "leasehold-typescript", scenario, n, workers: CONC, prefetch, ...figures }));
 }

@@ -33,10 +33,13 @@ function write(page) {
   if (blocks.length === 0) return;
   mkdirSync(folder, { recursive: true });
   const save = (name, content) => writeFileSync(new URL(name, folder), content, { flag: "wx" });
-  const [modules, imports, runningImports] = [[], new Map(), new Map()];
+  const modules = [];
+  const imports = new Map();
+  const runningImports = new Map();
   for (const { 1: noRun, 2: code, index } of blocks) {
     const before = text.slice(0, index);
-    const [line, file] = [before.split("\n").length, /^\/\/ ([\w.-]+)\.ts\b/.exec(code)?.[1]];
+    const line = before.split("\n").length;
+    const file = /^\/\/ ([\w.-]+)\.ts\b/.exec(code)?.[1];
     const module = file ?? `line_${line}`;
     const own = new Map(ts.createSourceFile("a.ts", code, ts.ScriptTarget.Latest, true).statements.flatMap(declared));
     const borrowed = file ? [] : [...new Set(code.match(/\w+/g))].filter((name) => !own.has(name));

@@ -176,7 +176,8 @@ class Engine implements AsyncDisposable {
 
   /** Repeats the request while handlers are busy. A misuse or a failed worker ends it at once. */
   async #advance(goal: { to_ms?: number; until?: string }, timeoutMs: number): Promise<Advanced> {
-    const [until, hangUp] = [performance.now() + timeoutMs, new AbortController()];
+    const until = performance.now() + timeoutMs;
+    const hangUp = new AbortController();
     const failures = this.#pools.map((pool) => pool.done.then(() => this.#misuse.promise));
     try {
       for (;;) {

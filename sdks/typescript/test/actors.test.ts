@@ -30,7 +30,8 @@ const handlers: Handlers = {
 const KEY = "a/b &ü";
 
 async function started(options?: { rerun: boolean }) {
-  const [e, notes] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const notes: unknown[] = [];
   const w = worker()
     .actor(Log, handlers)
     .on("note", (note) => notes.push(note));
@@ -66,7 +67,8 @@ test("a default is not shared between keys, and is stored only if it varies", as
   const state = z.object({ id: z.string().default(() => crypto.randomUUID()), deep });
   const Session = actor("session", { state, methods: { id: method<void, string>(), push: method<void, number>() } });
   await e.start(worker().actor(Session, { id: (me) => me.state.id, push: (me) => me.state.deep.list.push(0) }));
-  const [a, b] = [e.client.actor(Session, "a"), e.client.actor(Session, "b")];
+  const a = e.client.actor(Session, "a");
+  const b = e.client.actor(Session, "b");
   expect([await a.id(), await a.push(), await b.push(), await e.client.actor(Session, "c").push()]).toEqual([
     await a.id(),
     1,
@@ -79,7 +81,8 @@ test("a default is not shared between keys, and is stored only if it varies", as
 
 test("a state is migrated, keeps unknown members, and is deleted", async () => {
   const { e, w, log, act } = await started();
-  const [plain, states] = [e.client.actor("log", KEY), log.watch()];
+  const plain = e.client.actor("log", KEY);
+  const states = log.watch();
   await e.setState(Log.at(KEY), { values: [5] }, { schema: 1 });
   expect((await states.next()).value).toMatchObject({ state: { lines: [{ value: 5 }] } });
   expect([await log.add(6), await plain.state()]).toEqual([2, { lines: [{ value: 5 }, { value: 6 }] }]);
@@ -99,7 +102,8 @@ test("a state that cannot be used parks until it is mended", async () => {
     "lines: Invalid": '"schema":2,"state":{"lines":1}',
     "would round": '"schema":2,"state":{"id":9007199254740993}',
   })) {
-    const [body, headers] = [`{"key":"${key}","if_version":null,${edit}}`, { "content-type": "application/json" }];
+    const body = `{"key":"${key}","if_version":null,${edit}}`;
+    const headers = { "content-type": "application/json" };
     expect((await fetch(`${e.url}/v1/actors/log/state`, { method: "PUT", body, headers })).status).toBe(200);
     const run = await new Client({ url: e.url }).actor(Log, key).submit.add(1);
     await until(async () => expect((await run.steps())[0]?.reason).toContain(key));
@@ -110,7 +114,8 @@ test("a state that cannot be used parks until it is mended", async () => {
 });
 
 test("pure messages share a finish, and each keeps its own outcome", async () => {
-  const [e, sizes] = [await engine(), [] as number[]];
+  const e = await engine();
+  const sizes: number[] = [];
   const log = new Client({ url: e.url }).actor(Log, KEY);
   const runs = await Promise.all([0, 1, 2, 3, -1, 5, -1, 7, -2, 9, 10].map((value) => log.submit.add(value)));
   const last = await log.submit.name();
@@ -160,7 +165,8 @@ test("a misuse fails the message with its line, and stores the undo first", asyn
 });
 
 test("a method may change its state beside a running body", async () => {
-  const [{ log, act }, changed] = [await started(), signal()];
+  const { log, act } = await started();
+  const changed = signal();
   await act(async (me, _, steps) => {
     const slow = steps.run("slow", () => changed);
     me.state.note = "begun";
@@ -200,7 +206,8 @@ test("the steps of a tell are retried for long, and their readers get marks", as
 });
 
 test("reminders and tasks leave with the end of the method", async () => {
-  const [{ e, notes, act }, runs] = [await started({ rerun: true }), [] as number[]];
+  const { e, notes, act } = await started({ rerun: true });
+  const runs: number[] = [];
   e.stub(Log, { add: (_, value) => runs.push(value) });
   await act((me) => {
     me.remind("once", { at: me.now }).add(2);

@@ -9,7 +9,8 @@ const timeout = { milliseconds: 20 };
 const undo = () => child("undo", null);
 
 test("a timeout aborts the signal of its try, but a body with an undo ends and gives the result", async () => {
-  const [e, seen] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const seen: unknown[] = [];
   const w = worker().on("slow", async (_, steps, ctx) => [
     await steps.run(
       "plain",
@@ -30,7 +31,9 @@ test("a timeout aborts the signal of its try, but a body with an undo ends and g
 });
 
 test.for(["caught", "raised"])("a result after a final timeout that is %s is hidden, and undone", async (how) => {
-  const [e, seen, end] = [await engine(), [] as string[], signal()];
+  const e = await engine();
+  const seen: string[] = [];
+  const end = signal();
   const w = worker().on("undo", () => seen.push("undo"));
   w.on("book", async (_, steps) => {
     const book = () => end.then(() => seen.push("booked"));
@@ -51,7 +54,9 @@ test.for(["caught", "raised"])("a result after a final timeout that is %s is hid
 });
 
 test.for(["emit", "progress"] as const)("a cancel that %s meets cuts no body with an undo short", async (call) => {
-  const [e, seen, undone] = [await engine(), [] as unknown[], signal()];
+  const e = await engine();
+  const seen: unknown[] = [];
+  const undone = signal();
   const w = worker({ lease: { minutes: 10 } }).on("undo", () => undone.resolve());
   w.on("book", async (_, steps, ctx) => {
     const cancelled = once(ctx.signal, "abort");
@@ -88,7 +93,8 @@ test("after the grace, a cancelled body is aborted and its missing undo is logge
 });
 
 test("a step's options win over its task's defaults, and those over the worker's", async () => {
-  const [e, tries] = [await engine(), [] as string[]];
+  const e = await engine();
+  const tries: string[] = [];
   const fail = ({ name }: { name: string }) => Promise.reject(new Error(`down ${tries.push(name)}`));
   const w = worker({ stepDefaults: { retries: 2 }, onBug: "park" }).on("plain", (_, steps) => steps.run("w", fail));
   w.on(task("own", { stepDefaults: { retries: 1 } }), (_, steps) =>
@@ -138,7 +144,8 @@ test("a default that differs from run to run is logged with its field", async ()
     tags: z.array(z.string()).default([]),
     order: z.object({ id: z.string().default(() => crypto.randomUUID()) }),
   });
-  const [pay, returns] = [task("pay", { input }), z.object({ at: z.coerce.date().default(() => new Date()) })];
+  const pay = task("pay", { input });
+  const returns = z.object({ at: z.coerce.date().default(() => new Date()) });
   const w = worker().on(pay, (_, steps) => steps.run("stamp", () => ({}) as never, { returns }));
   await e.start(w);
   for (const order of [{ id: "A" }, {}, {}]) await (await e.client.submit(pay, { order })).result();
@@ -149,7 +156,8 @@ test("a default that differs from run to run is logged with its field", async ()
 });
 
 test("a receive on a closed topic is misuse once nothing else can move", async () => {
-  const [e, seen] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const seen: unknown[] = [];
   const w = worker().on("batch", async (_, steps) => {
     const rest = await steps.close("rest", "item", { returns: z.number() });
     await Promise.race([steps.receive("loser", "item"), steps.sleep("nap", { hours: 1 })]);
@@ -183,7 +191,8 @@ test.for([0, 400])("a backoff after a try of %i s stays in the run only if anoth
   const e = await engine();
   const { url } = e;
   const now = performance.now.bind(performance);
-  let [runs, skippedMs] = [0, 0];
+  let runs = 0;
+  let skippedMs = 0;
   const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + skippedMs);
   onTestFinished(() => clock.mockRestore());
   const slow = task("slow", { timeout: { minutes: 10 }, stepDefaults: { backoff: { milliseconds: 200 } } });
@@ -202,14 +211,18 @@ test.for([0, 400])("a backoff after a try of %i s stays in the run only if anoth
 
 test("a class in a step's retryOn includes its subclasses", async () => {
   class Reset extends RangeError {}
-  const [e, errors] = [await engine(), [new Reset(), new RangeError(), new TypeError(), new Reset()]];
+  const e = await engine();
+  const errors = [new Reset(), new RangeError(), new TypeError(), new Reset()];
   const fail = () => Promise.reject(errors.shift()!);
   await e.start(worker().on("call", (_, steps) => steps.run("api", fail, { retryOn: [RangeError] })));
   await expect((await e.client.submit("call")).result()).rejects.toMatchObject({ category: "TypeError" });
 });
 
 test.for(["step", "busy"])("a lost body after a %s await is undone, although its rival has failed", async (before) => {
-  const [e, seen, begun, end] = [await engine(), [] as string[], signal(), signal()];
+  const e = await engine();
+  const seen: string[] = [];
+  const begun = signal();
+  const end = signal();
   const w = worker().on("undo", () => seen.push("undo"));
   w.on("car", () => begun.then(() => Promise.reject(new Permanent("sold out"))));
   w.on("trip", async (_, steps, ctx) => {

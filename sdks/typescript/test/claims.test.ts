@@ -5,14 +5,18 @@ import { z } from "zod";
 import { engine, proxy, recorder, signal, until, worker } from "./rig.js";
 
 test("a worker declares its tasks, and limits that do not apply are logged once", async () => {
-  const [e, { lines, logger }, quota, budget] = [await engine(), recorder(), crypto.randomUUID(), crypto.randomUUID()];
+  const e = await engine();
+  const { lines, logger } = recorder();
+  const quota = crypto.randomUUID();
+  const budget = crypto.randomUUID();
   const input = z.object({ since: z.coerce.date().optional(), page: z.int() });
   const fetch = task("fetch", { description: "Reads a page.", input, retries: 3, quota });
   const w = worker().on(fetch, () => 1);
   await e.start(w);
   const client = new Client({ url: e.url, logger });
   for (const given of [fetch, fetch, "fetch", "fetch"]) await client.submit(given, { page: 1 }, { budgets: [budget] });
-  const [known, knownBudget] = [crypto.randomUUID(), crypto.randomUUID()];
+  const known = crypto.randomUUID();
+  const knownBudget = crypto.randomUUID();
   await expect(client.createQuota(known, { rate: { limit: 1, per: { seconds: 0.1 } } })).rejects.toThrow(
     "window_seconds",
   );
@@ -47,7 +51,8 @@ test.for(["new", "older"])("delayed work outlasts the wrong worker of the %s ser
 });
 
 test("a worker with only schedules does not poll, and logs what another set does to them", async () => {
-  const [e, paths] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const paths: unknown[] = [];
   const url = await proxy(e.url, ({ url }) => void paths.push(url));
   const logs = [];
   for (const name of ["a", "b", "a"]) {
@@ -69,7 +74,9 @@ test("a worker with only schedules does not poll, and logs what another set does
 test.for([{ timeout: { hours: 1 } }, { quota: "0b9c8d7e-6f5a-4b3c-9d2e-1f0a9b8c7d6e" }])(
   "a task with %j does not wait in a worker",
   async (policy) => {
-    const [e, begun, end] = [await engine(), signal(), signal()];
+    const e = await engine();
+    const begun = signal();
+    const end = signal();
     if (policy.quota) await e.client.createQuota(policy.quota, { rate: { limit: 9, per: { seconds: 1 } } });
     const runs = await Promise.all([1, 2, 3].map(() => e.client.submit("limited", null, policy)));
     await e.start(worker({ slots: 1, prefetch: 100 }).on("limited", () => (begun.resolve(), end)));
@@ -84,7 +91,10 @@ test.for([{ timeout: { hours: 1 } }, { quota: "0b9c8d7e-6f5a-4b3c-9d2e-1f0a9b8c7
 );
 
 test("a prefetched task that was replaced does not start", async () => {
-  const [e, end, seen, now] = [await engine(), signal(), [] as unknown[], performance.now.bind(performance)];
+  const e = await engine();
+  const end = signal();
+  const seen: unknown[] = [];
+  const now = performance.now.bind(performance);
   await e.start(worker({ slots: 1, prefetch: 100 }).on("save", (n) => (seen.push(n), end)));
   for (const n of [0, 1, 2, 3]) {
     const run = await e.client.submit("save", n, n ? { replacing: "doc" } : {});
@@ -101,7 +111,9 @@ test.for([
   { most: 2, together: 1 },
   { most: 3, together: 3 },
 ])("after one of $most reclaims, a worker holds $together at once", async ({ most, together }) => {
-  const [e, held, all] = [await engine(), [] as number[], signal()];
+  const e = await engine();
+  const held: number[] = [];
+  const all = signal();
   const runs = await Promise.all(
     [1, 2, 3].map(() => e.client.submit("job", null, { policy: { max_reclaim_count: most } })),
   );

@@ -89,7 +89,8 @@ test("an address has 5 s for the connection and its handshake", async () => {
 });
 
 test("a wrong token ends a call and a worker at once", async () => {
-  const [url, token] = [await serve('kind = "memory"', 'token = "0123456789abcdef"'), "wrong"];
+  const url = await serve('kind = "memory"', 'token = "0123456789abcdef"');
+  const token = "wrong";
   const sentence = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token.`;
   await expect(new Client({ url, token }).submit("job")).rejects.toMatchObject({ message: sentence, status: 401 });
   await expect(
@@ -133,7 +134,9 @@ test("a mistake in the options is refused before anything is sent", async () => 
 });
 
 test("a schedule of any name runs a flow, until it is deleted", async () => {
-  const [e, name, seen] = [await engine({ now: new Date("2030-01-01T00:00Z") }), "a/b ?&#é", [] as unknown[]];
+  const e = await engine({ now: new Date("2030-01-01T00:00Z") });
+  const name = "a/b ?&#é";
+  const seen: unknown[] = [];
   await e.start(worker().on("note", (payload) => seen.push(payload)));
   const flow = e.client.flow("pair");
   flow.add("second", "note", "own", { after: flow.add("first", "note", 1), always: true, results: true });
@@ -147,7 +150,9 @@ test("a schedule of any name runs a flow, until it is deleted", async () => {
 });
 
 test("a quota limits each key alone, and a debounce runs the last payload", async () => {
-  const [e, quota, seen] = [await engine(), crypto.randomUUID(), [] as unknown[]];
+  const e = await engine();
+  const quota = crypto.randomUUID();
+  const seen: unknown[] = [];
   await e.client.createQuota(quota, { rate: { limit: 1, per: { hours: 1 } } });
   await e.start(worker({ lanes: ["default", ...fairLanes("default", 4)] }).on("note", (payload) => seen.push(payload)));
   for (const key of ["a", "a", "b"])

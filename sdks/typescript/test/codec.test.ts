@@ -55,7 +55,9 @@ const layers = [encryption({ keys, current: "new" })];
 const codec = new Codec({ layers });
 
 test.each(cases)("envelope %# has the same bytes in all SDKs, and no byte may change", async (one) => {
-  const [path, value, stored] = [folder(), one.value.repeat(one.times), Buffer.from(one.stored)];
+  const path = folder();
+  const value = one.value.repeat(one.times);
+  const stored = Buffer.from(one.stored);
   const writer = new Codec({
     layers: one.key ? [encryption({ keys, current: one.key })] : [],
     store: folderStore(path),
@@ -84,12 +86,14 @@ test("the order of members does not change the digests of a payload, and a round
 });
 
 test.each(no_envelopes)("%s is no envelope, and stays as it is", async (text) => {
-  const [data, none] = [Buffer.from(text), new Codec()];
+  const data = Buffer.from(text);
+  const none = new Codec();
   expect(await Promise.all([none.encode(data), none.decode(data), codec.decode(data)])).toEqual([data, data, data]);
 });
 
 test("the table has each value of each request", () => {
-  const [{ components, paths }, missing] = [load<Api>("docs/openapi.json"), new Set<string>()];
+  const { components, paths } = load<Api>("docs/openapi.json");
+  const missing = new Set<string>();
   const pattern = /^((input_|result_)?payload|(payload|result)_json|result|value(_base64)?|state|failure_reason)$/;
   const visit = (given: Schema = {}, places: Places = {}, path: string[]) => {
     const schema = given.$ref ? components.schemas[given.$ref.split("/").pop()!]! : given;
@@ -115,7 +119,8 @@ test("mistakes are named", async () => {
 });
 
 test("without a codec a value may look like an envelope", async () => {
-  const [e, value] = [await engine(), { $leasehold: { codec: "stored", name: "a" } }];
+  const e = await engine();
+  const value = { $leasehold: { codec: "stored", name: "a" } };
   await e.start(
     worker({ cacheBytes: 0 }).on("t", async (given, steps) => {
       const kept = await steps.run("a", () => given);
@@ -135,7 +140,8 @@ test("a parked execution waits longer each time", async () => {
 });
 
 test.each(["message", "signal"])("an unreadable %s during a run repeats no step and uses no try", async (arrives) => {
-  const [e, sent] = [await engine({ codec }), [] as unknown[]];
+  const e = await engine({ codec });
+  const sent: unknown[] = [];
   const wait = Wait.callback({ notify: async ([to]) => sent.push(await e.client.signal(to!, "done", 7)) });
   await e.start(
     worker().on("t", async (_, steps, ctx) => {
@@ -150,7 +156,9 @@ test.each(["message", "signal"])("an unreadable %s during a run repeats no step 
 });
 
 test("equal frames differ, and fit into their appends", async () => {
-  const [e, w, data] = [await engine({ codec }), worker({ codec }), Buffer.alloc(40_000, 255)];
+  const e = await engine({ codec });
+  const w = worker({ codec });
+  const data = Buffer.alloc(40_000, 255);
   await e.start(w.on("t", async (_, _steps, ctx) => void (await Promise.all([1, 2, 3].map(() => ctx.emit(data))))));
   const run = await e.client.submit("t");
   await run.result();
@@ -160,8 +168,10 @@ test("equal frames differ, and fit into their appends", async () => {
 });
 
 test("a transaction, and a flow with bytes that is repeated after a rotation", async () => {
-  const [path, raw] = [join(folder(), "db"), task("raw", { input: bytes, output: bytes })];
-  const [e, db] = [await engine({ codec, db: path }), new Database(path, { timeout: 60_000 })];
+  const path = join(folder(), "db");
+  const raw = task("raw", { input: bytes, output: bytes });
+  const e = await engine({ codec, db: path });
+  const db = new Database(path, { timeout: 60_000 });
   await e.start(
     worker({ codec })
       .on(raw, (data) => data)
@@ -173,7 +183,9 @@ test("a transaction, and a flow with bytes that is repeated after a rotation", a
   db.exec("COMMIT");
   db.close();
   expect(await run.result()).toBe("secret");
-  const [flow, data, id] = [e.client.flow("f"), Uint8Array.of(255), crypto.randomUUID()];
+  const flow = e.client.flow("f");
+  const data = Uint8Array.of(255);
+  const id = crypto.randomUUID();
   const old = new Client({ url: e.url, codec: new Codec({ layers: [encryption({ keys, current: "old" })] }) }).flow(
     "f",
   );
@@ -185,7 +197,8 @@ test("a transaction, and a flow with bytes that is repeated after a rotation", a
 });
 
 test("an absent store refuses a submit, and young objects stay", async () => {
-  const [path, now] = [folder(), { olderThan: { seconds: 0 } }];
+  const path = folder();
+  const now = { olderThan: { seconds: 0 } };
   const [present, absent] = [path, join(path, "absent")].map((path) => new Codec({ store: folderStore(path) }));
   await present!.encode(Buffer.alloc(40_000));
   const { url, client } = await engine({ codec: present });
@@ -197,7 +210,10 @@ test("an absent store refuses a submit, and young objects stay", async () => {
 });
 
 test("a task does not start that was cancelled while its payload was read", async () => {
-  const [files, reading, gate, started] = [folderStore(folder()), signal(), signal(), [] as unknown[]];
+  const files = folderStore(folder());
+  const reading = signal();
+  const gate = signal();
+  const started: unknown[] = [];
   const get = (name: string) => (reading.resolve(), gate.then(() => files.get(name)));
   const slow = new Codec({ store: { ...files, get } });
   const { url, client } = await engine({ codec: slow });

@@ -7,7 +7,9 @@ const sees = (...wanted: unknown[]) =>
   [currentContext(), currentSteps(), currentStep()].every((one, at) => one === wanted[at]);
 
 test("each body sees its own step, and only a handler with steps sees those", async () => {
-  const [leasehold, own, second] = [await engine(), worker(), signal()];
+  const leasehold = await engine();
+  const own = worker();
+  const second = signal();
   own.on("steps", async (_, steps, ctx) => {
     const body = async (step: Step) => {
       if (step.name === "b") second.resolve();

@@ -26,9 +26,11 @@ function startingWith(db: Database<Query>, statement: string): Database<Query> {
 
 describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
   test("a body commits once: after a failed try, a lost commit and a lost answer", async () => {
-    const [e, { db, sql, seats }] = [await engine(), await application(dialect)];
+    const e = await engine();
+    const { db, sql, seats } = await application(dialect);
     await Promise.all([createTables(db), createTables(db)]);
-    let [tries, fault] = [0, ""];
+    let tries = 0;
+    let fault = "";
     const faulty: Database<Query> = {
       dialect: db.dialect,
       async transaction(work) {
@@ -64,7 +66,9 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
   });
 
   test("a body that outlasts its last timeout rolls back", async () => {
-    const [e, { db, seats }, failed] = [await engine(), await application(dialect), signal<unknown>()];
+    const e = await engine();
+    const { db, seats } = await application(dialect);
+    const failed = signal<unknown>();
     await createTables(db);
     const book = (query: Query) => failed.then(() => query("INSERT INTO seats VALUES ('late')", []));
     const w = worker().on("book", async (_, steps) => {
@@ -77,10 +81,14 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
   });
 
   test("a stale worker is fenced out, and its successor adopts what a stale worker has committed", async () => {
-    const [e, { db, seats }] = [await engine(), await application(dialect)];
+    const e = await engine();
+    const { db, seats } = await application(dialect);
     await createTables(db);
     for (const isLate of [true, false]) {
-      const [held, release, over, bodies] = [signal(), signal(), signal(), [] as string[]];
+      const held = signal();
+      const release = signal();
+      const over = signal();
+      const bodies: string[] = [];
       const hold = () => (held.resolve(), release);
       const stale: Database<Query> = {
         dialect: db.dialect,
@@ -113,7 +121,8 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
   });
 
   test("a body that ends its transaction runs once, and has a result only if its changes have committed", async () => {
-    const [e, { db, seats }] = [await engine(), await application(dialect)];
+    const e = await engine();
+    const { db, seats } = await application(dialect);
     await createTables(db);
     const w = worker().on("book", (script, steps) =>
       steps.transact("book", db, async (query, { retryCount }) => {
@@ -167,7 +176,9 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
   });
 
   test("missing tables are misuse, and a step in the body rolls it back", async () => {
-    const [first, second, { db, seats }] = [await engine(), await engine(), await application(dialect)];
+    const first = await engine();
+    const second = await engine();
+    const { db, seats } = await application(dialect);
     const w = worker().on("book", (_, steps) =>
       steps.transact("book", db, async (query) => {
         await query("INSERT INTO seats VALUES ('nested')", []);
@@ -185,10 +196,12 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
 });
 
 test("under SERIALIZABLE, unrelated steps do not conflict, and a real conflict uses no retry", async () => {
-  const [e, { db, sql, seats }] = [await engine(), await application("postgres")];
+  const e = await engine();
+  const { db, sql, seats } = await application("postgres");
   await createTables(db);
   const strict = startingWith(db, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
-  let [bodies, allBegun] = [0, signal()];
+  let bodies = 0;
+  let allBegun = signal();
   const w = worker().on("book", (statement, steps) => {
     const body = async (query: Query) => {
       if (++bodies === 4) allBegun.resolve();
@@ -199,7 +212,8 @@ test("under SERIALIZABLE, unrelated steps do not conflict, and a real conflict u
   });
   await e.start(w);
   const fourTimes = async (statement: string) => {
-    [bodies, allBegun] = [0, signal()];
+    bodies = 0;
+    allBegun = signal();
     for (const run of await Promise.all([1, 2, 3, 4].map(() => e.client.submit("book", statement)))) await run.result();
   };
   await fourTimes("INSERT INTO seats VALUES ('a')");
@@ -212,7 +226,9 @@ test("under SERIALIZABLE, unrelated steps do not conflict, and a real conflict u
 });
 
 test("a body may change the search path, and no statement returns a column of the type void", async () => {
-  const [e, { pool }, VOID] = [await engine(), await database(), 2278];
+  const e = await engine();
+  const { pool } = await database();
+  const VOID = 2278;
   await pool.query('CREATE SCHEMA "Our app"; CREATE SCHEMA tenant; CREATE TABLE tenant.seats (name TEXT)');
   const db: Database<Query> = {
     dialect: "postgres",
@@ -238,7 +254,8 @@ test("a body may change the search path, and no statement returns a column of th
 });
 
 test("a role without UPDATE on the table of steps commits", async () => {
-  const [e, { db, sql, seats }] = [await engine(), await application("postgres")];
+  const e = await engine();
+  const { db, sql, seats } = await application("postgres");
   await createTables(db);
   // A predefined role, because a new one would outlive the database.
   await sql("GRANT SELECT, INSERT ON seats, leasehold_steps TO pg_monitor");
@@ -251,7 +268,9 @@ test("a role without UPDATE on the table of steps commits", async () => {
 
 test("a create may be the first statement of a transaction on SQLite, beside another writer", async () => {
   const file = join(folder(), "store.db");
-  const [e, own, other] = [await engine({ db: file }), sqlite(open(file)), open(file)];
+  const e = await engine({ db: file });
+  const own = sqlite(open(file));
+  const other = open(file);
   other.exec("CREATE TABLE seats (name TEXT); PRAGMA busy_timeout = 0");
   const query: Query = async (sql, parameters) => {
     const rows = await own.query(sql, parameters);
@@ -265,7 +284,8 @@ test("a create may be the first statement of a transaction on SQLite, beside ano
 });
 
 test("a connection that PostgreSQL ends in a body is a failed try, and is not used again", async () => {
-  const [e, { pool }] = [await engine(), await database()];
+  const e = await engine();
+  const { pool } = await database();
   const db = postgres(pool);
   await createTables(db);
   const w = worker().on("book", (_, steps) =>
@@ -288,13 +308,15 @@ test.for(["postgres", "sqlite"])(
       const { pool, url: address } = await database();
       const tx = await pool.connect();
       onTestFinished(() => tx.release());
-      [url, within] = [await serve(`kind = "postgres"\npostgres.url = "${address}"`), postgres(tx)];
+      url = await serve(`kind = "postgres"\npostgres.url = "${address}"`);
+      within = postgres(tx);
       await expect(new Client().submit("ship", 1, { within: postgres(pool) as never })).rejects.toThrow("not a pool");
       const elsewhere = new Client().submit("ship", 1, { within: postgres(tx, { schema: "shop" }) });
       await expect(elsewhere).rejects.toThrow("submit after the commit");
     } else {
       const db = join(folder(), "store.db");
-      [url, within] = [(await engine({ db })).url, sqlite(open(db))];
+      url = (await engine({ db })).url;
+      within = sqlite(open(db));
     }
     const client = new Client({ url });
     await worker({ url, lanes: ["post"] })
@@ -311,7 +333,8 @@ test.for(["postgres", "sqlite"])(
       await within.query(end, []);
       return run;
     };
-    const [dropped, kept] = [await create("dropped", "ROLLBACK"), await create("kept", "COMMIT")];
+    const dropped = await create("dropped", "ROLLBACK");
+    const kept = await create("kept", "COMMIT");
     expect(await kept.result()).toEqual(["kept", tags]);
     await expect(dropped.status()).rejects.toMatchObject({ code: "execution_not_found" });
     expect(await client.submit("ship", "kept", { idempotencyKey: "kept" })).toMatchObject({

@@ -31,7 +31,8 @@ wrap(Pool.prototype, "start", (pool, start) => (pools.set(pool.plan.worker, pool
 for (const name of ["start", "run"]) wrap(Worker.prototype, name, restart);
 wrap(Worker.prototype, "stop", stop);
 
-const [pools, changed] = [new Map(), new Set()];
+const pools = new Map();
+const changed = new Set();
 for (const name of ["on", "actor", "schedules"])
   wrap(Worker.prototype, name, (worker, add) => (changed.add(worker), add()));
 

@@ -59,7 +59,8 @@ export function registerActor(worker, version, interpreterOf) {
 }
 
 export async function callActor(call, client, canonical) {
-  const [list, to] = [client.actor(define(1), call.actor), methodOf(call)];
+  const list = client.actor(define(1), call.actor);
+  const to = methodOf(call);
   switch (call.call) {
     case "submit":
       if (call.tell) return canonical(await list.tell[to](call.payload, { idempotencyKey: call.idempotency_key }));

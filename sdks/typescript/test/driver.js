@@ -314,7 +314,8 @@ const CALLS = {
   replay: (_call, _client, run) => run.replay(),
   replay_from: ({ step }, _client, run) => run.replay({ from: step }),
   async flow({ members }, client) {
-    const [flow, added] = [client.flow(KIND), new Map()];
+    const flow = client.flow(KIND);
+    const added = new Map();
     for (const member of members) {
       const [after, takes] = [member.after, member.takes].map((names) => names?.map((name) => added.get(name)));
       const options = { ...policyOf(member), after, takes, quorum: member.quorum };

@@ -15,10 +15,12 @@ const count = async ({ client }: { client: Client }, state?: "waiting" | "active
   (await client.call("search_executions", { limit: 1000, state })).items.length;
 
 test("500 submits lie in 32 runs, and their repeat doubles none", async () => {
-  const [e, seen] = [await engine(), new Set<string>()];
+  const e = await engine();
+  const seen = new Set<string>();
   // The first answer is lost. The second makes the client send some again, each alone.
   const losing: typeof fetch = async (url, init) => {
-    const [answer, body] = [await fetch(url, init), init!.body as string];
+    const answer = await fetch(url, init);
+    const body = init!.body as string;
     if (!(url as string).endsWith("/bulk")) return answer;
     if (seen.size < seen.add(body).size) return new Response("", { status: 502 });
     const lost = { Error: { status: 503, code: "outcome_unknown", error: "" } };
@@ -51,13 +53,19 @@ test.each([200, 404])("submits need no usable partitions (%d)", async (status) =
 });
 
 test("beside payload and result, a task costs at most 300 bytes down and 150 up", async () => {
-  const [e, job, sent] = [await engine(), task("t", { input: bytes, output: bytes }), { down: 0, up: 0 }];
+  const e = await engine();
+  const job = task("t", { input: bytes, output: bytes });
+  const sent = { down: 0, up: 0 };
   const pass = async (incoming: IncomingMessage) => {
-    const [body, headers] = [await buffer(incoming), { "content-type": incoming.headers["content-type"]! }];
+    const body = await buffer(incoming);
+    const headers = { "content-type": incoming.headers["content-type"]! };
     const answer = await fetch(e.url + incoming.url!, { method: incoming.method, headers, body });
     const data = Buffer.from(await answer.arrayBuffer());
     // Renewals count the time that a slow machine takes.
-    if (!body.includes('"renew"')) [sent.down, sent.up] = [sent.down + data.length, sent.up + body.length];
+    if (!body.includes('"renew"')) {
+      sent.down = sent.down + data.length;
+      sent.up = sent.up + body.length;
+    }
     return { status: answer.status, data };
   };
   const url = await mock((incoming, response) => {
@@ -78,7 +86,11 @@ test("beside payload and result, a task costs at most 300 bytes down and 150 up"
 });
 
 test("a large worker has two polls open, and claims no more than its slots", async () => {
-  const [e, credits, both, full, end] = [await engine(), [] as number[], signal(), signal(), signal()];
+  const e = await engine();
+  const credits: number[] = [];
+  const both = signal();
+  const full = signal();
+  const end = signal();
   const url = await proxy(e.url, async (_, __, body) => {
     const asked = /"credits":(\d+)/.exec(body);
     if (asked && credits.push(Number(asked[1])) === 3) both.resolve();

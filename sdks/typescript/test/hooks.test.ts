@@ -6,7 +6,9 @@ import { engine, until, worker } from "./rig.js";
 const alert = task<Failure, void>("alert", { lane: "alerts" });
 
 test("a hook hears of a failure after its undo, and of an expiry", async () => {
-  const [e, told, order] = [await engine(), [] as unknown[], task("order", { afterFailure: alert })];
+  const e = await engine();
+  const told: unknown[] = [];
+  const order = task("order", { afterFailure: alert });
   const w = worker();
   w.on(alert, (failure) => void told.push(failure));
   w.on("release", () => void told.push("undone"));

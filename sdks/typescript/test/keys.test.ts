@@ -4,8 +4,11 @@ import { expect, test } from "vitest";
 import { engine, proxy, recorder, signal, worker } from "./rig.js";
 
 test("a duplicate that differs is named on its handle, and logged or refused", async () => {
-  const [e, { lines, logger }, key] = [await engine(), recorder(), { idempotencyKey: "A-1" }];
-  const [client, strict] = [new Client({ url: e.url, logger }), { ...key, refuseDifferent: true }];
+  const e = await engine();
+  const { lines, logger } = recorder();
+  const key = { idempotencyKey: "A-1" };
+  const client = new Client({ url: e.url, logger });
+  const strict = { ...key, refuseDifferent: true };
   const { id } = await client.submit("order", 1, key);
   expect(await client.submit("order", 1, strict)).toMatchObject({ id, duplicate: true, differs: [] });
   expect(await client.submit("refund", 1, key)).toMatchObject({ id, duplicate: true, differs: ["kind"] });
@@ -28,8 +31,12 @@ test.for([
   { slow: "/v1/time", options: { debounce: { key: "doc", wait: { minutes: 10 } } } },
   { slow: "/v1/executions", options: { replacing: "doc" } },
 ])("the last submit of a key wins, although the first is slow at $slow", async ({ slow, options }) => {
-  const [e, held, release, seen] = [await engine(), signal(), signal(), [] as unknown[]];
-  let [isFirst, creates] = [true, 0];
+  const e = await engine();
+  const held = signal();
+  const release = signal();
+  const seen: unknown[] = [];
+  let isFirst = true;
+  let creates = 0;
   const url = await proxy(e.url, async ({ url, method }) => {
     if (method === "POST") creates++;
     if (url !== slow || !isFirst) return;
@@ -52,8 +59,10 @@ test.for([
 });
 
 test("submits of a key keep their order over several requests, and past a malformed one", async () => {
-  const [e, seen] = [await engine(), [] as unknown[]];
-  let [open, openMax] = [0, 0];
+  const e = await engine();
+  const seen: unknown[] = [];
+  let open = 0;
+  let openMax = 0;
   const counting: typeof fetch = (input, init) => {
     openMax = Math.max(openMax, ++open);
     return fetch(input, init).finally(() => open--);
@@ -70,7 +79,8 @@ test("submits of a key keep their order over several requests, and past a malfor
 
 test.for([1, 3])("an older server gets %i submits without a token, and no repeat of them", async (count) => {
   const e = await engine();
-  let [isLosing, lost] = [false, 0];
+  let isLosing = false;
+  let lost = 0;
   const older: typeof fetch = async (input, init) => {
     const body = (init!.body as string).replaceAll("submit_token", "submit_token_unknown");
     const answer = await fetch(input, { ...init, body });

@@ -19,7 +19,8 @@ test.each(["budget", "quota"] as const)("the name of a %s has the id of every SD
 });
 
 test("limits go by name, and an older server gets only the id", async () => {
-  const [e, { lines, logger }] = [await engine(), recorder()];
+  const e = await engine();
+  const { lines, logger } = recorder();
   const refusal = '{"code":"invalid_input","error":"unknown field `name`"}';
   const url = await proxy(
     e.url,
@@ -53,7 +54,8 @@ test("a key finds its execution", async () => {
 });
 
 test("events begin at the call, and resume at a cursor", async () => {
-  const [{ client }, wanted] = [await engine(), { family: "completion", kind: ["a", "b"] } as const];
+  const { client } = await engine();
+  const wanted = { family: "completion", kind: ["a", "b"] } as const;
   const end = (kind: string) => client.submit(kind).then(async (run) => (await run.cancel(), run.id));
   await end("a");
   const events = await client.events(wanted);
@@ -67,7 +69,8 @@ test("events begin at the call, and resume at a cursor", async () => {
 });
 
 test("a broken feed loses and repeats no event", async () => {
-  const [ids, cursors] = [["1-5-9-0", "1-5-9", "2-5-1", "1-5-10"], [] as unknown[]];
+  const ids = ["1-5-9-0", "1-5-9", "2-5-1", "1-5-10"];
+  const cursors: unknown[] = [];
   const url = await mock(({ url }, response) => {
     const count = cursors.push(url!.split("=")[1]);
     const events = ids.slice(0, count).map((id) => ({ item: "event", type: "held", id }));
@@ -79,7 +82,9 @@ test("a broken feed loses and repeats no event", async () => {
 });
 
 test("a limit that exists with other numbers is logged, and so is an unknown dimension", async () => {
-  const [e, w, warned] = [await engine(), worker(), [] as unknown[]];
+  const e = await engine();
+  const w = worker();
+  const warned: unknown[] = [];
   const client = new Client({ url: e.url, logger: { ...console, warn: (text: string) => void warned.push(text) } });
   for (const tokens of [600, 600, 60]) await client.createBudget("words", { limits: { tokens } });
   expect(warned).toHaveLength(1);

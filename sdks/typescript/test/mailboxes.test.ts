@@ -22,7 +22,8 @@ test.each(["actor", "orderedBy"])("a send to an %s that is given up fails those 
 });
 
 test("sends gather, keep their order, and outlast a lost answer and a malformed neighbour", async () => {
-  const [e, sizes] = [await engine(), [] as number[]];
+  const e = await engine();
+  const sizes: number[] = [];
   const url = await proxy(e.url, async ({ url }, response, body) => {
     if (sizes.push((JSON.parse(body) as { items: [] }).items.length) > 1) return false;
     await fetch(e.url + url!, { method: "POST", body, headers: { "content-type": "application/json" } });
@@ -39,7 +40,8 @@ test("sends gather, keep their order, and outlast a lost answer and a malformed 
 
 test("a timeout has the handle and the cause", async () => {
   const e = await engine();
-  const [client, timeout] = [new Client({ url: e.url }), { seconds: 0 }];
+  const client = new Client({ url: e.url });
+  const timeout = { seconds: 0 };
   await e.start(
     worker().on("t", (_, steps) =>
       steps
@@ -65,7 +67,8 @@ test("a timeout has the handle and the cause", async () => {
 });
 
 test("only a message loses the mark of a rejection", async () => {
-  const [e, category] = [await engine(), "rejected:fraud"];
+  const e = await engine();
+  const category = "rejected:fraud";
   await e.start(
     worker().on("t", (_, steps) => steps.run("a", () => Promise.reject<void>(new Permanent("", { category })))),
   );
@@ -75,8 +78,11 @@ test("only a message loses the mark of a rejection", async () => {
 });
 
 test("a transaction and a parent submit into the same mailbox", async () => {
-  const [path, place, seen] = [join(folder(), "db"), { mailbox: "notes", orderedBy: "ü" }, [] as unknown[]];
-  const [e, db] = [await engine({ db: path }), new Database(path)];
+  const path = join(folder(), "db");
+  const place = { mailbox: "notes", orderedBy: "ü" };
+  const seen: unknown[] = [];
+  const e = await engine({ db: path });
+  const db = new Database(path);
   db.exec("PRAGMA busy_timeout = 60000; BEGIN");
   await Promise.all(numbers(3).map((n) => e.client.submit("note", n, { ...place, within: sqlite(db) })));
   db.exec("COMMIT");
@@ -96,7 +102,8 @@ test("a transaction and a parent submit into the same mailbox", async () => {
 });
 
 test("a fair lane cuts the prefetch to the slots", async () => {
-  const [e, gate] = [await engine(), signal()];
+  const e = await engine();
+  const gate = signal();
   const w = worker({ slots: 2, prefetch: 50 }).on("t", () => gate);
   const runs = await Promise.all(numbers(10).map((n) => e.client.submit("t", n, { fairKey: "acme" })));
   await e.advance();
@@ -113,7 +120,8 @@ test("a fair lane cuts the prefetch to the slots", async () => {
 test("a page sees only its fields, and outlasts a broken connection and its token", async () => {
   const token = "0123456789abcdef0123";
   const server = await serve('kind = "memory"', `token = "${token}"`);
-  const [client, streams] = [new Client({ url: server, token, namespace: "shop" }), [] as ServerResponse[]];
+  const client = new Client({ url: server, token, namespace: "shop" });
+  const streams: ServerResponse[] = [];
   const url = await proxy(
     server,
     (_, response) =>

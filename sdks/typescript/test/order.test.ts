@@ -30,7 +30,9 @@ const EARLY: Record<string, (steps: Steps, ctx: Context) => Promise<unknown>> = 
 };
 
 test.for(["race", "any"] as const)("Promise.%s keeps its winner in later runs and in a replay", async (how) => {
-  const [e, winners, names] = [await engine(), new Set<string>(), Object.keys(EARLY)];
+  const e = await engine();
+  const winners = new Set<string>();
+  const names = Object.keys(EARLY);
   const w = worker().on("child", () => 1);
   w.on<string, never>("race", async (name, steps, ctx) => {
     const late = steps.sleep("late", { hours: 1 }).then(() => `late beside ${name}`);
@@ -50,7 +52,8 @@ test.for(["race", "any"] as const)("Promise.%s keeps its winner in later runs an
 });
 
 test("a replay repeats every failure of a join, and a body that nobody awaits still runs", async () => {
-  const [e, bodies] = [await engine(), [] as string[]];
+  const e = await engine();
+  const bodies: string[] = [];
   let isBroken = true;
   const w = worker().on("join", async (_, steps) => {
     await Promise.all(["a", "b"].map((name) => steps.run(name, async () => (isBroken ? refuse() : bodies.push(name)))));
@@ -92,7 +95,8 @@ test("a second open receive, another path, a branch that a park cuts off and an 
 });
 
 test("short backoffs keep no place of a shared limiter", async () => {
-  const [e, limit] = [await engine(), limiter()];
+  const e = await engine();
+  const limit = limiter();
   const { url } = e;
   const body = ({ retryCount }: { retryCount: number }) => retryCount || Promise.reject(new Error("busy"));
   const w = worker({ url }).on("api", (_, steps) =>
@@ -106,7 +110,8 @@ test("short backoffs keep no place of a shared limiter", async () => {
 });
 
 test("the hooks of a run are called at a park and at the end, also after one that throws", async () => {
-  const [e, seen] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const seen: unknown[] = [];
   const w = worker({ slots: 1 }).on("nap", (_, steps) => steps.sleep("nap", { hours: 1 }));
   w.use((ctx, next) => {
     ctx.onRunEnd(() => seen.push(ctx.reason ?? "end"));
@@ -119,7 +124,10 @@ test("the hooks of a run are called at a park and at the end, also after one tha
 });
 
 test("a run without a body or a wait is logged after a minute", async () => {
-  const [e, lock, begun, now] = [await engine(), signal(), signal(), performance.now.bind(performance)];
+  const e = await engine();
+  const lock = signal();
+  const begun = signal();
+  const now = performance.now.bind(performance);
   const w = worker().on("locked", (_payload, _steps) => lock);
   w.on("working", (_, steps) =>
     steps.run("first", () => 1).then(() => steps.run("long", () => (begun.resolve(), lock))),
@@ -134,7 +142,9 @@ test("a run without a body or a wait is logged after a minute", async () => {
 });
 
 test("a run that has lost its lease takes no other path from its successor's entries", async () => {
-  const [e, paths, stale] = [await engine(), [] as string[], signal()];
+  const e = await engine();
+  const paths: string[] = [];
+  const stale = signal();
   const w = worker().on("race", async (_, steps, ctx) => {
     const hang = async () => {
       await Promise.all([once(ctx.signal, "abort"), e.client.call("revoke_lease", { execution_id: ctx.id })]);

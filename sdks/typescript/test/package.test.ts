@@ -47,10 +47,8 @@ test("require loads it, and constructing opens nothing", async () => {
 });
 
 test("Node and a bundler load one copy for require and import", async () => {
-  const [cwd, contents] = [
-    project(),
-    'import("leasehold").then((it) => console.log(it.task === require("leasehold").task))',
-  ];
+  const cwd = project();
+  const contents = 'import("leasehold").then((it) => console.log(it.task === require("leasehold").task))';
   await build({ stdin: { contents, resolveDir: cwd }, bundle: true, platform: "node", outfile: join(cwd, "all.js") });
   for (const args of [["-e", contents], ["all.js"]]) expect(await node(args, {}, cwd).line()).toBe("true");
 });
@@ -88,7 +86,8 @@ test("the client runs in a minified bundle without Node", async () => {
   const { Client } = runInNewContext(`${outputFiles[0]!.text}; leasehold`, globals) as typeof leasehold;
   const e = await engine();
   await e.start(worker().on("echo", (text, _steps, ctx) => ctx.emit(text).then(() => text)));
-  const [run, texts] = [await new Client({ url: e.url }).submit("echo", "größe"), [] as string[]];
+  const run = await new Client({ url: e.url }).submit("echo", "größe");
+  const texts: string[] = [];
   for await (const item of run.follow()) texts.push(item.text);
   expect([texts.join(""), await run.result()]).toEqual(["größe", "größe"]);
 });
@@ -98,7 +97,8 @@ test("the errors of another copy of the package keep their meaning", async () =>
   const { outputFiles } = await build({ entryPoints: [join(root, "dist/core/errors.js")], ...options });
   const other = runInNewContext(`${outputFiles[0]!.text}; errors`) as typeof leasehold;
   const e = await engine();
-  let [runs, charges] = [0, 0];
+  let runs = 0;
+  let charges = 0;
   const w = worker().on("pay", async (_, steps) => {
     if (runs++ === 0) throw new other.Delay(await e.now());
     const charge = steps.run("charge", () => Promise.reject(new other.Permanent(`declined ${++charges}`)));
@@ -111,7 +111,8 @@ test("the errors of another copy of the package keep their meaning", async () =>
 });
 
 test("the launcher names a missing package, and otherwise passes arguments, signals and the exit code on", async () => {
-  const [cwd, name] = [project(), `@leasehold/${process.platform}-${process.arch}`];
+  const cwd = project();
+  const name = `@leasehold/${process.platform}-${process.arch}`;
   const launch = (args: string[], env = {}) => node(["node_modules/leasehold/bin/leasehold.js", ...args], env, cwd);
   const missing = launch(["dev"]);
   expect(await missing.closed).toBe(1);

@@ -21,7 +21,9 @@ const relay = (socket: Socket, port: number) => pipeline(socket, connect(port, "
 
 /** Starts a server behind a proxy that wants a password. `seen.bytes` is what the server has received. */
 async function behindProxy(scheme: string, name = "IP:127.0.0.1") {
-  const [e, cwd, seen] = [await engine(), folder(), { bytes: "", tunnels: 0 }];
+  const e = await engine();
+  const cwd = folder();
+  const seen = { bytes: "", tunnels: 0 };
   const port = Number(new URL(e.url).port);
   const url = (await mock((_, response) => response.destroy())).replace("http", scheme);
   const make = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -keyout key -out cert";
@@ -76,7 +78,8 @@ test("the server's certificate is verified in a tunnel", async () => {
 });
 
 test("an unusable proxy is refused without its password, and the environment names none", async () => {
-  const [{ url }, proxy] = [await engine(), await mock((_, response) => response.destroy())];
+  const { url } = await engine();
+  const proxy = await mock((_, response) => response.destroy());
   for (const wrong of ["ann:hidden@", "socks5://ann:hidden@", ""].map((start) => proxy.replace("http://", start))) {
     await expect(new Client({ url, proxy: wrong }).submit("t")).rejects.toThrow(/^The option proxy must(?!.*hidden)/);
   }

@@ -56,7 +56,8 @@ test.for([
   { status: 401, code: "unauthorized", bodies: 3 },
   { status: 403, code: "read_only", bodies: 3 },
 ])("$code fails no step, at a frame, a result or a wait", async ({ status, code, bodies }) => {
-  const [e, routes] = [await engine(), new Set(["frames", "steps", "suspend"])];
+  const e = await engine();
+  const routes = new Set(["frames", "steps", "suspend"]);
   const envelope = JSON.stringify({ error: code, code, facts: { subject: "store" } });
   const url = await proxy(e.url, ({ url }, response) => {
     return routes.delete(url!.split("/").at(-1)!) && response.writeHead(status).end(envelope);
@@ -74,7 +75,8 @@ test.for([
 });
 
 test.each([false, true])("an approval has its subject unless the server is older (%s)", async (isOld) => {
-  const [e, refusal] = [await engine(), '{"code":"invalid_input","error":"unknown field `subject`"}'];
+  const e = await engine();
+  const refusal = '{"code":"invalid_input","error":"unknown field `subject`"}';
   const url = await proxy(
     e.url,
     (_, response, body) => isOld && body.includes('"subject"') && response.writeHead(400).end(refusal),

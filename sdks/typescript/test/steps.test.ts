@@ -7,7 +7,8 @@ import { engine, recorder, worker } from "./rig.js";
 test("a sleep of 30 days waits for no real time", async () => {
   const e = await engine();
   await e.start(worker().on("trial", (_, steps) => steps.sleep("trial", { days: 30 }).then(() => "over")));
-  const [before, run] = [await e.now(), await e.client.submit("trial")];
+  const before = await e.now();
+  const run = await e.client.submit("trial");
   await e.advance({ days: 29 });
   expect((await run.status()).public_state).toBe("delayed");
   expect(await run.result()).toBe("over");
@@ -15,7 +16,8 @@ test("a sleep of 30 days waits for no real time", async () => {
 });
 
 test("a wait or a child whose time is used up is due at once", async () => {
-  const [e, left] = [await engine(), { minutes: -30 }];
+  const e = await engine();
+  const left = { minutes: -30 };
   const w = worker().on("overdue", async (_, steps) => [
     await steps.sleep("sleep", left),
     await steps.receive("receive", "topic", { timeout: left }),
@@ -31,7 +33,8 @@ test("a wait or a child whose time is used up is due at once", async () => {
 
 test("a stored step does not check its options again", async () => {
   const e = await engine();
-  let [hours, charges] = [1, 0];
+  let hours = 1;
+  let charges = 0;
   const w = worker().on("shrinking", async (_, steps) => {
     await steps.run("charge", () => ++charges, { backoff: { hours } });
     await steps.wait("vote", Wait.approval({ timeout: { hours } }));
@@ -47,7 +50,8 @@ test("a step gives the same value on every run, and its type is never rewritten"
     name: string;
     roles?: ("admin" | "guest")[];
   }
-  const [e, seen] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const seen: unknown[] = [];
   const w = worker().on("dates", async (_, steps) => {
     const typed = await steps.run("typed", () => ({ at: new Date(0) }), { returns: z.object({ at: z.coerce.date() }) });
     // @ts-expect-error A Date is no JSON.
@@ -81,7 +85,8 @@ test("a value that JSON would lose fails its step", async () => {
 });
 
 test("a value whose content JSON drops is stored with a warning", async () => {
-  const [e, { lines, logger }] = [await engine(), recorder()];
+  const e = await engine();
+  const { lines, logger } = recorder();
   const error = Object.assign(new Error("no file"), { code: "ENOENT" });
   const sound = [{}, [], null, new Date(0), new URL("a:b"), new (class Empty {})()];
   const values: unknown[] = [new Response("text"), { tries: [{ error }] }, { at: new Date(NaN) }, sound];
@@ -102,7 +107,9 @@ test("a value whose content JSON drops is stored with a warning", async () => {
 });
 
 test("parallel steps are found by name, in whatever order a run calls them", async () => {
-  const [e, bodies, names] = [await engine(), [] as string[], ["a", "b", "c"]];
+  const e = await engine();
+  const bodies: string[] = [];
+  const names = ["a", "b", "c"];
   const w = worker().on("shuffled", async (_, steps) => {
     const step = (name: string) => steps.run(name, () => (bodies.push(name), name.toUpperCase()));
     const pairs = await Promise.all(names.reverse().map(async (name) => [name, await step(name)] as const));
@@ -115,7 +122,8 @@ test("parallel steps are found by name, in whatever order a run calls them", asy
 });
 
 test("neither catch nor finally sees a park or a suspension", async () => {
-  const [e, seen] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const seen: unknown[] = [];
   const w = worker({ slots: 1 }).on("guarded", async (_, steps, ctx) => {
     ctx.signal.addEventListener("abort", () => seen.push(ctx.reason));
     try {
@@ -148,7 +156,8 @@ test("a wait parks only once it is awaited, and a failure may be awaited late", 
 test("children keep their types, and bytes that look like JSON pass unchanged", async () => {
   const echo = task("echo", { input: bytes, output: bytes });
   const count = task<string, number>("count");
-  const [e, text] = [await engine(), '{"value": 12345678901234567890, "a\\"value":"}"}'];
+  const e = await engine();
+  const text = '{"value": 12345678901234567890, "a\\"value":"}"}';
   const w = worker().on(echo, (data) => data);
   w.on(count, (word) => word.length).on("parent", async (_, steps) => {
     const both = await steps.all([steps.spawn("echo", echo, Buffer.from(text)), steps.spawn("count", count, "four")]);
@@ -163,7 +172,8 @@ test("children keep their types, and bytes that look like JSON pass unchanged", 
 });
 
 test("a message that does not fit fails its step with the field, and blocks no later one", async () => {
-  const [e, returns] = [await engine(), z.object({ size: z.number() })];
+  const e = await engine();
+  const returns = z.object({ size: z.number() });
   const w = worker().on("inbox", async (_, steps) => {
     const first = await steps.receive("first", "t", { returns }).catch((error: unknown) => error);
     return [
@@ -178,7 +188,8 @@ test("a message that does not fit fails its step with the field, and blocks no l
 });
 
 test.for([1, 2])("a wait tells its senders of %i waitpoints, and anew if that fails", async (count) => {
-  const [e, told] = [await engine(), [] as Waitpoint[][]];
+  const e = await engine();
+  const told: Waitpoint[][] = [];
   const notify = (waitpoints: Waitpoint[]) => told.push(waitpoints) > 1 || Promise.reject(new Error("no mail"));
   const w = worker().on("callback", async (_, steps) => {
     const { signals } = await steps.wait("answer", Wait.someOf(1, ["a", "b"].slice(0, count), { notify }));
@@ -211,7 +222,8 @@ test("the kit exposes effects outside steps, a misuse and a run that cannot end"
 });
 
 test("a replay that keeps a step after an undone one is logged", async () => {
-  const [e, { lines, logger }] = [await engine(), recorder()];
+  const e = await engine();
+  const { lines, logger } = recorder();
   const w = worker().on("vm", async (_, steps) => {
     await steps.run("create", () => 1, { undo: () => child("delete", null) });
     await steps.run("firewall", () => 1);

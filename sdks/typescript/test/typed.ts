@@ -14,7 +14,8 @@ const Cart = actor("cart", {
 });
 
 export async function callers(client: Client, steps: Steps) {
-  const [cart, wallet] = [client.actor(Cart, "ann"), Wallet.at("ann")];
+  const cart = client.actor(Cart, "ann");
+  const wallet = Wallet.at("ann");
   expectTypeOf(await cart.add("tea")).toEqualTypeOf<number>();
   expectTypeOf(await cart.submit.add("tea")).toEqualTypeOf<Execution<number>>();
   expectTypeOf(await cart.tell.pay()).toEqualTypeOf<string>();

@@ -11,7 +11,8 @@ import { engine, folder, node, proxy, root, signal, until, worker } from "./rig.
 const APP = join(root, "test/fixtures/app.js");
 
 test("in a minified bundle, a handler that blocks the event loop for three leases keeps its lease and runs once", async () => {
-  const [e, cwd] = [await engine(), folder()];
+  const e = await engine();
+  const cwd = folder();
   await build({ entryPoints: [APP], outfile: join(cwd, "app.cjs"), bundle: true, minify: true, platform: "node" });
   const app = node(["app.cjs"], { LEASEHOLD_URL: e.url, LEASE: "4" }, cwd);
   const run = await e.client.submit("block");
@@ -26,7 +27,9 @@ test("in a minified bundle, a handler that blocks the event loop for three lease
 
 test("a worker whose thread cannot reach the server renews by itself, and learns of a cancel", async () => {
   const check = async (fault: "connection" | "route") => {
-    const [e, starts, end] = [await engine(), [] as unknown[], signal()];
+    const e = await engine();
+    const starts: unknown[] = [];
+    const end = signal();
     const url = await proxy(e.url, ({ headers, url }, response) => {
       // Only the thread keeps no connection alive.
       if (fault === "connection") return headers.connection === "close" && response.destroy();
@@ -54,7 +57,8 @@ test("a worker whose thread cannot reach the server renews by itself, and learns
 
 test("SIGTERM cancels a handler, gives its task back without a retry, and ends the process", async () => {
   const e = await engine();
-  const [app, run] = [node([APP], { LEASEHOLD_URL: e.url }), await e.client.submit("obey")];
+  const app = node([APP], { LEASEHOLD_URL: e.url });
+  const run = await e.client.submit("obey");
   expect(await app.line()).toBe("waits");
   app.child.kill("SIGTERM");
   expect([await app.line(), await app.closed]).toEqual(["shutdown", 0]);
@@ -64,7 +68,8 @@ test("SIGTERM cancels a handler, gives its task back without a retry, and ends t
 
 test("SIGTERM leaves no handler running that ignores its signal", async () => {
   const e = await engine();
-  const [app, run] = [node([APP], { LEASEHOLD_URL: e.url }), await e.client.submit("ignore")];
+  const app = node([APP], { LEASEHOLD_URL: e.url });
+  const run = await e.client.submit("ignore");
   expect(await app.line()).toBe("waits");
   app.child.kill("SIGTERM");
   expect(await app.closed).toBe(1);
@@ -122,7 +127,9 @@ test("a frozen worker starts no prefetched task that it has lost", async () => {
 
 test("a handler learns why it must stop, also from a keeper that replaces a dead one", async () => {
   const keeper = once(process, "worker") as Promise<[Thread]>;
-  const [e, reasons, begun] = [await engine(), new Map<unknown, unknown>(), signal()];
+  const e = await engine();
+  const reasons = new Map<unknown, unknown>();
+  const begun = signal();
   const w = worker().on("long", async (name, _steps, ctx) => {
     if (name === "cancelled") begun.resolve();
     await once(ctx.signal, "abort");
@@ -185,7 +192,8 @@ test("a failure names its class or its field, and only a transient one is retrie
 
 test("a category that retryOn lacks is logged, for a step and for a task", async () => {
   class t extends Error {}
-  const [e, policy] = [await engine(), { retryOn: ["RateLimited"] }];
+  const e = await engine();
+  const policy = { retryOn: ["RateLimited"] };
   const call = task("call", policy);
   const w = worker().on(call, async (_, steps) => {
     await Promise.allSettled([steps.run("api", () => Promise.reject(new t()), policy)]);
@@ -200,7 +208,8 @@ test("a category that retryOn lacks is logged, for a step and for a task", async
 });
 
 test("frames that nobody awaits are stored in order, before the result", async () => {
-  const [e, tokens] = [await engine(), Array.from({ length: 700 }, (_, at) => `${at} ${"é".repeat(at)}`)];
+  const e = await engine();
+  const tokens = Array.from({ length: 700 }, (_, at) => `${at} ${"é".repeat(at)}`);
   await e.start(worker().on("talk", (_payload, _steps, { emit }) => tokens.forEach((token) => void emit(token))));
   const texts = [];
   for await (const item of (await e.client.submit("talk")).follow()) if (item.type === "frame") texts.push(item.text);
@@ -208,7 +217,8 @@ test("frames that nobody awaits are stored in order, before the result", async (
 });
 
 test("a reservation waits for room without a retry, and returns when it is disposed", async () => {
-  const [e, budget] = [await engine(), crypto.randomUUID()];
+  const e = await engine();
+  const budget = crypto.randomUUID();
   await e.client.createBudget(budget, { limits: { tokens: 100 } });
   await e.client.call("reserve_budget", {
     budget_id: budget,
@@ -231,7 +241,8 @@ test("a reservation waits for room without a retry, and returns when it is dispo
 });
 
 test("a run is a span with a link to its submit, around the middleware and the bodies", async () => {
-  const [e, seen] = [await engine(), [] as unknown[]];
+  const e = await engine();
+  const seen: unknown[] = [];
   const submit = {
     traceId: "1".repeat(32),
     spanId: "2".repeat(16),
@@ -254,7 +265,8 @@ test("a run is a span with a link to its submit, around the middleware and the b
   const w = worker({ telemetry }).on("traced", (_, steps) => steps.run("a", () => 1));
   w.on("parent", (_, steps) => steps.call("child", "traced", null));
   await e.start(w.use((ctx, next) => (seen.push(ctx.kind), next())));
-  const [client, run] = [new Client({ url: e.url, telemetry }), ["run", otel.SpanKind.CONSUMER, [{ context: submit }]]];
+  const client = new Client({ url: e.url, telemetry });
+  const run = ["run", otel.SpanKind.CONSUMER, [{ context: submit }]];
   await (await client.submit("traced")).result();
   expect(seen.splice(0)).toEqual([run, "traced", ["step", undefined, undefined]]);
 
@@ -270,7 +282,8 @@ test("a run is a span with a link to its submit, around the middleware and the b
 test("the thread renews leases whose sixth is no whole millisecond", async () => {
   const e = await engine();
   const check = async (milliseconds: number) => {
-    const [lane, renewal] = [`lane-${milliseconds}`, signal<unknown>()];
+    const lane = `lane-${milliseconds}`;
+    const renewal = signal<unknown>();
     // The worker itself renews a task that has arrived late, before it starts.
     let hasBegun = false;
     const url = await proxy(e.url, ({ headers, url }, _, body) => {

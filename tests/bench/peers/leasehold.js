@@ -6,7 +6,8 @@ import { STEPS, address, bulk, check, count, drain, fastest, finish, warmCalls, 
 /** @import { Payload } from "./measure.js" */
 
 const declare = /** @type {typeof task<Payload, void>} */ (task);
-const [job, ten] = [declare("job"), declare("ten")];
+const job = declare("job");
+const ten = declare("ten");
 const client = new Client({ url: address });
 const options = { url: address, ...(fastest ? { slots: 100, prefetch: 500 } : {}) };
 let submitted = 0;

@@ -130,7 +130,8 @@ export const held = Promise.withResolvers();
  * @returns {Promise<Record<string, Figure>>}
  */
 export async function counters(add, send) {
-  let [used, asked] = [0, 0];
+  let used = 0;
+  let asked = 0;
   const newKey = async () => assert.equal(await add(`key-${used++}`), 1);
   const keys = await warmCalls(newKey);
   const ask = await calls(count, async () => assert.equal(await add("warm"), ++asked), CALLS_MS, 1);

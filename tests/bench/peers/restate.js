@@ -48,7 +48,8 @@ spawn(program, ["--no-logo", "--listen-mode=tcp", "--bind-ip=127.0.0.1", `--base
   stdio: "inherit",
 }).on("exit", (code, signal) => assert.fail(`the server has ended with ${signal ?? code}`));
 
-const [ingress, admin] = ["http://127.0.0.1:8080", "http://127.0.0.1:9070"];
+const ingress = "http://127.0.0.1:8080";
+const admin = "http://127.0.0.1:9070";
 const agent = new Agent({ keepAlive: true });
 
 /**

@@ -68,7 +68,8 @@ export class Activation {
     }
     if (this.fault) throw this.fault;
     const stored = await this.#check(settled.value);
-    const [tells, reminders] = [this.#tells, this.#reminders];
+    const tells = this.#tells;
+    const reminders = this.#reminders;
     const message = withValue(
       { execution_id, tells, forget_all: this.#forgetsAll, reminders },
       settled.value,
@@ -85,7 +86,8 @@ export class Activation {
       if (typeof result === "object") throw new TypeError("it is bytes; return JSON");
       checkSize("it", codec.size(sizeOf(result)), MESSAGE_BYTES_MAX);
       subject = "state";
-      const [stored, { actor, key }] = [await this.draft.result(codec), this.address];
+      const stored = await this.draft.result(codec);
+      const { actor, key } = this.address;
       if (codec.size(sizeOf(stored?.text)) > STATE_BYTES_MAX / 2) {
         const fault = `has over half of its ${STATE_BYTES_MAX} bytes; spread it over more keys`;
         this.lease.host.warnOnce(`The state of ${JSON.stringify(`${actor.name}/${key}`)} ${fault}.`);
@@ -122,7 +124,8 @@ export class Activation {
   delete(): void {
     this.#checkPlace("deletes the state");
     this.draft.reset();
-    [this.#reminders, this.#forgetsAll] = [[], true];
+    this.#reminders = [];
+    this.#forgetsAll = true;
   }
 
   #isOwn(to?: AnyAddress): boolean {

@@ -120,7 +120,8 @@ export function actor(name: string, options?: ActorOptions<Methods> & { state?: 
   if (name === ORDERED) throw new TypeError('The name "ordered" is reserved; give the actor another');
   if (options && !(state && given)) throw new TypeError(`The actor ${name} needs a state and methods`);
   if (!Number.isInteger(schema) || schema < 1) throw new TypeError("schema must be a whole number of 1 or more");
-  const [methods, tasks] = [{} as Methods, new Map<string, Task>()];
+  const methods = {} as Methods;
+  const tasks = new Map<string, Task>();
   for (const [member, own] of Object.entries(given)) {
     if (RESERVED.includes(member)) throw new TypeError(`Every actor has a member "${member}"; rename that method`);
     if (typeof own !== "object")

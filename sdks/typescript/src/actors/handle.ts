@@ -91,7 +91,9 @@ export class Actors {
   ) {}
 
   handle(to: AnyAddress): ActorHandle {
-    const [{ connection }, place, { actor }] = [this.link, this.#place(to), to];
+    const { connection } = this.link;
+    const place = this.#place(to);
+    const { actor } = to;
     const stateOf = async (stored: Wire["ActorSnapshot"]) =>
       actor.state ? await read(actor, storedOf(stored)) : stored.state;
     const ask: ActorHandle["ask"] = calls(actor, (...call) => this.#ask(to, ...call));

@@ -34,7 +34,8 @@ export function checkNumbers({ name }: AnyActor, json: string): void {
 
 /** Returns a state in the present schema, or the default. */
 export async function read<State>(actor: Actor<State, unknown>, stored: Stored): Promise<State> {
-  const [{ text, schema }, subject] = [stored ?? { text: "{}", schema: actor.schema }, `the state of ${actor.name}`];
+  const { text, schema } = stored ?? { text: "{}", schema: actor.schema };
+  const subject = `the state of ${actor.name}`;
   if (schema > actor.schema) {
     throw new Unreadable(`${subject} has the schema ${schema}, and this code ${actor.schema}; deploy the newer code`);
   }
@@ -91,7 +92,8 @@ export class Draft {
   ) {
     this.#begun = dump(value);
     if (stored?.schema !== actor.schema || stored.text === this.#begun) return;
-    const [found, kept] = [JSON.parse(stored.text) as Members, JSON.parse(this.#begun) as Members];
+    const found = JSON.parse(stored.text) as Members;
+    const kept = JSON.parse(this.#begun) as Members;
     this.unknown = Object.fromEntries(Object.entries(found).filter(([name]) => !Object.hasOwn(kept, name)));
     const path = lost(found, { ...kept, ...this.unknown });
     const remedy = "deploy the code that knows it, or raise the schema and drop it in migrate";
@@ -99,7 +101,10 @@ export class Draft {
   }
 
   reset(): void {
-    [this.value, this.#begun, this.#isDeleted, this.unknown] = [unshared(this.initial), dump(this.initial), true, {}];
+    this.value = unshared(this.initial);
+    this.#begun = dump(this.initial);
+    this.#isDeleted = true;
+    this.unknown = {};
   }
 
   /** Returns what is to be stored. It throws unless that fits, and reads back as the same value. */

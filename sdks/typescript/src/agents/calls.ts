@@ -61,7 +61,8 @@ export class Calls {
     private readonly prompt: string,
   ) {
     if (!shared.has(handler.ctx)) shared.set(handler.ctx, { names: new Names(), asking: Promise.resolve() });
-    const [steps, { name = "agent" }] = [currentSteps(), options];
+    const steps = currentSteps();
+    const { name = "agent" } = options;
     this.#name = steps ? shared.get(handler.ctx)!.names.take(name) : name;
     this.#steps = steps?.scope(this.#name);
   }
@@ -97,14 +98,16 @@ export class Calls {
       return { prompt: this.prompt, response: await this.#counted(ask) };
     });
     if (stored.prompt !== this.prompt) {
-      const [{ lease, ctx }, remedy] = [this.handler, "make the prompt from steps, and start agents in the same order"];
+      const { lease, ctx } = this.handler;
+      const remedy = "make the prompt from steps, and start agents in the same order";
       lease.host.warnOnce(`${ctx.kind} gives the agent "${this.#name}" responses to another prompt; ${remedy}.`);
     }
     return stored.response;
   }
 
   async #counted<T>(ask: () => Promise<[T, number]>): Promise<T> {
-    const [{ budget, reserve: tokens = 1 }, { lease, ctx }] = [this.options, this.handler];
+    const { budget, reserve: tokens = 1 } = this.options;
+    const { lease, ctx } = this.handler;
     if (budget === undefined) return (await ask())[0];
     const reserved = await reserve(lease, budget, { tokens });
     try {
@@ -124,13 +127,16 @@ export class Calls {
   }
 
   async isApproved(tool: string, id: string, input: unknown): Promise<boolean> {
-    const [steps, state, { approval = Wait.approval() }] = [this.#steps, shared.get(this.handler.ctx)!, this.options];
+    const steps = this.#steps;
+    const state = shared.get(this.handler.ctx)!;
+    const { approval = Wait.approval() } = this.options;
     if (!steps) {
       const remedy = "give that tool to the outer agent, or run the inner one from the handler";
       const reason = `${tool} needs approval inside a step, which cannot wait; ${remedy}`;
       throw new Permanent(reason, { category: "wait_refused" });
     }
-    const [{ showArguments }, { lease, ctx }] = [this.options, this.handler];
+    const { showArguments } = this.options;
+    const { lease, ctx } = this.handler;
     if (showArguments === undefined && lease.codec.layers.length > 0 && !("subject" in approval.rules)) {
       const remedy = "give the agent showArguments: false, or true to accept that";
       lease.host.warnOnce(`${ctx.kind} stores the arguments of "${tool}" unencrypted for its voters; ${remedy}.`);

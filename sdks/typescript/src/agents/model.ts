@@ -69,7 +69,8 @@ export function durableModel(calls: Calls, model: Model): Model {
 
 /** Joins the parts of a stream, and emits its text meanwhile. */
 async function gather(stream: ReadableStream<Part>, calls: Calls): Promise<Response> {
-  const [whole, open]: [Response, Map<string, Part>] = [{ content: [], warnings: [] }, new Map<string, Part>()];
+  const whole: Response = { content: [], warnings: [] };
+  const open: Map<string, Part> = new Map<string, Part>();
   for await (const { type, ...members } of stream) {
     const [, kind, phase] = /^(text|reasoning)-(start|delta|end)$/.exec(type) ?? [];
     if (kind) {
@@ -92,7 +93,8 @@ function* partsOf({ content, warnings, response, ...finish }: Response): Generat
   yield { type: "stream-start", warnings };
   yield { type: "response-metadata", ...response };
   for (const [at, part] of content.entries()) {
-    const [id, { type, text, ...rest }] = [String(at), part];
+    const id = String(at);
+    const { type, text, ...rest } = part;
     if (type === "text" || type === "reasoning") {
       yield { type: `${type}-start`, id };
       yield { type: `${type}-delta`, id, delta: text };

@@ -101,7 +101,8 @@ export class Batcher<T extends Item, Answer> {
   }
 
   #flush(calls: [T, Deferred<Answer>][]): void {
-    let [batch, length] = [[] as (Ready<T> & Deferred<Answer>)[], 0];
+    let batch: (Ready<T> & Deferred<Answer>)[] = [];
+    let length = 0;
     for (const [item, answer] of calls) {
       if (item.line?.error) {
         answer.reject(item.line.error);
@@ -112,7 +113,8 @@ export class Batcher<T extends Item, Answer> {
       const isSecond = item.isSingle && batch.some((other) => other.item.isSingle);
       if (isSecond || batch.length === this.itemsMax || (batch.length > 0 && length + own > LENGTH_MAX)) {
         void this.#sendHolding(batch);
-        [batch, length] = [[], 0];
+        batch = [];
+        length = 0;
       }
       if (this.#held.get(item.key)?.push([item, answer])) continue;
       batch.push({ item, body, ...answer, reject: (error) => (item.line?.note(error), answer.reject(error)) });

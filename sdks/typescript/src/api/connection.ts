@@ -94,7 +94,8 @@ export class Connection {
     let unknown: OutcomeUnknown | undefined;
     for (let round = 0, repeats = 0; ; round++) {
       let failure: Failure | undefined;
-      let [isBroken, adviceMs] = [false, undefined as number | undefined];
+      let isBroken = false;
+      let adviceMs: number | undefined;
       for (let tried = 0, first = this.#preferred; tried < urls.length; tried++) {
         const index = (first + tried) % urls.length;
         const outcome = await this.#exchange(urls[index]!, call, read);

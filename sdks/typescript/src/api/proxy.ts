@@ -60,9 +60,11 @@ export function tunnel(proxy: ForwardProxy, target: ConnectionOptions, signal: A
 export const VIA_SOURCE = `
 function via(proxy, url, options) {
   if (!proxy) return options;
-  const [{ protocol, host, hostname, port }, { headers, ca, signal }] = [new URL(url), options];
+  const { protocol, host, hostname, port } = new URL(url);
+  const { headers, ca, signal } = options;
   if (protocol === "http:") return { ...options, ...proxy, path: url, headers: { ...headers, ...proxy.headers, host } };
-  const [load, path] = [process.getBuiltinModule, hostname + ":" + (port || 443)];
+  const load = process.getBuiltinModule;
+  const path = hostname + ":" + (port || 443);
   function createConnection({ host }, done) {
     const connect = { ...proxy, method: "CONNECT", path, headers: { ...proxy.headers, host: path }, signal, agent: false };
     const servername = load("node:net").isIP(host) ? undefined : host;

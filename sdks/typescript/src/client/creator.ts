@@ -90,7 +90,8 @@ export class Creator {
 
   async #sendMany(submits: Submit[]): Promise<(Created | Error)[]> {
     await this.#placement.place(submits);
-    const [hasTokens, inOrder] = [this.#sendsTokens, serializer()];
+    const hasTokens = this.#sendsTokens;
+    const inOrder = serializer();
     const isSafe = ({ needsToken }: Submit) => hasTokens || !needsToken;
     const again = (submit: Submit) =>
       inOrder(submit.key, () => inLine(submit, () => this.#sendOne(submit))).catch((error: Error) => error);
@@ -105,7 +106,8 @@ export class Creator {
     }
     const outcomes = items.map(async (item, at) => {
       if (!("Error" in item)) return item;
-      const [submit, error] = [submits[at]!, refusal(this.connection.settings.urls.join(), item.Error)];
+      const submit = submits[at]!;
+      const error = refusal(this.connection.settings.urls.join(), item.Error);
       if (!isSafe(submit) && isRefused(error, ...UNKNOWN_OUTCOMES))
         return new OutcomeUnknown(error.message, { cause: error });
       return isOutage(error) || isMisplaced(error) || (submit.needsToken && refusesToken(error))

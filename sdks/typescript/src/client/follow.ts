@@ -71,7 +71,8 @@ export async function* events<T extends object>(source: Source, id: string, opti
         // A colon opens a sign of life.
         if (data || line.startsWith(":")) lostAt = undefined;
         if (!data) continue;
-        [cursor, failures] = [data.cursor ?? cursor, 0];
+        cursor = data.cursor ?? cursor;
+        failures = 0;
         yield data as T;
       }
       throw new Unreachable(`The stream of ${id} has ended early; check the server and its proxy.`);

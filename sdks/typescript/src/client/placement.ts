@@ -45,14 +45,16 @@ export class Placement {
     for (const create of free) {
       if (this.#count++ % RUN === 0)
         this.#partition = this.#partitions[Math.floor(Math.random() * this.#partitions.length)];
-      [create.isFree, create.partition] = [false, this.#partition];
+      create.isFree = false;
+      create.partition = this.#partition;
     }
   }
 
   /** Takes back a partition that the store lacks. */
   withdraw(create: Placed): void {
     create.partition = this.#partition = undefined;
-    [this.#partitions, this.#freshUntil] = [[], 0];
+    this.#partitions = [];
+    this.#freshUntil = 0;
   }
 
   async #learn(): Promise<void> {
@@ -60,6 +62,8 @@ export class Placement {
     // An older server lacks the route, and the create itself reports an outage.
     const answer = await this.connection.send(call, jsonOf<{ partitions?: number[] }>).catch(() => undefined);
     this.#partitions = answer?.partitions ?? [];
-    [this.#count, this.#freshUntil, this.#learning] = [0, performance.now() + FRESH_MS, undefined];
+    this.#count = 0;
+    this.#freshUntil = performance.now() + FRESH_MS;
+    this.#learning = undefined;
   }
 }

@@ -15,7 +15,9 @@ export async function encodeRequest<T = Holder>(codec: Codec, operation: string,
   const args = JSON.parse(body) as Record<string, string | undefined>;
   const { flow_id, execution_id, handle, sequence, idempotency_key, key } = args;
   for (const [at, found] of valuesIn(args, REQUESTS[operation]).entries()) {
-    const [{ holder }, [, role], data] = [found, found.place, read(found)];
+    const { holder } = found;
+    const [, role] = found.place;
+    const data = read(found);
     if (holder.mode === "summary") continue;
     // A repeat has the same salt, so that the engine recognises it. Any other value has another.
     const salt =
@@ -56,7 +58,8 @@ function sortedJson(data: Uint8Array): Uint8Array {
 
 /** Adds the digests of a payload to its envelope. */
 async function withDigests(codec: Codec, encoded: Uint8Array, data: Uint8Array, salt: string): Promise<Uint8Array> {
-  const [digests, same] = [[] as string[], codec.layers.length > 0 ? sortedJson(data) : data];
+  const digests: string[] = [];
+  const same = codec.layers.length > 0 ? sortedJson(data) : data;
   for (const layer of codec.layers) digests.push(...((await layer.digests?.(same, utf8(salt))) ?? []));
   return digests.length > 0 ? utf8(`${toText(encoded).slice(0, -1)},"digests":${JSON.stringify(digests)}}`) : encoded;
 }
@@ -101,11 +104,18 @@ function write({ holder, name, place: [form, role] }: Found, data: Uint8Array): 
   if (role === "reason") return void (holder[name] = new TextDecoder().decode(data));
   try {
     const text = toText(data);
-    if (form === "text") [holder[name], holder.encoding] = [text, "utf8"];
-    else holder[name] = { json: JSON.parse(text) as unknown, verbatim: text }[form];
+    if (form === "text") {
+      holder[name] = text;
+      holder.encoding = "utf8";
+    } else holder[name] = { json: JSON.parse(text) as unknown, verbatim: text }[form];
   } catch {
     // It is no text, or no JSON.
-    if (form === "text") [holder[name], holder.encoding] = [toBase64(data), "base64"];
-    else [holder[name], holder[`${name}_base64`]] = [undefined, toBase64(data)];
+    if (form === "text") {
+      holder[name] = toBase64(data);
+      holder.encoding = "base64";
+    } else {
+      holder[name] = undefined;
+      holder[`${name}_base64`] = toBase64(data);
+    }
   }
 }

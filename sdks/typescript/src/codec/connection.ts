@@ -28,7 +28,8 @@ export class CodedConnection extends Connection {
   }
 
   override async send<T>(call: Call, read: (reply: Reply) => T | Promise<T>): Promise<T> {
-    const [{ codec }, { operation = "", body = "{}", path }] = [this, call];
+    const { codec } = this;
+    const { operation = "", body = "{}", path } = call;
     if (needsEncoding(codec, operation, body)) {
       const actor = decodeURIComponent(/^\/v1\/actors\/([^/]+)/.exec(path)?.[1] ?? "");
       call = { ...call, body: JSON.stringify(await encodeRequest(codec, operation, body, actor)) };

@@ -53,7 +53,8 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
       return { data: toBase64(joined(iv, new Uint8Array(sealed))), key: current };
     },
     async digests(data, salt) {
-      const [hashes, digests] = [joined(await sha256(salt), await sha256(data)), [] as string[]];
+      const hashes = joined(await sha256(salt), await sha256(data));
+      const digests: string[] = [];
       for (const name of new Set([current, ...[...known.keys()].sort()])) {
         const { digestOf } = await known.get(name)!();
         digests.push(toBase64((await digestOf(hashes)).subarray(0, 12)));
@@ -61,12 +62,14 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
       return digests;
     },
     async decode({ data = "", key = "" }) {
-      const [found, name] = [await known.get(key)?.(), JSON.stringify(key.slice(0, 64))];
+      const found = await known.get(key)?.();
+      const name = JSON.stringify(key.slice(0, 64));
       if (!found) throw new Error(`the key ${name} is missing; add it to this program's codec`);
       try {
         const sealed = fromBase64(data);
         if (toBase64(sealed) !== data) throw new Error("it has bits that the decoder ignores");
-        const [iv, rest] = [sealed.subarray(0, NONCE_BYTES), sealed.subarray(NONCE_BYTES)];
+        const iv = sealed.subarray(0, NONCE_BYTES);
+        const rest = sealed.subarray(NONCE_BYTES);
         return new Uint8Array(await crypto.subtle.decrypt({ name: "AES-GCM", iv }, found.cipher, rest));
       } catch (cause) {
         throw new Error(`it was changed, or its writer has another key under the name ${name}`, { cause });

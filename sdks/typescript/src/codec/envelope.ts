@@ -69,7 +69,8 @@ function envelope(codec: string, members: Members): Uint8Array {
 function membersOf(data: Uint8Array): Members | undefined {
   try {
     const members = (JSON.parse(toText(data)) as { $leasehold: Members }).$leasehold;
-    const [{ codec }, values] = [members, Object.values(members)];
+    const { codec } = members;
+    const values = Object.values(members);
     const needed = codec === "plain" ? "data" : codec === "stored" ? "name" : "codec";
     const isWhole = needed in members && values.length > 1 && values.every((one) => typeof one === "string");
     return isWhole ? members : undefined;
@@ -91,7 +92,9 @@ export class Codec {
 
   constructor({ layers = [], store, reasons = false, public: fields = {}, ...rest }: CodecOptions = {}) {
     refuseUnknown(rest, "A codec");
-    [this.layers, this.store, this.reasons] = [[...layers], store, reasons];
+    this.layers = [...layers];
+    this.store = store;
+    this.reasons = reasons;
     this.public = new Map(Object.entries(fields).map(([actor, names]) => [actor, [names].flat()]));
   }
 

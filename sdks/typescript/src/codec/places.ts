@@ -82,7 +82,8 @@ export function valuesIn(node: unknown, places: Places | undefined, found: Found
   if (Array.isArray(node)) for (const item of node) valuesIn(item, places, found);
   else if (typeof node === "object" && node !== null) {
     for (const name in places) {
-      const [holder, place] = [node as Holder, places[name]!];
+      const holder = node as Holder;
+      const place = places[name]!;
       if (!Array.isArray(place)) valuesIn(holder[name], place, found);
       else if (holder[name] !== undefined && holder[name] !== null) found.push({ holder, name, place });
     }

@@ -15,7 +15,8 @@ export interface Store {
 
 /** A folder that all clients and workers share. It must exist, so that a missing mount is noticed. */
 export function folderStore(path: string): Store {
-  const [fs, root] = [builtin("node:fs/promises"), builtin("node:path").resolve(path)];
+  const fs = builtin("node:fs/promises");
+  const root = builtin("node:path").resolve(path);
   return {
     async put(name, data) {
       // The draft has the form of a name, so `removeUnused` finds one that a crash has left.

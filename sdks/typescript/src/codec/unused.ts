@@ -16,7 +16,8 @@ export async function removeUnused(
 ): Promise<string[]> {
   refuseUnknown(rest, "removeUnused");
   const { connection } = client[link];
-  const [{ store }, before] = [connection.codec, Date.now() - toMs(olderThan ?? {}, "olderThan")];
+  const { store } = connection.codec;
+  const before = Date.now() - toMs(olderThan ?? {}, "olderThan");
   if (!store) throw new TypeError("The client's codec has no store");
   const old = async () => {
     const names = [];

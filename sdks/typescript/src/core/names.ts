@@ -39,7 +39,12 @@ function sha1(bytes: Uint8Array): State {
       const round = Math.floor(t / 20);
       const mixed = round % 2 ? b ^ c ^ d : round ? (b & c) | (b & d) | (c & d) : (b & c) | (~b & d);
       const constant = [0x5a827999, 0x6ed9eba1, 0x8f1bbcdc, 0xca62c1d6][round]!;
-      [a, b, c, d, e] = [(rotate(a, 5) + mixed + e + w[t]! + constant) | 0, a, rotate(b, 30), c, d];
+      const next = (rotate(a, 5) + mixed + e + w[t]! + constant) | 0;
+      e = d;
+      d = c;
+      c = rotate(b, 30);
+      b = a;
+      a = next;
     }
     state = [a, b, c, d, e].map((word, at) => (word + state[at]!) | 0) as State;
   }

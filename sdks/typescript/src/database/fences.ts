@@ -23,7 +23,9 @@ export async function createTables(db: Database<unknown>): Promise<void> {
 export async function prune(client: Client, db: Database<unknown>): Promise<number> {
   const { server_time_ms: now } = await client.call("server_time_ms", {});
   const page = "SELECT execution FROM leasehold_fences WHERE execution > $1 ORDER BY execution LIMIT 256";
-  for (let [count, after] = [0, ""]; ;) {
+  let count = 0;
+  let after = "";
+  for (;;) {
     const rows = await db.transaction((_, query) => inDialect(db.dialect, query)(page, after));
     if (rows.length === 0) return count;
     for (const row of rows) {

@@ -27,7 +27,8 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   }
   if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) throw new TypeError(`${JSON.stringify(schema)} is no schema of a store`);
   check(create);
-  const [run, prefix] = [inDialect(dialect, query), dialect === "postgres" ? `"${schema}".` : ""];
+  const run = inDialect(dialect, query);
+  const prefix = dialect === "postgres" ? `"${schema}".` : "";
   const readMeta = async () => {
     // Takes the write lock first: on SQLite, a reader cannot become a writer after another's write.
     if (dialect === "sqlite") await run("DELETE FROM inbox WHERE 0");

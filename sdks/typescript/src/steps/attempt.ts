@@ -7,7 +7,7 @@ import { ifNegative, toMs, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { UndecodedSignal } from "../worker/coding.js";
 import { isLockout } from "../worker/lease.js";
-import { checkRetryOn, LEAVE, outcomeOf, postpone, TOO_OLD } from "../worker/outcome.js";
+import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone, TOO_OLD } from "../worker/outcome.js";
 import { PATIENCE_MS } from "./order.js";
 import type { Try } from "./run.js";
 import { inBody, type Site } from "./site.js";
@@ -19,6 +19,16 @@ export interface Queued {
 }
 
 export type Work = (next: Try) => Promise<NewEntry>;
+
+/** The consequence of a body's error. */
+type Verdict =
+  /** The run ends, and the step uses no try. */
+  | { type: "end"; outcome: Outcome }
+  | { type: "retry"; failure: Failure; sleepMs: number }
+  /** The error allows no retry. */
+  | { type: "final"; failure: Failure }
+  /** The step has no try left. */
+  | { type: "exhausted"; failure: Failure };
 
 /** Returns true for an error of the worker's own calls that must use no try. */
 const isNoFault = (error: unknown): boolean => isLockout(error) || error instanceof UndecodedSignal;
@@ -37,7 +47,8 @@ export class Attempt {
 
   /** Never settles if the try ends the run. */
   async make(work: Work): Promise<Queued> {
-    const [{ state }, { body }] = [this.site, this.next];
+    const { state } = this.site;
+    const { body } = this.next;
     let queued: Queued | undefined;
     try {
       queued = await this.#run(work);
@@ -50,7 +61,9 @@ export class Attempt {
   }
 
   async #run(work: Work): Promise<Queued | undefined> {
-    const [{ state, name }, { lease }, { body }] = [this.site, this.site.state, this.next];
+    const { state, name } = this.site;
+    const { lease } = this.site.state;
+    const { body } = this.next;
     if (state.stop && !state.hasSucceeded) return undefined;
     if (body.isShielded && !state.journal.isBegun && lease.hasSteps2)
       state.opening ??= lease.writer.open(state.journal.length);
@@ -92,43 +105,83 @@ export class Attempt {
   }
 
   #fail(thrown: unknown): Queued | undefined {
-    const [{ state, name, log }, { lease }, { retryCount }] = [this.site, this.site.state, this.next.step];
-    const error = lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
-    const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
-    if (outcome.type !== "fail") return void state.end(outcome);
-    if (isNoFault(error)) return void state.end(postpone(lease, messageOf(error)));
-    lease.log.warn(`A try of the step ${JSON.stringify(name)} has failed: ${outcome.reason}`);
-    const categories = [this.policy.retryOn ?? []].flat().map((listed) => {
-      if (typeof listed !== "function") return listed;
-      return error instanceof listed ? outcome.category : `class ${listed.name}`;
-    });
-    const mayRetry = checkRetryOn(log, outcome, categories);
-    const sleep_ms = mayRetry ? pauseAfter(this.policy, retryCount) : undefined;
-    const entry = this.#timed({ kind: "error", name, reason: outcome.reason, category: outcome.category, sleep_ms });
-    if (sleep_ms === undefined) {
-      if (mayRetry && this.policy.retries === undefined && lease.task.terms?.max_retries) {
-        const hint = ` (after ${retryCount + 1} tries; the task's retries do not apply to steps, so set stepDefaults)`;
-        entry.reason = fitted(outcome.reason.replace(/$/m, hint), 4096);
-      }
-      state.finalErrors.set(name, entry);
-      state.unraised.add(name);
-      return {};
+    const { state } = this.site;
+    const error = state.lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
+    const verdict = this.#classify(error);
+    switch (verdict.type) {
+      case "end":
+        return void state.end(verdict.outcome);
+      case "retry":
+        return this.#retry(verdict.failure, verdict.sleepMs);
+      case "final":
+        return this.#giveUp(verdict.failure);
+      case "exhausted":
+        return this.#giveUp(this.#withRetriesHint(verdict.failure));
     }
+  }
+
+  /** Decides and logs the consequence of an error. It changes no state of the run. */
+  #classify(error: unknown): Verdict {
+    const { state, name, log } = this.site;
+    const { lease } = state;
+    const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
+    if (outcome.type !== "fail") return { type: "end", outcome };
+    if (isNoFault(error)) return { type: "end", outcome: postpone(lease, messageOf(error)) };
+    lease.log.warn(`A try of the step ${JSON.stringify(name)} has failed: ${outcome.reason}`);
+    const categories = retriedCategories(this.policy, error, outcome);
+    if (!checkRetryOn(log, outcome, categories)) return { type: "final", failure: outcome };
+    const sleepMs = pauseAfter(this.policy, this.next.step.retryCount);
+    if (sleepMs === undefined) return { type: "exhausted", failure: outcome };
+    return { type: "retry", failure: outcome, sleepMs };
+  }
+
+  /** Queues the error with its backoff. */
+  #retry({ reason, category }: Failure, sleepMs: number): Queued {
+    const { state, name } = this.site;
     const { output } = this.next.body;
-    if (output?.hasFrames || output?.owesMark) lease.frames.markRetry(name);
-    // A park would keep what the handler holds, such as a place in a limiter. Tests skip time, which needs the park.
-    // A park also resets the attempt timeout, so the run stays only if the next try is known to have room too.
-    const { terms } = lease.task;
-    const spareMs = terms && !state.settings.testing ? ((terms.attempt_timeout_at ?? Infinity) - lease.now()) / 2 : 0;
-    if (sleep_ms < Math.min(PATIENCE_MS, spareMs - entry.took_ms!))
-      state.backoffs.set(name, performance.now() + Math.min(PATIENCE_MS, spareMs));
+    const entry = this.#timed({ kind: "error", name, reason, category, sleep_ms: sleepMs });
+    if (output?.hasFrames || output?.owesMark) state.lease.frames.markRetry(name);
+    this.#avoidPark(sleepMs, entry.took_ms!);
     state.push(entry);
-    return { errors: retryCount + 1 };
+    return { errors: this.next.step.retryCount + 1 };
+  }
+
+  /**
+   * Lets the run wait out a short backoff, since a park would keep what the handler holds, such as a place in a limiter.
+   *
+   * A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
+   */
+  #avoidPark(sleepMs: number, tookMs: number): void {
+    const { state, name } = this.site;
+    const { terms } = state.lease.task;
+    // Tests skip time, which needs the park.
+    if (!terms || state.settings.testing) return;
+    const spareMs = ((terms.attempt_timeout_at ?? Infinity) - state.lease.now()) / 2;
+    if (sleepMs < Math.min(PATIENCE_MS, spareMs - tookMs)) {
+      state.backoffs.set(name, performance.now() + Math.min(PATIENCE_MS, spareMs));
+    }
+  }
+
+  /** Keeps the step's final error for the handler. */
+  #giveUp({ reason, category }: Failure): Queued {
+    const { state, name } = this.site;
+    state.finalErrors.set(name, this.#timed({ kind: "error", name, reason, category }));
+    state.unraised.add(name);
+    return {};
+  }
+
+  /** Adds the remedy to the reason's first line, if the task sets retries and the step does not. */
+  #withRetriesHint(failure: Failure): Failure {
+    if (this.policy.retries !== undefined || !this.site.state.lease.task.terms?.max_retries) return failure;
+    const tries = this.next.step.retryCount + 1;
+    const hint = ` (after ${tries} tries; the task's retries do not apply to steps, so set stepDefaults)`;
+    return { ...failure, reason: fitted(failure.reason.replace(/$/m, hint), 4096) };
   }
 
   /** Fails the try. The result of a shielded body is still stored, so that its undo counts. */
   async #timeOut(running: Promise<NewEntry>, limit: AbortController, limitMs: number): Promise<Queued | undefined> {
-    const [{ state, log }, { body }] = [this.site, this.next];
+    const { state, log } = this.site;
+    const { body } = this.next;
     const error = new Transient(`the body has not ended within ${limitMs} ms`, { category: "step_timeout" });
     const queued = this.#fail(error);
     state.endBody(body);
@@ -171,6 +224,14 @@ export class Attempt {
     state.push({ kind: "gave_up", name });
     return this.#store(result);
   }
+}
+
+/** Returns `retryOn` as categories. A class that the error belongs to stands for the error's own category. */
+function retriedCategories(policy: StepDefaults, error: unknown, { category }: Failure): string[] {
+  return [policy.retryOn ?? []].flat().map((listed) => {
+    if (typeof listed !== "function") return listed;
+    return error instanceof listed ? category : `class ${listed.name}`;
+  });
 }
 
 /** Returns the backoff after a failed try, or none if it is the last. */

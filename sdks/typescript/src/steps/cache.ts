@@ -34,7 +34,8 @@ export class Cache {
   /** Returns the journal as of the claim. */
   async load(lease: Lease): Promise<Journal> {
     const { floor, length } = lease.task.steps!;
-    const [key, items] = [keyOf(lease), lease.task.steps!.items ?? []];
+    const key = keyOf(lease);
+    const items = lease.task.steps!.items ?? [];
     // Only the needed entries of the claim are decoded, because each may be a large value.
     const since = (first: number) =>
       decodeEntries(
@@ -72,7 +73,8 @@ export class Cache {
 
   /** Lets the next run wait until the returned function is called. Its claim may overtake the answer to a park. */
   announce(lease: Lease): () => void {
-    const [key, { promise, resolve }] = [keyOf(lease), deferred()];
+    const key = keyOf(lease);
+    const { promise, resolve } = deferred();
     this.#parking.set(key, promise);
     return () => {
       if (this.#parking.get(key) === promise) this.#parking.delete(key);

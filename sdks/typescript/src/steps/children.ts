@@ -30,7 +30,8 @@ export function spawn<Out>(
   payload: unknown,
   options: SpawnOptions,
 ): Spawning<Out> {
-  const [{ detached, ...policy }, { output, policy: declared }] = [options, toTask(task)];
+  const { detached, ...policy } = options;
+  const { output, policy: declared } = toTask(task);
   if (policy.orderedBy ?? declared.orderedBy) site.state.messages.add(site.name);
   return spawnChild(site, output, () => ({
     child: { ...request(task, payload, childPolicy(policy), site.log, site.state.lease.codec), detached },

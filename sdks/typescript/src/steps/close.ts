@@ -5,7 +5,8 @@ import { postpone, TOO_OLD } from "../worker/outcome.js";
 import { isName, Misuse, RENAME, type Site, unfit } from "./site.js";
 
 export async function close<T>(site: Site, topic: string, schema: Schema<T> | undefined): Promise<T[]> {
-  const [{ state, name }, { journal, lease }] = [site, site.state];
+  const { state, name } = site;
+  const { journal, lease } = site.state;
   if (typeof topic !== "string" || !isName(topic)) site.misuse("a topic has 1 to 256 bytes");
   if (!lease.hasSteps2) return site.end(postpone(lease, `steps.close needs a newer server; ${TOO_OLD}`));
   if (!journal.steps.has(name) && !state.stop) state.push({ kind: "close", name, topic });
@@ -31,7 +32,8 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
 
 /** Reserves a message of the topic that is free. Returns true if this close meets it, now or in an earlier run. */
 function reserve(site: Site, topic: string, seq: number): boolean {
-  const [{ journal, taking }, name] = [site.state, `${site.name}/${seq}`];
+  const { journal, taking } = site.state;
+  const name = `${site.name}/${seq}`;
   if (journal.messages.get(seq)!.topic !== topic) return false;
   if (!journal.steps.has(name)) {
     if (!journal.untaken.get(topic)?.has(seq) || taking.has(seq)) return false;

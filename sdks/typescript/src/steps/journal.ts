@@ -94,7 +94,8 @@ export class Journal {
     const changed: string[] = [];
     for (const entry of entries) {
       if (entry.seq !== this.length + 1) continue;
-      [this.length, this.#last] = [entry.seq, entry];
+      this.length = entry.seq;
+      this.#last = entry;
       this.bytes += ENTRY_BYTES + ((entry.value_base64 ?? (entry.value as Encoded) ?? entry.reason)?.length ?? 0);
       this.#passTime(entry, changed);
       const name = this.#apply(entry);
@@ -121,7 +122,8 @@ export class Journal {
 
   /** Returns the place of a step's outcome, if it has one. */
   placeOf(name: string): Place | undefined {
-    const [step, seq] = [this.steps.get(name), this.endedBy(name)];
+    const step = this.steps.get(name);
+    const seq = this.endedBy(name);
     if (!seq || step?.kind === "backoff") return undefined;
     return { seq, wakeAt: step?.kind === "sleep" ? step.wakeAt : undefined };
   }
@@ -169,7 +171,10 @@ export class Journal {
       for (const [name, { seq }] of this.givenUp) if (seq === entry.of) this.givenUp.delete(name);
       if (typeof entry.from === "number") this.#forgetFrom(entry.from);
     } else if (!name) {
-      if (kind === "error") [this.isBegun, this.misuses] = [true, this.misuses + 1];
+      if (kind === "error") {
+        this.isBegun = true;
+        this.misuses = this.misuses + 1;
+      }
     } else if (kind === "result") {
       return this.#store(name, entry, {
         kind,
@@ -214,7 +219,8 @@ export class Journal {
       this.#timers.set(name, step);
       this.#earliest = Math.min(this.#earliest, step.wakeAt);
     }
-    [this.isBegun, this.misuses] = [true, 0];
+    this.isBegun = true;
+    this.misuses = 0;
     this.steps.set(name, step);
     return name;
   }
@@ -274,7 +280,10 @@ export class Journal {
     for (const map of [this.steps, this.#forgotten, this.#spawns, this.#timers]) map.clear();
     for (const map of [this.givenUp, this.adoptable, this.closedTopics, this.#undoing]) map.clear();
     this.forgotAt = entry.at;
-    [this.isBegun, this.misuses, this.#restart, this.carried] = [true, 0, entry.seq, valueOf(entry)];
+    this.isBegun = true;
+    this.misuses = 0;
+    this.#restart = entry.seq;
+    this.carried = valueOf(entry);
     this.bytes = ENTRY_BYTES + (this.carried?.length ?? 0);
     for (const [seq, { topic, value }] of this.messages) {
       if (this.#untaken.get(topic)?.has(seq)) this.bytes += ENTRY_BYTES + (value?.length ?? 0);

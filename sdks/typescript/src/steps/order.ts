@@ -51,7 +51,8 @@ export class Order {
   }
 
   add(delivery: Delivery): void {
-    let [low, high] = [0, this.pending.length];
+    let low = 0;
+    let high = this.pending.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (comparePlaces(this.pending[middle]!.place, delivery.place) > 0) low = middle + 1;
@@ -89,7 +90,8 @@ export class Order {
   }
 
   readonly #deliverNext = (): void => {
-    const [{ state }, next] = [this, this.pending.at(-1)];
+    const { state } = this;
+    const next = this.pending.at(-1);
     this.#isScheduled = false;
     if (state.stop || state.isFrozen) return;
     if (!next) return state.startBodies();

@@ -40,7 +40,8 @@ export function wakeAt({ needs, journal }: State): number | undefined {
 function takeEntries(state: State): NewEntry[] {
   const most = state.suspects > 0 ? 1 : ENTRIES_MAX;
   state.suspects = Math.max(0, state.suspects - 1);
-  let [spawns, bytes] = [0, 0];
+  let spawns = 0;
+  let bytes = 0;
   const end = state.queue.findIndex(({ kind, value, child, undo }, at) => {
     spawns += Number(kind === "spawn");
     bytes += sizeOf(value) + sizeOf(JSON.stringify(child)) + sizeOf(JSON.stringify(undo));

@@ -109,7 +109,8 @@ function nextTry(site: Site, queued: Queued | undefined, isShielded: boolean): C
   if (isQueued || (stored && !stored.endedBy)) return { need: "any", sources: [{ kind: "error", name }] };
   if (!state.mayStartBody && !(isShielded && state.order.admitShielded())) return START;
   state.backoffs.delete(name);
-  const [{ execution_id, created_at }, generation] = [state.lease.task, state.journal.generation(name)];
+  const { execution_id, created_at } = state.lease.task;
+  const generation = state.journal.generation(name);
   const body = state.beginBody(isShielded);
   const step = {
     name,

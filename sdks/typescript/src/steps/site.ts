@@ -171,7 +171,8 @@ export class Site implements Delivery {
   }
 
   deliver(): void {
-    const [{ state }, outcome] = [this, this.#outcome!];
+    const { state } = this;
+    const outcome = this.#outcome!;
     state.activation?.unmark();
     if ("value" in outcome) return this.#awaited!.resolve(outcome.value);
     for (const name of this.forgets ?? []) state.failed.push(name);
@@ -232,7 +233,8 @@ export class Site implements Delivery {
 
   /** Notes a call after a park, and stops the run if the call stands in a body. That body then never ends. */
   checkCaller(): this {
-    const [{ state }, body] = [this, currentBody()];
+    const { state } = this;
+    const body = currentBody();
     if (state.isFrozen || state.stop?.type === "parked") state.noteLate(this.label);
     if (!body || !(state.bodies.has(body) || state.overdue.has(body))) return this;
     this.misuse("it is called in the body of another step; move it out of that body");

@@ -132,7 +132,8 @@ export class Steps {
     options: { returns?: Schema<T>; timeout?: Duration | Date },
   ): Promise<T | undefined>;
   receive<T>(name: StepName, topic: string, options: { returns?: Schema<T>; timeout?: Duration | Date } = {}) {
-    const [site, { returns, timeout, ...rest }] = [this.#site(name).claim(), options];
+    const site = this.#site(name).claim();
+    const { returns, timeout, ...rest } = options;
     if (!site.hasEnded) refuseUnknown(rest, "receive");
     // A receive that has timed out stays so, also if new code gives it no timeout.
     const stored = site.state.journal.steps.get(site.name);
@@ -146,7 +147,8 @@ export class Steps {
 
   /** Returns the untaken messages of a topic that fit `returns`, oldest first. Later sends to it are refused. */
   close<T = unknown>(name: StepName, topic: string, options: { returns?: Schema<T> } = {}): Promise<T[]> {
-    const [site, { returns, ...rest }] = [this.#site(name).claim(), options];
+    const site = this.#site(name).claim();
+    const { returns, ...rest } = options;
     refuseUnknown(rest, "close");
     return site.watch(close(site, topic, returns));
   }
@@ -187,7 +189,8 @@ export class Steps {
 
   /** Returns the value of the last `restart`, or `initial` before the first. */
   carried<T>(initial: T, options?: { returns?: Schema<T> }): Promise<T> {
-    const [site, { carried }] = [this.#site("carried"), this.#state.journal];
+    const site = this.#site("carried");
+    const { carried } = this.#state.journal;
     if (carried === undefined) return Promise.resolve(initial);
     return site.watch(site.decode(carried, options?.returns, "keep the schema readable for earlier restarts"));
   }

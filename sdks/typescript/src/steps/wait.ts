@@ -153,8 +153,10 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
 
 /** Stores an outcome that no wait has taken, as when new code waits earlier. The next suspension would replace it. */
 async function saveOutcome(site: Site, last: Wire["SuspensionAnswer"] | undefined): Promise<void> {
-  const [{ journal, lease, named }, pointer] = [site.state, last?.continuation_metadata_pointer ?? ""];
-  const [kept, name] = [keep(last, pointer), SAVED_WAIT + pointer];
+  const { journal, lease, named } = site.state;
+  const pointer = last?.continuation_metadata_pointer ?? "";
+  const kept = keep(last, pointer);
+  const name = SAVED_WAIT + pointer;
   if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || named.has(name)) return;
   const { execution_id, created_at } = lease.task;
   const hasKey = (name: string) => stepKey(execution_id, created_at, journal.generation(name), name) === pointer;
@@ -220,7 +222,8 @@ async function suspend(
   wait: Wait,
   pointer: string,
 ): Promise<Wire["SuspensionAnswer"] | undefined> {
-  const [{ lease }, { handle, id: executionId }] = [state, state.lease.task];
+  const { lease } = state;
+  const { handle, id: executionId } = state.lease.task;
   const { timeout, onTimeout = "resume", notify, subject: given } = wait.rules;
   const subject =
     fitted(typeof given === "string" ? given : (JSON.stringify(given ?? undefined) ?? ""), 4096) || undefined;

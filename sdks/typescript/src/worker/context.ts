@@ -109,7 +109,9 @@ function usageOf(budget: string, key: string = crypto.randomUUID()) {
 }
 
 export async function reserve(lease: Lease, budget: string, amounts: Amounts, ttl?: Duration) {
-  const [usage, { handle }, ttl_ms] = [usageOf(budget), lease.task, toMs(ttl, "ttl")];
+  const usage = usageOf(budget);
+  const { handle } = lease.task;
+  const ttl_ms = toMs(ttl, "ttl");
   const answer = await hold(lease, lease.call("reserve_budget", { ...usage, handle, dimensions: amounts, ttl_ms }));
   if (answer.retry_at) throw new Delay(new Date(answer.retry_at));
   judge(lease, budget, answer);

@@ -14,7 +14,8 @@ export interface Current {
 
 /** A pure method shows nothing, because its followers run in the same scope. */
 export function publish(current: Current): void {
-  const [run, { actor }] = [Rejections.ofCaller(), current.lease.task];
+  const run = Rejections.ofCaller();
+  const { actor } = current.lease.task;
   if (run && (current.steps || !actor || actor.ordered)) run.current = current;
 }
 

@@ -33,7 +33,11 @@ export class Frames {
         : { payload: toBase64(content), encoding: "base64", mode };
     const output = currentBody()?.output;
     if (output?.owesMark) this.markRetry(output.step);
-    if (output) [frame.correlation_id, output.owesMark, output.hasFrames] = [output.step, false, true];
+    if (output) {
+      frame.correlation_id = output.step;
+      output.owesMark = false;
+      output.hasFrames = true;
+    }
     const room = this.#buffer.length >= APPEND_FRAMES_MAX ? deferred() : undefined;
     this.#buffer.push({ frame, size, room });
     this.#sending ??= this.#send();

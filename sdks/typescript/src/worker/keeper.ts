@@ -17,10 +17,13 @@ const { urls, headers, authorities, leaseMs, blockedMaxMs, lostCodes, logsToStde
 const routes = authorities.flatMap((ca) => urls.map((url) => [url, ca]));
 const leases = new Map();
 const periodMs = Math.min(3000, leaseMs / 3);
-let [tickedAt, isReported, preferred] = [performance.now(), false, 0];
+let tickedAt = performance.now();
+let isReported = false;
+let preferred = 0;
 
 parentPort.on("message", ({ add = [], drop = [], helped }) => {
-  [tickedAt, isReported] = [performance.now(), false];
+  tickedAt = performance.now();
+  isReported = false;
   for (const [key, id, kind, handle] of add) leases.set(key, { key, id, kind, handle, renewedAt: tickedAt });
   for (const key of drop) leases.delete(key);
   const lease = leases.get(helped?.key);
@@ -43,7 +46,8 @@ function post(url, ca, body) {
 
 // Returns false if a lease is neither renewed nor lost.
 async function renew(some) {
-  const [index, sentAt] = [preferred, performance.now()];
+  const index = preferred;
+  const sentAt = performance.now();
   const items = some.map(({ id, handle }) => ({ renew: { execution_id: id, handle } }));
   const [url, ca] = routes[index];
   const answer = await post(url + "/v1/batch", ca, JSON.stringify({ items })).catch((error) => error);
@@ -63,7 +67,8 @@ async function renew(some) {
 }
 
 async function round() {
-  const [all, begun] = [[...leases.values()], performance.now()];
+  const all = [...leases.values()];
+  const begun = performance.now();
   const blockedMs = begun - tickedAt;
   if (blockedMs > 5000 && all.length > 0 && !isReported) {
     isReported = true;

@@ -131,7 +131,8 @@ export class Lease {
   }
 
   beginRun(parking?: Parking): void {
-    [this.#hooks, this.parking] = [[], parking];
+    this.#hooks = [];
+    this.parking = parking;
   }
 
   /** Calls a hook at the end of the run, or at once if that has passed. */
@@ -171,7 +172,10 @@ export class Lease {
 
   /** Asks the handler to stop. The first reason stays. */
   cancel(reason: CancelReason): void {
-    if (!this.reason) [this.reason, this.cancelledAt] = [reason, performance.now()];
+    if (!this.reason) {
+      this.reason = reason;
+      this.cancelledAt = performance.now();
+    }
     if (this.#controller) void this.signal;
     if (!(this.hasEnded && this.hasSteps2) || reason === "shutdown") this.dropShield();
     this.onCancel?.();
@@ -228,7 +232,8 @@ export class Lease {
 
   complete(result: Encoded): Promise<unknown> {
     const { id, handle } = this.task;
-    const [completion, length] = [{ handle, result }, handle.length + (result?.length ?? 0)];
+    const completion = { handle, result };
+    const length = handle.length + (result?.length ?? 0);
     return this.repeat(() => this.host.outbox.add({ operation: "complete", id, completion, length, body: () => "" }));
   }
 

@@ -29,7 +29,8 @@ export interface MethodRegistration extends Omit<Registration, "handler" | "acto
 
 /** The handler is called with `handlers` as `this`, so that one method can call another directly. */
 export function methodRegistration(actor: AnyActor, name: string, handlers: object): MethodRegistration {
-  const [task, method] = [taskOf(actor, name), (actor.methods as Methods)[name]];
+  const task = taskOf(actor, name);
+  const method = (actor.methods as Methods)[name];
   const handler = (handlers as Record<string, MethodRegistration["call"] | undefined>)[name];
   if (!method || typeof handler !== "function") throw new TypeError(`${task.kind} needs a declaration and a function`);
   if (handler.length > 3)
@@ -66,7 +67,9 @@ export class MessageRun {
       });
     }
     const snapshot = JSON.parse(part.stored) as Wire["ActorSnapshot"];
-    const [before, ends, { pure }] = [storedOf(snapshot), [] as Ended[], own.method];
+    const before = storedOf(snapshot);
+    const ends: Ended[] = [];
+    const { pure } = own.method;
     const call = (activation: Activation) => {
       this.#front = state.activation = activation;
       const handler: Registration["handler"] = (argument, steps, ctx) =>
@@ -134,9 +137,11 @@ export class MessageRun {
   /** Appends the outcomes of followers, up to the first that must run as a front. */
   async #follow(ends: Ended[], followers: Wire["Follower"][]): Promise<void> {
     const until = performance.now() + BATCH_MS;
-    let [items, bytes] = [ends[0]!.items, sizeOf(ends[0]!.message)];
+    let items = ends[0]!.items;
+    let bytes = sizeOf(ends[0]!.message);
     for (const { execution_id, execution_kind, payload } of followers) {
-      const [next, last] = [this.deployment.handlers.get(execution_kind), ends.at(-1)!];
+      const next = this.deployment.handlers.get(execution_kind);
+      const last = ends.at(-1)!;
       if (last.tellsItself || performance.now() >= until) return;
       if (!next?.actor || !next.method.pure || (payload === null && !next.ignoresNull)) return;
       const call = async (activation: Activation) => {

@@ -68,14 +68,16 @@ export class Outbox extends Batcher<Outgoing, unknown> {
 
   /** Returns none if the calls must take the older routes. */
   async #exchange(calls: Ready<Outgoing>[], options?: CallOptions): Promise<Answered[] | undefined> {
-    const [completions, polls] = [calls.flatMap(({ item }) => item.completion ?? []), calls.some(isPoll)];
+    const completions = calls.flatMap(({ item }) => item.completion ?? []);
+    const polls = calls.some(isPoll);
     if (performance.now() < this.#exchangesFrom || (completions.length === 0 && !polls)) return undefined;
     const bytes = pack(completions, calls.filter(({ item }) => !item.completion).map(itemOf));
     const call = { ...options, method: "POST", path: "/v1/exchange", bytes, isOptional: true, repeatable: !polls };
     try {
       const answers = await this.connection.send(call, (reply) => unpack(reply, parseWithValueTexts));
       this.#hasExchanged = true;
-      let [first, other] = [0, completions.length];
+      let first = 0;
+      let other = completions.length;
       return calls.map(({ item }) => answers[item.completion ? first++ : other++]!);
     } catch (error) {
       const lacksRoute = !isOutage(error) && isRefused(error, "route_not_found", "foreign");
@@ -98,7 +100,8 @@ export async function withValueTexts<T>(reply: Reply): Promise<T> {
 
 function parseWithValueTexts(text: string): unknown {
   const key = /(?<!\\)"(?:value|stored|followers)":/g;
-  let [quoted, done] = ["", 0];
+  let quoted = "";
+  let done = 0;
   while (key.test(text)) {
     const at = key.lastIndex;
     const end = endOfValue(text, at);

@@ -98,7 +98,8 @@ export class Pool implements Host {
     this.#catalogue = new Catalogue(this);
     this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch });
     this.#actorSlots = new Slots({ slots: plan.slots, prefetch: 0 });
-    const [tasks, actors] = [this.#offerFor(this.#slots).lanes, this.#offerFor(this.#actorSlots).lanes];
+    const tasks = this.#offerFor(this.#slots).lanes;
+    const actors = this.#offerFor(this.#actorSlots).lanes;
     for (const lane of tasks.filter((lane) => actors.includes(lane))) {
       this.logger.warn(
         `The tasks of the lane ${JSON.stringify(lane)} can take all slots of its actors; give each a lane.`,
@@ -134,7 +135,8 @@ export class Pool implements Host {
   }
 
   get offer(): Offer {
-    const [tasks, actors] = [this.#offerFor(this.#slots), this.#offerFor(this.#actorSlots)];
+    const tasks = this.#offerFor(this.#slots);
+    const actors = this.#offerFor(this.#actorSlots);
     const both = (member: "lanes" | "capabilities") => [...new Set([...tasks[member], ...actors[member]])];
     return { ...tasks, lanes: both("lanes"), capabilities: both("capabilities") };
   }
@@ -218,7 +220,9 @@ export class Pool implements Host {
   /** Sends one poll after another. The loop that does not wait for work rests without a backlog. */
   async #poll(slots: Slots, waits: boolean): Promise<void> {
     const { name, leaseMs, handlers } = this.plan;
-    let [isBusy, failures, roomMin] = [false, 0, 1];
+    let isBusy = false;
+    let failures = 0;
+    let roomMin = 1;
     // A poll without handlers would claim what it cannot run. It may still get a handler.
     while (waits && this.#offerFor(slots).lanes.length === 0 && !this.isStopping)
       await pause(handlers.size > 0 ? 1000 : 100, this.#stopping.signal);
@@ -250,9 +254,11 @@ export class Pool implements Host {
           ? this.outbox.add(poll)
           : this.outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal: this.#hangUp.signal }))) as { tasks: Assignment[] };
         if (waits && failures > 0) this.logger.info("The server answers again.");
-        [isBusy, failures] = [tasks.length === credits, 0];
+        isBusy = tasks.length === credits;
+        failures = 0;
         slots.release(credits, isBusy);
-        [credits, roomMin] = [0, 1];
+        credits = 0;
+        roomMin = 1;
         if (tasks.length === 0) continue;
         const hasKeptAll = this.#begin(slots, tasks, performance.now() - sentAt > leaseMs / 3);
         // With a backlog, a poll waits until half of the queue is free.
@@ -296,7 +302,8 @@ export class Pool implements Host {
     const leases = tasks.map((task) => new Lease(this, task));
     this.hasMetMailboxes ||= tasks.some(({ actor }) => actor);
     this.#keeper.add(leases);
-    const [admitted, returns] = [[] as Lease[], [] as Promise<void>[]];
+    const admitted: Lease[] = [];
+    const returns: Promise<void>[] = [];
     for (const lease of leases) {
       if (this.#suspects.admit(lease)) admitted.push(lease);
       else returns.push(this.#track(slots, lease, Promise.resolve(false), false));

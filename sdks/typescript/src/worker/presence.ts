@@ -75,10 +75,8 @@ export class Presence {
 
   #logAnswer(owner: string, { outcome, retired, warnings }: Wire["SchedulesDeclared"]): void {
     for (const warning of warnings ?? []) this.#warn(warning, warning);
-    const [subject, remedy] = [
-      `The schedules of the owner ${JSON.stringify(owner)}`,
-      "give each service its own owner.",
-    ];
+    const subject = `The schedules of the owner ${JSON.stringify(owner)}`;
+    const remedy = "give each service its own owner.";
     let news = "";
     if (outcome === "superseded") {
       news =
@@ -102,7 +100,8 @@ export class Presence {
     this.#leaving.abort();
     if (!this.#isListed) return;
     const { worker_instance_id, namespace } = this.worker;
-    const [args, signal] = [{ worker_instance_id, namespace, reason: "stopped" }, AbortSignal.timeout(1000)];
+    const args = { worker_instance_id, namespace, reason: "stopped" };
+    const signal = AbortSignal.timeout(1000);
     // If this fails, the entry expires.
     await Promise.allSettled([this.host.connection.call("mark_worker_dead", args, { signal })]);
   }

@@ -69,7 +69,8 @@ function listen(): AsyncLocalStorage<Rejections> {
   const owners = new WeakMap<object, Rejections>();
   const attach = () => process.prependListener("unhandledRejection", onRejection);
   function onRejection(error: unknown, promise: Promise<unknown>): void {
-    const [run, hasListener] = [current.getStore(), process.listenerCount("unhandledRejection") > 1];
+    const run = current.getStore();
+    const hasListener = process.listenerCount("unhandledRejection") > 1;
     if (run?.take(promise, error, hasListener)) return void owners.set(promise, run);
     // Node and test runners ignore a rejection that has a further listener, so this one leaves for a turn.
     process.off("unhandledRejection", onRejection);

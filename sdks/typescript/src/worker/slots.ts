@@ -84,7 +84,8 @@ export class Slots {
   /** Queues the tasks of one poll. Each promise is true once its task has a slot, or false if it gets none. */
   enter(leases: Lease[], mayWait: (lease: Lease) => boolean): Promise<boolean>[] {
     const turns = leases.map((lease) => {
-      const [{ priority }, turn] = [lease.task, deferred<boolean>()];
+      const { priority } = lease.task;
+      const turn = deferred<boolean>();
       const at = this.#placeOf(priority);
       if (this.#queues[at]?.priority !== priority) {
         const turns: Queue["turns"] = new Map();
@@ -173,7 +174,8 @@ export class Slots {
 
   /** Returns the place of the first queue of at least this priority. */
   #placeOf(priority: number): number {
-    let [low, high] = [0, this.#queues.length];
+    let low = 0;
+    let high = this.#queues.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.#queues[middle]!.priority < priority) low = middle + 1;

@@ -43,7 +43,9 @@ export class Writer {
 
   /** Keeps the lease of an ended execution until `release`, for at most the grace. */
   async linger(): Promise<void> {
-    const [{ signal }, { host, task }] = [(this.#lingering = new AbortController()), this.lease];
+    this.#lingering = new AbortController();
+    const { signal } = this.#lingering;
+    const { host, task } = this.lease;
     const until = performance.now() + host.graceMs;
     await nextTurn();
     for (let isKept = true; !this.#released && performance.now() < until;) {
