@@ -2,7 +2,8 @@
 import { actor, Client, method, task } from "leasehold";
 import { worker } from "./shared.js";
 
-const [SIZE, REFILL_MS] = [10, 3_600_000];
+const SIZE = 10;
+const REFILL_MS = 3_600_000;
 
 export const Limiter = actor("limiter", {
   state: { tokens: SIZE, filledAt: 0 },
