@@ -7,6 +7,7 @@
 //!   no waiting by the clock in tests, no doc comment that opens as a question, no raw markup in a page,
 //!   no `#[async_trait]` on the engine's implementations;
 //! * **the product's Rust** ([`circles`]): no circle of imports, and no import from a higher layer of `actors`;
+//! * **the core** ([`layers`]): no import from a later layer of its `lib.rs`;
 //! * **Rust, SQL, Lua, TOML** ([`marks`]): no sign of unfinished work;
 //! * **SQL, Lua** ([`script`]): opened by a comment, migrations numbered;
 //! * **Markdown** ([`pages`]): links resolve, the manual's pages are listed and their Rust is compiled;
@@ -17,6 +18,7 @@
 
 mod circles;
 mod imports;
+mod layers;
 mod manifest;
 mod marks;
 mod pages;
@@ -59,6 +61,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let mut count = 0;
     let mut paths = Vec::new();
     let mut modules = circles::Modules::default();
+    let mut layers = layers::Layers::default();
     let mut pages = pages::Pages::default();
     for path in listed.split_terminator('\0') {
         let absolute = workspace.root().join(path);
@@ -77,9 +80,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         };
         pages.add(path, &text);
         count += print(path, check(path, &text));
+        count += print(path, layers.add(path, &text).into_iter().collect());
         count += print(path, modules.add(path, &text).into_iter().collect());
     }
-    let imports = [modules.circles(), modules.upward_imports()].concat();
+    let imports = [modules.circles(), modules.upward_imports(), layers.findings(&modules.graph())].concat();
     for (path, finding) in script::shared_migration_numbers(&paths).into_iter().chain(imports) {
         count += print(path, vec![finding]);
     }

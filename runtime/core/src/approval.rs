@@ -1,6 +1,5 @@
 //! Shows suspensions that wait for people, most urgent first.
 
-use crate::error::EngineError;
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{BoundWaitpoint, Execution, Signal, Suspension, SuspensionReason, TimeoutBehavior};
 use crate::search::Place;
@@ -9,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
+pub use crate::access::votes::{personal_key, voted_already};
 pub use crate::suspension::note::SUBJECT_BYTES_MAX;
 
 /// The most votes that an approval shows.
@@ -59,16 +59,6 @@ pub struct ApprovalVote {
     pub counted: bool,
     /// The time of its arrival.
     pub voted_at: Rfc3339,
-}
-
-/// Returns the idempotency key that marks a vote as one person's own. The partition counts such a person once.
-pub fn personal_key(name: &str) -> String {
-    format!("leasehold.person:{}", crate::mailbox::digest(&[name.as_bytes()]))
-}
-
-/// Returns the refusal of a person's second vote.
-pub fn voted_already(name: &str) -> EngineError {
-    crate::access::denial("vote_refused", format!("{name} has voted already, and counts once"))
 }
 
 /// Returns true if a suspension for this reason is listed.

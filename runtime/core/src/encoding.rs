@@ -1,4 +1,11 @@
-//! Fixes the configuration of bincode, for whole records and for the values of their tags.
+//! Fixes the configuration of bincode, for whole records and for the values of their tags. Also gives words and byte
+//! strings their form in messages.
+
+mod fields;
+mod intern;
+
+pub(crate) use fields::{Word, binary, word};
+pub use intern::intern;
 
 /// The most one record may take, in bytes.
 pub const RECORD_BYTES_MAX: usize = 1 << 20;

@@ -7,50 +7,32 @@
 //! allocates an identifier. A command, the records it names and the current
 //! time give a `Decision` or a typed rejection; stores apply what
 //! was decided and know no rule of their own.
+//!
+//! The modules form four layers. Each uses only itself and those before it, which `cargo xtask tidy` checks.
+//! A module may re-export an item of a later layer, so that a released path stays.
+//!
+//! | Layer | Contents |
+//! |---|---|
+//! | values | Identifiers, times, errors, policies and states |
+//! | records | The stored data of each feature, its bytes, and the overlay (`view`) in which changes are staged |
+//! | rules | The commands, and the definitions from which commands are built |
+//! | views | Explanations, listings and checks of what the rules have decided. No decision depends on them |
 
-pub mod access;
-pub mod approval;
+// Layer: values
 pub mod backoff;
-pub mod bulk;
 #[doc(hidden)]
 pub mod calendar;
 pub mod capability;
-pub mod catalogue;
-#[doc(hidden)]
-pub mod codec;
-pub mod command;
-#[doc(hidden)]
-pub mod decision;
 mod encoding;
-#[doc(hidden)]
-pub mod envelope;
 pub mod error;
-pub mod event;
-pub mod explain;
-pub mod flow;
 #[doc(hidden)]
 pub mod format;
 pub mod handle;
-pub mod hook;
 pub mod ids;
-#[doc(hidden)]
-pub mod inbox;
-#[doc(hidden)]
-pub mod index;
-#[doc(hidden)]
-pub mod invariant;
-pub mod log;
-pub mod mailbox;
 pub mod partition;
 pub mod policy;
-pub mod record;
-pub mod retention;
-pub mod schedule;
 mod schema;
-pub mod search;
 pub mod state;
-pub mod steps;
-pub mod stream;
 mod subject;
 pub mod suspension;
 pub mod tags;
@@ -59,9 +41,44 @@ mod text;
 pub mod time;
 pub mod token;
 pub mod trace;
+
+// Layer: records
+pub mod access;
+pub mod bulk;
+pub mod catalogue;
+#[doc(hidden)]
+pub mod codec;
+#[doc(hidden)]
+pub mod decision;
+#[doc(hidden)]
+pub mod envelope;
+pub mod event;
+pub mod flow;
+pub mod hook;
+#[doc(hidden)]
+pub mod index;
+pub mod log;
+pub mod mailbox;
+pub mod record;
+pub mod retention;
+pub mod search;
+pub mod steps;
+pub mod stream;
 #[doc(hidden)]
 pub mod view;
-pub mod wait_lists;
 pub mod wait_view;
 #[doc(hidden)]
 pub mod wire;
+
+// Layer: rules
+pub mod command;
+#[doc(hidden)]
+pub mod inbox;
+pub mod schedule;
+
+// Layer: views
+pub mod approval;
+pub mod explain;
+#[doc(hidden)]
+pub mod invariant;
+pub mod wait_lists;

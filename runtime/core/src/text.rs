@@ -1,4 +1,4 @@
-//! Bounds on texts that come from outside.
+//! Bounds and quotes texts that come from outside.
 //!
 //! A text that passes these checks fits every store: it has a known size and carries no NUL,
 //! which some stores cannot keep in text.
@@ -15,6 +15,13 @@ pub const REASON_BYTES_MAX: usize = 4096;
 
 /// The most an opaque document kept for the caller may take, in bytes.
 pub const DOCUMENT_BYTES_MAX: usize = 16 * 1024;
+
+/// Quotes a word for a POSIX shell, unless it needs none.
+pub fn quoted(word: &str) -> String {
+    let is_plain =
+        word.starts_with(|c| c != '=') && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
 
 /// Refuses a name that is empty, too long or carries a NUL.
 pub(crate) fn name(field: &str, value: &str) -> Result<(), EngineError> {

@@ -4,6 +4,7 @@
 //! that the grammar of tags excludes.
 
 use crate::error::EngineError;
+use crate::policy::Members;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -116,9 +117,9 @@ impl TraceContext {
     /// Adds itself to the JSON of a policy, unless that has the member or is malformed.
     pub fn attach(&self, policy: &mut Option<Bytes>) {
         let mut json = opening(&json!(self)).into_bytes();
-        match policy.as_deref().map(|given| (given.trim_ascii_start(), members(given))) {
+        match policy.as_deref().map(|given| (given.trim_ascii_start(), Members::split(given))) {
             None => json.push(b'}'),
-            Some((given, Some(members))) if !members.contains_key(MEMBER) => {
+            Some((given, Ok(members))) if members.texts(MEMBER).next().is_none() => {
                 json.push(if members.is_empty() { b' ' } else { b',' });
                 json.extend_from_slice(&given[1..]);
             }
@@ -145,7 +146,7 @@ impl TraceContext {
     }
 }
 
-fn members(json: &[u8]) -> Option<Map<String, Value>> {
+fn object(json: &[u8]) -> Option<Map<String, Value>> {
     serde_json::from_slice(json).ok()
 }
 
@@ -155,14 +156,21 @@ fn opening(context: &Value) -> String {
 
 /// Returns a policy as it was before [`TraceContext::attach`]. A repeat has another trace and the same policy.
 pub fn untraced(policy: Option<&[u8]>) -> Option<Cow<'_, [u8]>> {
-    let json = policy?;
-    let named = str::from_utf8(json).is_ok_and(|text| text.contains(MEMBER));
-    let mut members = named.then(|| members(json)).flatten().unwrap_or_default();
-    let Some(context) = members.remove(MEMBER) else { return Some(json.into()) };
+    policy.and_then(|json| without_trace(json, &Members::of(json)))
+}
+
+/// [`untraced`] for a policy that is already split.
+pub(crate) fn without_trace<'a>(json: &'a [u8], members: &Members<'_>) -> Option<Cow<'a, [u8]>> {
+    let context = members.texts(MEMBER).last().and_then(|text| serde_json::from_str::<Value>(text).ok());
+    let Some(context) = context else { return Some(json.into()) };
     match json.strip_prefix(opening(&context).as_bytes()) {
         Some([b',', rest @ ..]) => Some([b"{", rest].concat().into()),
         Some(b" }") => Some(b"{}".as_slice().into()),
-        _ => (!members.is_empty()).then(|| Value::Object(members).to_string().into_bytes().into()),
+        _ => {
+            let Some(mut rest) = object(json) else { return Some(json.into()) };
+            rest.remove(MEMBER);
+            (!rest.is_empty()).then(|| Value::Object(rest).to_string().into_bytes().into())
+        }
     }
 }
 
@@ -208,7 +216,7 @@ mod tests {
             let mut policy = given.map(Bytes::from);
             context("a=\"}").attach(&mut policy);
             context("b=2").attach(&mut policy);
-            assert_eq!(members(policy.as_ref().unwrap()).unwrap()[MEMBER]["tracestate"], "a=\"}");
+            assert_eq!(object(policy.as_ref().unwrap()).unwrap()[MEMBER]["tracestate"], "a=\"}");
             assert_eq!(untraced(policy.as_deref()).as_deref(), given.map(str::as_bytes));
         }
         assert_eq!(untraced(Some(br#"{"a":1,"trace_context":{}}"#)).as_deref(), Some(&br#"{"a":1}"#[..]));

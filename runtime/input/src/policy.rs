@@ -1,7 +1,7 @@
 //! Checks an execution policy strictly. The engine's own reader ignores unknown members.
 
 use crate::whole::exact;
-use crate::{Instant, from_json, json_bytes, shown, unknown};
+use crate::{Instant, from_json, from_json_ignoring, json_bytes, shown, unknown};
 use leasehold_core::command::Duplicates;
 use leasehold_core::error::{EngineError, ValidationKind};
 use leasehold_core::policy::{ExecutionPolicy, POLICY_BYTES_MAX};
@@ -40,8 +40,7 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
     }
     Extras::check_members(&json)?;
     Duplicates::from_policy(&json)?;
-    object("policy", &mut value)?.retain(|name, _| !Extras::POLICY_MEMBERS.contains(&name.as_str()));
-    match (ExecutionPolicy::from_json(&json), from_json::<ExecutionPolicy>(value.to_string().as_bytes())) {
+    match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Extras::POLICY_MEMBERS)) {
         (Err(error @ EngineError::Validation { kind: ValidationKind::InvalidCapabilities, .. }), _)
         | (Err(error), Ok(_)) => Err(error),
         (_, Err(error)) => Err(invalid(error)),

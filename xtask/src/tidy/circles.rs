@@ -44,7 +44,8 @@ const LAYERS: &[(&str, &str)] = &[
 #[derive(Default)]
 pub struct Modules<'p>(BTreeMap<Path, (&'p str, Imports)>);
 
-type Graph<'p> = BTreeMap<&'p str, BTreeSet<&'p str>>;
+/// The files that each file imports.
+pub type Graph<'p> = BTreeMap<&'p str, BTreeSet<&'p str>>;
 
 impl<'p> Modules<'p> {
     /// Adds a file if it is Rust source of the product. Returns a finding if it cannot be read.
@@ -95,7 +96,8 @@ impl<'p> Modules<'p> {
         findings.into_iter().collect()
     }
 
-    fn graph(&self) -> Graph<'p> {
+    /// Returns all imports but those from ancestors and those in [`KEPT`].
+    pub fn graph(&self) -> Graph<'p> {
         let edges = self.0.iter().map(|(module, (file, imports))| {
             let targets = imports.used.iter().map(|path| self.definer(module.clone(), path, HOPS_MAX));
             let files = targets.filter(|target| !module.starts_with(target)).map(|target| self.0[&target].0);

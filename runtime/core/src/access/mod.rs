@@ -6,6 +6,7 @@ mod logins;
 mod scopes;
 mod secret;
 mod terms;
+pub(crate) mod votes;
 
 pub use audit::{
     AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditDetail, AuditEntry, AuditId, AuditNotice, AuditRange,

@@ -7,8 +7,8 @@ use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId, Namespace};
-use crate::mailbox::digest;
-use crate::policy::ExecutionPolicy;
+use crate::mailbox::{MailboxPolicy, digest};
+use crate::policy::{ExecutionPolicy, Members};
 use crate::record::{
     BlobKey, BlobKind, Execution, ExecutionSpec, Extras, Idempotency, IdempotencyKey, KeptKind, Lane, PRIORITY_MAX,
     Progress, Record, RecordKey,
@@ -17,6 +17,7 @@ use crate::state::{DelayReason, LaneState, Park, PublicState, StateVector};
 use crate::steps::NEVER;
 use crate::tail::Tail;
 use crate::time::TimestampMs;
+use crate::trace::without_trace;
 use crate::view::View;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -87,16 +88,35 @@ impl CreateOutcome {
     }
 }
 
+/// The policy of a create, read as far as its keys depend on it.
+struct Reading<'a> {
+    members: Members<'a>,
+    /// An error counts only if the create is no duplicate.
+    mailbox: Result<Option<MailboxPolicy>, EngineError>,
+    key: Option<IdempotencyKey>,
+}
+
 impl CreateExecution {
-    fn key(&self) -> Option<IdempotencyKey> {
+    fn read(&self) -> Reading<'_> {
+        let members = self.members();
+        let mailbox = MailboxPolicy::from_members(&members);
+        let key = self.key(mailbox.as_ref().ok().and_then(Option::as_ref));
+        Reading { members, mailbox, key }
+    }
+
+    fn members(&self) -> Members<'_> {
+        Members::of(self.policy_json.as_deref().unwrap_or_default())
+    }
+
+    fn key(&self, mailbox: Option<&MailboxPolicy>) -> Option<IdempotencyKey> {
         let key = self.idempotency_key.as_ref().filter(|key| !key.is_empty())?;
-        let key = match self.mailbox() {
+        let key = match mailbox {
             // The key of a message counts only for its address and its kind.
-            Ok(Some(to)) => {
+            Some(to) => {
                 format!("mailbox:{}", digest(&[&*to.name, &*to.key, &*self.execution_kind, &**key].map(str::as_bytes)))
                     .into()
             }
-            _ => key.clone(),
+            None => key.clone(),
         };
         Some(IdempotencyKey { namespace: self.namespace.clone(), key })
     }
@@ -111,37 +131,39 @@ impl CreateExecution {
     /// `invalid_policy_json`.
     pub fn check(&self) -> Result<(), EngineError> {
         self.validate()?;
-        let window_ms = dedup_window_ms(self.policy()?.as_ref());
-        self.duplicates()?.check(self.key().is_some() && window_ms > 0)?;
-        if self.mailbox()?.is_some() { self.preview(TimestampMs(0)).map(drop) } else { self.extras().map(drop) }
+        let reading = self.read();
+        let policy = self.policy(&reading.members)?;
+        let duplicates = Duplicates::from_members(&reading.members)?;
+        duplicates.check(reading.key.is_some() && dedup_window_ms(policy.as_ref()) > 0)?;
+        let mailbox = reading.mailbox?;
+        let extras = Extras::from_members(&reading.members)?;
+        if mailbox.is_some() {
+            let mut message = self.execution(policy, extras, NEVER, TimestampMs(0));
+            self.enrol(&mut message, mailbox, duplicates, None)?;
+        }
+        Ok(())
     }
 
     /// Returns true if it may replace or debounce another execution.
     #[doc(hidden)]
     pub fn changes_holder(&self) -> bool {
-        self.duplicates().is_ok_and(Duplicates::changes_holder)
+        Duplicates::from_members(&self.members()).is_ok_and(Duplicates::changes_holder)
     }
 
     /// Returns the first format whose programs obey every member of its policy. Its rule refuses an invalid policy.
     #[doc(hidden)]
     pub fn first_format(&self) -> Format {
-        if matches!(self.mailbox(), Ok(Some(_))) {
+        let members = self.members();
+        if matches!(MailboxPolicy::from_members(&members), Ok(Some(_))) {
             return Format::FIVE;
         }
-        let of_key = self.duplicates().map_or(Format::THREE, Duplicates::first_format);
-        self.extras().map_or(of_key, |extras| of_key.max(extras.extensions.first_format()))
+        let of_key = Duplicates::from_members(&members).map_or(Format::THREE, Duplicates::first_format);
+        Extras::from_members(&members).map_or(of_key, |extras| of_key.max(extras.extensions.first_format()))
     }
 
-    fn duplicates(&self) -> Result<Duplicates, EngineError> {
-        Duplicates::from_policy(self.policy_json.as_deref().unwrap_or_default())
-    }
-
-    fn policy(&self) -> Result<Option<ExecutionPolicy>, EngineError> {
-        crate::trace::untraced(self.policy_json.as_deref()).as_deref().map(ExecutionPolicy::from_json).transpose()
-    }
-
-    fn extras(&self) -> Result<Extras, EngineError> {
-        self.policy_json.as_deref().map_or_else(|| Ok(Extras::default()), Extras::from_policy)
+    fn policy(&self, members: &Members<'_>) -> Result<Option<ExecutionPolicy>, EngineError> {
+        let json = self.policy_json.as_deref().and_then(|json| without_trace(json, members));
+        json.as_deref().map(ExecutionPolicy::from_json).transpose()
     }
 
     /// Refuses what no store may see: texts that are too long or carry a NUL,
@@ -171,11 +193,14 @@ impl Decide for CreateExecution {
     }
 
     fn further_keys(&self) -> Vec<RecordKey> {
+        let Reading { members, mailbox, key } = self.read();
+        let token = key.clone().and_then(|key| Duplicates::from_members(&members).ok()?.token_key(key));
         let mut keys = vec![RecordKey::Lane(self.lane_id.clone())];
-        keys.extend(self.key().map(RecordKey::Idempotency));
-        keys.extend(self.key().and_then(|key| self.duplicates().ok()?.token_key(key)).map(RecordKey::Idempotency));
+        keys.extend(key.into_iter().chain(token).map(RecordKey::Idempotency));
         // The rule refuses a mailbox that is malformed.
-        if let Ok(Some(Ok(address))) = self.mailbox().map(|to| to.map(|to| to.address(&self.namespace))) {
+        if let Ok(Some(to)) = mailbox
+            && let Ok(address) = to.address(&self.namespace)
+        {
             keys.push(address.record_key(KeptKind::Mailbox));
         }
         keys
@@ -207,14 +232,15 @@ impl CreateExecution {
         writer: Writer,
     ) -> Result<CreateOutcome, Rejection> {
         self.validate()?;
-        let duplicates = self.duplicates()?;
-        let Some(token) = self.key().and_then(|key| duplicates.token_key(key)) else {
-            return self.create_once(view, context, writer, duplicates);
+        let reading = self.read();
+        let duplicates = Duplicates::from_members(&reading.members)?;
+        let Some(token) = reading.key.clone().and_then(|key| duplicates.token_key(key)) else {
+            return self.create_once(view, context, writer, reading, duplicates);
         };
         if let Some(first) = view.idempotency(&token).filter(|first| context.now < first.expires_at) {
             return Ok(CreateOutcome::Duplicate { execution_id: first.execution_id });
         }
-        let outcome = self.create_once(view, context, writer, duplicates)?;
+        let outcome = self.create_once(view, context, writer, reading, duplicates)?;
         remember(view, token, outcome.execution_id(), context.now);
         Ok(outcome)
     }
@@ -222,18 +248,29 @@ impl CreateExecution {
     /// Returns the execution that it would create.
     #[doc(hidden)]
     pub fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
-        let mut execution = self.execution(self.policy()?, self.extras()?, self.duplicates()?.latest(now), now);
-        self.enrol(&mut execution, None).map(|()| execution)
+        let members = self.members();
+        let policy = self.policy(&members)?;
+        let extras = Extras::from_members(&members)?;
+        let duplicates = Duplicates::from_members(&members)?;
+        let mut execution = self.execution(policy, extras, duplicates.latest(now), now);
+        self.enrol(&mut execution, MailboxPolicy::from_members(&members)?, duplicates, None)?;
+        Ok(execution)
     }
 
     /// Makes its execution a message if it names a mailbox.
-    fn enrol(&self, next: &mut Execution, key_until: Option<TimestampMs>) -> Result<(), EngineError> {
-        let Some(to) = self.mailbox()? else { return Ok(()) };
+    fn enrol(
+        &self,
+        next: &mut Execution,
+        mailbox: Option<MailboxPolicy>,
+        duplicates: Duplicates,
+        key_until: Option<TimestampMs>,
+    ) -> Result<(), EngineError> {
+        let Some(to) = mailbox else { return Ok(()) };
         if self.delay_until.or(next.spec.policy.as_ref().and_then(|policy| policy.delay_until)).is_some() {
             let detail = "policy.mailbox: a start date would hold up all later messages; use an actor's reminder";
             return Err(EngineError::invalid_input(detail));
         }
-        if self.changes_holder() {
+        if duplicates.changes_holder() {
             let detail = "policy.mailbox: `replace` and `debounce` would break the order; use an actor's reminder";
             return Err(EngineError::invalid_input(detail));
         }
@@ -245,9 +282,11 @@ impl CreateExecution {
         view: &mut View<'_>,
         context: &Context,
         writer: Writer,
+        reading: Reading<'_>,
         duplicates: Duplicates,
     ) -> Result<CreateOutcome, Rejection> {
-        let (key, now) = (self.key(), context.now);
+        let Reading { members, mailbox, key } = reading;
+        let now = context.now;
         let stored = key.as_ref().and_then(|key| view.idempotency(key));
         let holds = |first: Arc<Execution>| !first.vector().is_terminal() || first.has_extension::<KeepsKey>();
         let known = stored.clone().filter(|known| now < known.expires_at || holder_of(view, known).is_some_and(holds));
@@ -257,8 +296,8 @@ impl CreateExecution {
         if view.find_execution(self.execution_id).is_some() {
             return Ok(CreateOutcome::Duplicate { execution_id: self.execution_id });
         }
-        let policy = self.policy()?;
-        let mut extras = self.extras()?;
+        let policy = self.policy(&members)?;
+        let mut extras = Extras::from_members(&members)?;
         let dedup_window_ms = dedup_window_ms(policy.as_ref());
         let key = key.filter(|_| dedup_window_ms > 0);
         duplicates.check(key.is_some())?;
@@ -274,16 +313,10 @@ impl CreateExecution {
         }
         let mut execution = self.execution(policy, extras, duplicates.latest(now), now);
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
-        self.enrol(&mut execution, key.as_ref().map(|_| key_until))?;
+        self.enrol(&mut execution, mailbox?, duplicates, key.as_ref().map(|_| key_until))?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
         if let Some(holder) = known.and_then(|known| holder_of(view, &known))
-            && duplicates.meet(
-                view,
-                context,
-                &holder,
-                &execution,
-                (&self.input_payload, self.policy_json.as_deref()),
-            )?
+            && duplicates.meet(view, context, &holder, &execution, &self.input_payload, &members)?
         {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });
         }

@@ -4,7 +4,7 @@
 
 use super::deliver_signal::{DEFAULT_SIGNAL_ENCODING, DeliverSignal, SignalOutcome};
 use super::{Decide, text};
-use crate::approval::{personal_key, voted_already};
+use crate::access::votes::{personal_key, voted_already};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, Entity};
 use crate::ids::{ExecutionId, LaneId, SignalId, WaitpointId};

@@ -3,14 +3,16 @@
 //! Whatever the holder does, the payload of the last create runs. A token tells a repeat from a later create.
 
 use super::fencing::{FenceTriple, Source};
+use super::replay_choice::Selection;
 use super::steps::succession;
 use super::{CancelExecution, Decide, RescheduleExecution};
 use crate::access::{denial, lane_owner};
 use crate::decision::{Context, Rejection};
-use crate::error::{EngineError, ValidationKind};
+use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId};
 use crate::log::Notice;
+use crate::policy::Members;
 use crate::record::{BlobKey, BlobKind, Execution, Extension, Idempotency, IdempotencyKey, Kinded, Record, Tag};
 use crate::retention::{Reminded, Reminder};
 use crate::state::{EligibilityState, PublicState};
@@ -73,15 +75,17 @@ impl Duplicates {
     ///
     /// `invalid_policy_json`.
     pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {
-        // Most policies have none, and need no further parse. An escape may hide a name.
-        let names = |text: &str| {
-            ["on_duplicate", "debounce_", "keep_key", "submit_token", "\\u"].iter().any(|name| text.contains(name))
-        };
-        if !str::from_utf8(json).is_ok_and(names) {
-            return Ok(Self::default());
-        }
-        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(json))
-            .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))
+        Self::from_members(&Members::of(json))
+    }
+
+    pub(super) fn from_members(members: &Members<'_>) -> Result<Self, EngineError> {
+        Ok(Self {
+            on_duplicate: members.get("on_duplicate")?,
+            debounce_max_ms: members.get("debounce_max_ms")?,
+            debounce_waits: members.get("debounce_waits")?,
+            keep_key: members.get("keep_key")?,
+            submit_token: members.get("submit_token")?,
+        })
     }
 
     /// Returns true under `replace` and `debounce`.
@@ -148,7 +152,8 @@ impl Duplicates {
         context: &Context,
         holder: &Execution,
         wanted: &Execution,
-        (payload, policy): (&Bytes, Option<&[u8]>),
+        payload: &Bytes,
+        policy: &Members<'_>,
     ) -> Result<bool, Rejection> {
         check_holder(holder, wanted)?;
         let is_within_limits = confine(holder, wanted, policy)?;
@@ -209,14 +214,18 @@ pub(super) fn remember(view: &mut View<'_>, key: IdempotencyKey, execution_id: E
 }
 
 /// Gives a singleton its key again before a replay. Refuses that while another holder has not settled.
-pub(super) fn take_key_back(view: &mut View<'_>, execution: &Execution, is_named: bool) -> Result<(), EngineError> {
+pub(super) fn take_key_back(
+    view: &mut View<'_>,
+    execution: &Execution,
+    selection: Selection,
+) -> Result<(), EngineError> {
     let is_singleton = execution.spec.policy.as_ref().is_some_and(|policy| policy.dedup_window_ms == Some(1));
     let Some(key) = execution.held_key().filter(|_| is_singleton) else { return Ok(()) };
     let holder = view.idempotency(&key).and_then(|known| holder_of(view, &known));
     match holder {
         Some(holder) if holder.id == execution.id => return Ok(()),
         // The replay of a flow goes on in later commits, so its member waits instead.
-        Some(holder) if !is_named && execution.flow_id.is_some() => {
+        Some(holder) if selection == Selection::Included && execution.flow_id.is_some() => {
             succession::start_after(view, holder.id, execution.id)?;
         }
         Some(holder) if !holder.is_settled()? => {
@@ -244,14 +253,9 @@ fn check_holder(holder: &Execution, wanted: &Execution) -> Result<(), EngineErro
 /// Refuses a holder in a lane that a confined caller may not use. Returns false if it lacks that caller's limits.
 ///
 /// The guard puts the caller's shared lanes into the policy, because only the partition knows the holder.
-fn confine(holder: &Execution, wanted: &Execution, policy: Option<&[u8]>) -> Result<bool, EngineError> {
-    #[derive(Deserialize)]
-    struct Members {
-        confined: Option<Vec<LaneId>>,
-    }
-    let members: Members = serde_json::from_slice(policy.unwrap_or(b"{}"))
-        .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))?;
-    let (Some(shared), lane) = (members.confined, &holder.lane_id) else { return Ok(true) };
+fn confine(holder: &Execution, wanted: &Execution, policy: &Members<'_>) -> Result<bool, EngineError> {
+    let Some(shared) = policy.get::<Vec<LaneId>>("confined")? else { return Ok(true) };
+    let lane = &holder.lane_id;
     if lane_owner(lane) != Some(wanted.spec.namespace.as_str()) && !shared.contains(lane) {
         let detail = format!("idempotency_key: it stands for {} in the lane {lane}; use another key", holder.id);
         return Err(denial("lane_refused", detail));

@@ -24,8 +24,8 @@ pub enum MarkExpiredOutcome {
     AlreadySatisfied {
         /// Why: `execution_not_found`, `not_active`, `already_expired`,
         /// `already_revoked` or `not_yet_expired`.
-        #[serde(deserialize_with = "crate::wire::word")]
-        reason: crate::wire::Word,
+        #[serde(deserialize_with = "crate::encoding::word")]
+        reason: crate::encoding::Word,
     },
 }
 

@@ -1,6 +1,18 @@
 //! `replay_execution`: run an ended execution once more, whatever its
 //! outcome. A hold that it had at its end applies again.
+//!
+//! A replay has five stages. A refusal in any of them discards all that is staged.
+//!
+//! 1. Check it against its mailbox and its parent, end the waits for its end, and check its limit of replays.
+//!    The limit comes last, because the other refusals name a remedy.
+//! 2. Pass the replay of a failed, posted undo to its parent, and stop. Only the parent's partition can order it
+//!    against a replay of the parent, so the undo stays ended until that answers.
+//! 3. Take back the key of a singleton. This may give it a predecessor, so the record is read again afterwards.
+//! 4. Reopen it, and forget the steps that must run again. The old record says whether it had succeeded.
+//! 5. Refuse steps that rest on an earlier state of an actor. This depends on the place in the mailbox, which the
+//!    message gets in stage 4.
 
+use super::replay_choice::{Selection, StepChoice};
 use super::rule::{InFlow, Yields};
 use super::{Decide, duplicates, mailbox, standing, steps, text};
 use crate::decision::{Context, Rejection};
@@ -48,7 +60,7 @@ impl Decide for ReplayExecution {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
-        self.replay(view, context, true, Steps::Unchosen)
+        self.replay(view, context, Selection::Named, StepChoice::Unchosen)
     }
 }
 
@@ -67,7 +79,7 @@ impl Decide for ReplayAmongMany {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
-        self.0.replay(view, context, false, Steps::Unchosen)
+        self.0.replay(view, context, Selection::Included, StepChoice::Unchosen)
     }
 }
 
@@ -85,7 +97,12 @@ impl Decide for ReplaySteps {
             let detail = format!("from: {from}, but the journal has {length} entries; give the `seq` of a step");
             return Err(EngineError::invalid_input(detail).into());
         }
-        ReplayExecution { execution_id, requested_by, reason }.replay(view, context, true, Steps::From(from))
+        ReplayExecution { execution_id, requested_by, reason }.replay(
+            view,
+            context,
+            Selection::Named,
+            StepChoice::From(from),
+        )
     }
 }
 
@@ -98,29 +115,17 @@ impl Decide for ReplayKeepingSteps {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
         let Self { execution_id, requested_by, reason } = self.clone();
-        ReplayExecution { execution_id, requested_by, reason }.replay(view, context, true, Steps::Keep)
+        ReplayExecution { execution_id, requested_by, reason }.replay(view, context, Selection::Named, StepChoice::Keep)
     }
 }
 
-/// The steps that a replay runs again.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Steps {
-    /// All after a success, and otherwise none.
-    Unchosen,
-    /// None, even if the state of an actor has changed since.
-    Keep,
-    /// All from this `seq` on.
-    From(u64),
-}
-
 impl ReplayExecution {
-    /// A replay that names an execution ends its start date, unless it was only skipped.
     fn replay(
         &self,
         view: &mut View<'_>,
         context: &Context,
-        is_named: bool,
-        choice: Steps,
+        selection: Selection,
+        choice: StepChoice,
     ) -> Result<Replayed, Rejection> {
         text::optional(text::label, "requested_by", self.requested_by.as_deref())?;
         text::optional(text::reason, "reason", self.reason.as_deref())?;
@@ -128,25 +133,26 @@ impl ReplayExecution {
         if !execution.vector().is_terminal() {
             return Err(StateKind::ExecutionNotTerminal.into());
         }
-        mailbox::check_replay(view, &execution, is_named)?;
-        steps::before_replay(view, context, &execution, is_named)?;
+        mailbox::check_replay(view, &execution, selection)?;
+        steps::before_replay(view, context, &execution, selection)?;
         if execution.replay_count >= execution.replay_cap() && !mailbox::is_poison(view, &execution)? {
             return Err(StateKind::MaxReplaysExhausted.into());
         }
-        let from = if let Steps::From(from) = choice { Some(from) } else { None };
-        let (Self { requested_by, reason, .. }, keeps_steps) = (self.clone(), choice == Steps::Keep);
-        if steps::ask_replay(view, &execution, Replay { requested_by, reason, from, keeps_steps }, context.now)? {
+        let request = Replay::new(self.requested_by.clone(), self.reason.clone(), choice);
+        if steps::ask_replay(view, &execution, request, context.now)? {
             return Ok(Replayed { execution_id: self.execution_id, public_state: execution.vector().public_state() });
         }
-        duplicates::take_key_back(view, &execution, is_named)?;
+        duplicates::take_key_back(view, &execution, selection)?;
         let prepared = view.execution(self.execution_id)?;
-        let public_state = self.reopen(view, context, &prepared, is_named)?;
+        let public_state = self.reopen(view, context, &prepared, selection)?;
         match choice {
-            Steps::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,
-            Steps::Unchosen if !execution.is_lost() => steps::forget_from(view, self.execution_id, 1, context.now)?,
-            Steps::Unchosen | Steps::Keep => {}
+            StepChoice::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,
+            StepChoice::Unchosen if !execution.is_lost() => {
+                steps::forget_from(view, self.execution_id, 1, context.now)?
+            }
+            StepChoice::Unchosen | StepChoice::Keep => {}
         }
-        mailbox::after_replay(view, self.execution_id, choice == Steps::Keep, choice != Steps::Unchosen)?;
+        mailbox::after_replay(view, self.execution_id, choice)?;
         Ok(Replayed { execution_id: self.execution_id, public_state })
     }
 
@@ -156,7 +162,7 @@ impl ReplayExecution {
         view: &mut View<'_>,
         context: &Context,
         execution: &Execution,
-        is_named: bool,
+        selection: Selection,
     ) -> Result<PublicState, Rejection> {
         let now = context.now;
         let mut next = execution.clone();
@@ -182,10 +188,12 @@ impl ReplayExecution {
         let skipped = execution.vector().terminal_outcome() == TerminalOutcome::Skipped;
         let kept = standing::read(view, &next, now)?;
         standing::write(view, &mut next, None)?;
+        // A replay that names an execution ends its start date, unless it was only skipped.
+        let starts_now = selection == Selection::Named && !skipped;
         // The date of an execution that has run with a journal may be that of a park. `NEVER` is a successor's.
         let is_a_wait = (execution.has_journal() && execution.attempt.is_some())
             || kept.as_ref().and_then(Beneath::wake_at) == Some(NEVER);
-        let kept = if (is_named && !skipped) || is_a_wait { kept.and_then(Beneath::without_date) } else { kept };
+        let kept = if starts_now || is_a_wait { kept.and_then(Beneath::without_date) } else { kept };
         let park = standing::show(&mut next, kept, now);
         let vector = next.vector().replayed(park);
         next.transition(vector, now);

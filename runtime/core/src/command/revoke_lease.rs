@@ -42,8 +42,8 @@ pub enum RevokeOutcome {
     AlreadySatisfied {
         /// Why: `already_revoked`, `already_expired` or
         /// `different_worker_instance_id`.
-        #[serde(deserialize_with = "crate::wire::word")]
-        reason: crate::wire::Word,
+        #[serde(deserialize_with = "crate::encoding::word")]
+        reason: crate::encoding::Word,
     },
 }
 

@@ -60,8 +60,8 @@ pub enum EngineError {
     #[error("transport: {backend} reports {}: {message}", .kind.as_str())]
     Transport {
         /// The name of the store or connection that failed.
-        #[serde(deserialize_with = "crate::wire::word")]
-        backend: crate::wire::Word,
+        #[serde(deserialize_with = "crate::encoding::word")]
+        backend: crate::encoding::Word,
         /// The kind of failure between the engine and its store.
         kind: BackendErrorKind,
         /// The store's own words.
@@ -71,15 +71,15 @@ pub enum EngineError {
     #[error("unavailable: {op} is not offered here")]
     Unavailable {
         /// The name of the operation.
-        #[serde(deserialize_with = "crate::wire::word")]
-        op: crate::wire::Word,
+        #[serde(deserialize_with = "crate::encoding::word")]
+        op: crate::encoding::Word,
     },
     /// A bounded resource is used up.
     #[error("resource_exhausted: {}", exhausted(.pool, *.max))]
     ResourceExhausted {
         /// The name of the exhausted resource.
-        #[serde(deserialize_with = "crate::wire::word")]
-        pool: crate::wire::Word,
+        #[serde(deserialize_with = "crate::encoding::word")]
+        pool: crate::encoding::Word,
         /// The capacity of the resource.
         max: u64,
         /// When to come back, if known.
@@ -89,8 +89,8 @@ pub enum EngineError {
     #[error("timeout: {op} gave up after {elapsed_ms} ms")]
     Timeout {
         /// The name of the operation.
-        #[serde(deserialize_with = "crate::wire::word")]
-        op: crate::wire::Word,
+        #[serde(deserialize_with = "crate::encoding::word")]
+        op: crate::encoding::Word,
         /// The time that passed before the call gave up.
         elapsed_ms: u64,
     },
@@ -98,7 +98,7 @@ pub enum EngineError {
     #[error("stream_disconnected: the subscription ended and can be resumed at its cursor")]
     StreamDisconnected {
         /// The position at which to resume.
-        #[serde(with = "crate::wire::binary")]
+        #[serde(with = "crate::encoding::binary")]
         cursor: Vec<u8>,
     },
     /// A subscriber reads too slowly.
@@ -117,8 +117,8 @@ pub enum EngineError {
     #[error("outcome_unknown: {op} may or may not have taken effect")]
     OutcomeUnknown {
         /// The name of the operation.
-        #[serde(deserialize_with = "crate::wire::word")]
-        op: crate::wire::Word,
+        #[serde(deserialize_with = "crate::encoding::word")]
+        op: crate::encoding::Word,
     },
     /// This node does not own the partition at the moment.
     #[error("partition_unavailable: partition {partition} is served by another node or is changing owner")]

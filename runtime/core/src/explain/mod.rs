@@ -11,6 +11,7 @@ mod review;
 mod steps;
 mod tree;
 
+pub use crate::text::quoted;
 #[doc(hidden)]
 pub use around::{lack_of_workers, lane_stop};
 #[doc(hidden)]
@@ -208,13 +209,6 @@ impl Blocker {
 pub fn command_line(words: &[&str]) -> String {
     let words: Vec<_> = words.iter().copied().map(quoted).collect();
     format!("leasehold {}", words.join(" "))
-}
-
-/// Quotes a word for a POSIX shell, unless it needs none.
-pub fn quoted(word: &str) -> String {
-    let is_plain =
-        word.starts_with(|c| c != '=') && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// A worker that serves the execution's lane.

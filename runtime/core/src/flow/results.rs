@@ -3,7 +3,6 @@
 //! The member is created with its own payload inside this JSON object and with
 //! [`ENCODING`]. Each time its join is satisfied, the results are filled in.
 
-use crate::command::CreateExecution;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -11,23 +10,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
+pub use crate::command::flow::results::{own_payload, request};
+
 /// The payload encoding of such a member.
 pub const ENCODING: &str = "json+results";
-
-/// Makes a member take the results of its upstreams. A repeat changes nothing.
-pub fn request(create: &mut CreateExecution) {
-    if create.payload_encoding.as_deref() != Some(ENCODING) {
-        create.input_payload = Results::around(&create.input_payload).to_bytes();
-        create.payload_encoding = Some(ENCODING.into());
-    }
-}
-
-/// Returns the text that begins with a member's own payload.
-#[doc(hidden)]
-pub fn own_payload(create: &CreateExecution) -> &[u8] {
-    let inner = create.input_payload.strip_prefix(br#"{"payload":"#);
-    inner.filter(|_| create.payload_encoding.as_deref() == Some(ENCODING)).unwrap_or(&create.input_payload[..])
-}
 
 /// The JSON object. Users' JSON is carried as its text.
 #[derive(Default, Serialize, Deserialize)]
@@ -53,7 +39,7 @@ fn json_or_base64(bytes: &[u8]) -> Result<Option<Box<RawValue>>, String> {
 }
 
 impl Results {
-    fn around(own: &[u8]) -> Self {
+    pub fn around(own: &[u8]) -> Self {
         match json_or_base64(own) {
             Ok(payload) => Self { payload, ..Self::default() },
             Err(text) => Self { payload_base64: Some(text), ..Self::default() },

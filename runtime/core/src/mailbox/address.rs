@@ -1,9 +1,10 @@
 //! Defines the address of a mailbox, and the member of a policy that names it.
 
 use super::ORDERED;
-use crate::error::{EngineError, ValidationKind};
+use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId, LaneId, Namespace};
 use crate::partition::PartitionConfig;
+use crate::policy::Members;
 use crate::record::{KeptKind, RecordKey};
 use crate::subject::Subject;
 use crate::text;
@@ -146,17 +147,11 @@ impl MailboxPolicy {
 
     /// Reads it from a policy's JSON, or returns `invalid_policy_json`.
     pub fn from_policy(json: &[u8]) -> Result<Option<Self>, EngineError> {
-        #[derive(Deserialize)]
-        struct Members {
-            mailbox: Option<MailboxPolicy>,
-        }
-        // Most policies have none, and need no further parse. An escape may hide the name.
-        if !str::from_utf8(json).is_ok_and(|text| text.contains("mailbox") || text.contains("\\u")) {
-            return Ok(None);
-        }
-        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(json))
-            .map(|members: Members| members.mailbox)
-            .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))
+        Self::from_members(&Members::of(json))
+    }
+
+    pub(crate) fn from_members(members: &Members<'_>) -> Result<Option<Self>, EngineError> {
+        members.get("mailbox")
     }
 
     /// Returns the address that it names, or `invalid_input`.

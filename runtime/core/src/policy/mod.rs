@@ -3,6 +3,10 @@
 //! They travel as JSON. Absent options are omitted and never `null`, missing
 //! fields take their default, unknown fields are ignored.
 
+mod members;
+
+pub(crate) use members::Members;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -13,6 +17,9 @@ use crate::time::TimestampMs;
 
 /// The maximum size of a policy as JSON.
 pub const POLICY_BYTES_MAX: usize = 64 * 1024;
+
+/// A text of this size stays within [`POLICY_BYTES_MAX`] when it is printed with all defaults and names of fields.
+const SHORT_BYTES_MAX: usize = POLICY_BYTES_MAX / 16;
 
 /// The default limit of reclaims in a row.
 ///
@@ -314,17 +321,25 @@ impl ExecutionPolicy {
         let policy = Self::deserialize(&value)
             .or_else(|_| serde_path_to_error::deserialize(&value))
             .map_err(|error| wrong_member(&error))?;
-        policy.validate()?;
+        if json.len() > SHORT_BYTES_MAX {
+            policy.check_size()?;
+        }
+        policy.check_values()?;
         Ok(policy)
     }
 
     /// Checks a policy that was built in memory by the bounds that
     /// [`Self::from_json`] sets: it must be readable again, in every store.
     pub fn validate(&self) -> Result<(), EngineError> {
-        let json = self.to_json();
-        if json.len() > POLICY_BYTES_MAX {
-            return Err(invalid("too_large"));
-        }
+        self.check_size()?;
+        self.check_values()
+    }
+
+    fn check_size(&self) -> Result<(), EngineError> {
+        if self.to_json().len() > POLICY_BYTES_MAX { Err(invalid("too_large")) } else { Ok(()) }
+    }
+
+    fn check_values(&self) -> Result<(), EngineError> {
         let finite = match self.retry_policy.as_ref().map(|retry| retry.backoff) {
             Some(Backoff::Exponential { multiplier, .. }) => multiplier.is_finite(),
             _ => true,
@@ -357,6 +372,8 @@ impl ExecutionPolicy {
 
     /// The policy as JSON.
     pub fn to_json(&self) -> String {
+        #[cfg(test)]
+        tests::PRINTS.set(tests::PRINTS.get() + 1);
         // Writing into memory with string keys cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }

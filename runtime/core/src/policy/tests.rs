@@ -3,6 +3,12 @@
 use serde_json::json;
 
 use super::*;
+use std::cell::Cell;
+
+thread_local! {
+    /// The calls of `ExecutionPolicy::to_json`.
+    pub(super) static PRINTS: Cell<usize> = const { Cell::new(0) };
+}
 
 fn read(value: &Value) -> Result<ExecutionPolicy, EngineError> {
     ExecutionPolicy::from_json(value.to_string().as_bytes())
@@ -184,5 +190,39 @@ fn a_refusal_names_the_member_its_value_and_what_is_possible() {
         (json!({ "fallback_policy": { "tiers": [{}] } }), "fallback_policy.tiers[0]: missing field `provider`"),
     ] {
         assert_eq!(read(&value), Err(invalid(detail)));
+    }
+}
+
+#[test]
+fn only_a_long_policy_is_printed_to_learn_its_size() {
+    // A tier that is given as a list of 8 bytes grows the most.
+    let tiers = |count| json!({"fallback_policy": {"tiers": vec![["", ""]; count]}});
+    PRINTS.set(0);
+    read(&json!({"retry_policy": {"max_retries": 5}, "timeout_policy": {"attempt_timeout_ms": 1000}})).unwrap();
+    let short = read(&tiers(SHORT_BYTES_MAX / 8 - 5)).unwrap();
+    assert_eq!(PRINTS.get(), 0);
+    assert_eq!(read(&tiers(POLICY_BYTES_MAX / 16)), Err(invalid("too_large")));
+    assert_eq!(PRINTS.get(), 1);
+    assert_eq!(short.validate(), Ok(()));
+}
+
+#[test]
+fn a_member_is_found_only_at_the_top_and_fails_only_its_reader() {
+    let members = Members::of(br#" {"\u0061": 1, "b": {"max_retries": true}, "c": null, "d": 1, "d": 2} "#);
+    assert_eq!(members.get("a"), Ok(Some(1_u8)));
+    assert_eq!(members.get::<bool>("max_retries"), Ok(None));
+    assert_eq!(members.get::<u8>("c"), Ok(None));
+    assert_eq!(members.get::<u8>("d"), Err(invalid("duplicate field `d`")));
+    assert_eq!(members.get::<bool>("a"), Err(invalid("a: invalid type: integer `1`, expected a boolean")));
+    let nested = invalid("b.max_retries: invalid type: boolean `true`, expected u32");
+    assert_eq!(members.get::<RetryPolicy>("b"), Err(nested));
+}
+
+#[test]
+fn a_text_that_cannot_be_split_is_no_policy() {
+    for json in ["", "[1]", "null", r#"{"a": 1"#, r#"{"a": 1} x"#].map(str::as_bytes) {
+        assert!(Members::split(json).is_err());
+        assert!(Members::of(json).is_empty());
+        assert!(ExecutionPolicy::from_json(json).is_err());
     }
 }

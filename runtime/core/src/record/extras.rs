@@ -1,10 +1,10 @@
 //! Holds the fields that most executions lack. They take no stored byte while all are unset.
 
 use super::Extensions;
-use crate::error::{EngineError, ValidationKind};
+use crate::error::EngineError;
 use crate::ids::QuotaPolicyId;
+use crate::policy::Members;
 use crate::trace::TraceContext;
-use serde::Deserialize;
 
 /// The optional end of an execution's record.
 #[derive(Clone, Debug, Default, PartialEq, bincode::Encode, bincode::Decode)]
@@ -32,18 +32,6 @@ pub struct Extras {
     pub extensions: Extensions,
 }
 
-/// The members of a policy's JSON that `ExecutionPolicy` has no field for.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Members {
-    trace_context: Option<TraceContext>,
-    quota_policy_id: Option<QuotaPolicyId>,
-    quota_key: Option<String>,
-    fair_key: Option<String>,
-    after_failure: Option<serde_json::Value>,
-    retention_ms: Option<u64>,
-}
-
 impl Extras {
     /// The names of the members that `ExecutionPolicy` lacks. [`Self::from_policy`] reads those that are stored.
     pub const POLICY_MEMBERS: &[&str] = &[
@@ -64,30 +52,32 @@ impl Extras {
 
     /// Reads the fields that a policy's JSON sets.
     pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {
-        let (mut extras, quota_key) = Self::read(json)?;
+        Self::from_members(&Members::split(json)?)
+    }
+
+    pub(crate) fn from_members(members: &Members<'_>) -> Result<Self, EngineError> {
+        let (mut extras, quota_key) = Self::read(members)?;
         quota_key.map_or(Ok(()), |name| extras.set_quota_key(name.into()))?;
         Ok(extras)
     }
 
     /// Checks the same members, but lets a key go without a quota policy. A builder or a parent may still add one.
     pub fn check_members(json: &[u8]) -> Result<(), EngineError> {
-        Self::read(json).map(drop)
+        Self::read(&Members::split(json)?).map(drop)
     }
 
-    fn read(json: &[u8]) -> Result<(Self, Option<String>), EngineError> {
-        let members: Members = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(json))
-            .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))?;
+    fn read(members: &Members<'_>) -> Result<(Self, Option<String>), EngineError> {
         // As for a deadline, 0 stands for none.
-        let retention_ms = members.retention_ms.filter(|ms| *ms > 0);
+        let retention_ms = members.get::<u64>("retention_ms")?.filter(|ms| *ms > 0);
         crate::retention::check_age("policy.retention_ms", retention_ms)?;
         let mut extras = Self {
-            quota_policy_id: members.quota_policy_id,
-            trace_context: members.trace_context,
+            quota_policy_id: members.get("quota_policy_id")?,
+            trace_context: members.get("trace_context")?,
             retention_ms,
             ..Self::default()
         };
-        members.fair_key.map_or(Ok(()), |key| extras.set_fair_key(&key))?;
-        members.after_failure.map_or(Ok(()), |hook| extras.set_hook(&hook))?;
-        Ok((extras, members.quota_key))
+        members.get::<String>("fair_key")?.map_or(Ok(()), |key| extras.set_fair_key(&key))?;
+        members.get::<serde_json::Value>("after_failure")?.map_or(Ok(()), |hook| extras.set_hook(&hook))?;
+        Ok((extras, members.get("quota_key")?))
     }
 }

@@ -37,7 +37,7 @@ pub struct NamedKey {
     /// The kind.
     pub kind: KeptKind,
     /// The name after the byte of the kind.
-    #[serde(with = "crate::wire::binary")]
+    #[serde(with = "crate::encoding::binary")]
     pub name: Arc<[u8]>,
 }
 

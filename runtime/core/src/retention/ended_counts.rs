@@ -1,6 +1,5 @@
 //! Defines the stored counts of a partition's history, which spare a restarted node the reading of it.
 
-use crate::explain::has_failed;
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{Execution, KeptKind, Named, RecordKey};
 use crate::state::PublicState;
@@ -76,6 +75,6 @@ impl Named for EndedCounts {
 impl Execution {
     /// Returns true if it has ended without success and keeps a step whose undo has failed.
     pub fn is_unreversed(&self) -> bool {
-        has_failed(self) && self.kept_steps().is_ok_and(|kept| !kept.is_empty())
+        self.is_lost() && self.kept_steps().is_ok_and(|kept| !kept.is_empty())
     }
 }

@@ -3,8 +3,8 @@
 use super::{Definition, Times};
 use crate::calendar;
 use crate::error::EngineError;
-use crate::explain::quoted;
 use crate::record::schedule::{RunId, Schedule, Timing};
+use crate::text::quoted;
 use crate::time::{Rfc3339, TimestampMs};
 
 /// The number of dropped or waiting times from which a schedule is reported. One slow run causes fewer.

@@ -11,27 +11,22 @@
 //! - A missing `Option` is `None`.
 
 pub(crate) mod condition;
-mod fields;
-mod intern;
 pub(crate) mod join;
 mod reader;
 pub(crate) mod secret;
 mod shape;
 pub mod stored;
 
-pub(crate) use fields::{Word, binary, word};
-pub use intern::intern;
+pub use crate::command::forwarded::{Commands, Outcome};
+pub use crate::encoding::intern;
 pub(crate) use stored::serde_as_stored;
 
 use bytes::Bytes;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use self::reader::Reader;
-use crate::command::{Command, Reply};
 use crate::error::{BackendErrorKind, EngineError};
-use crate::ids::NodeId;
-use crate::time::TimestampMs;
 
 /// The version of the protocol that this build speaks.
 pub const PROTOCOL: u32 = 1;
@@ -87,60 +82,4 @@ fn unreadable(error: &dyn std::fmt::Display) -> EngineError {
 
 fn fault(subject: &str, error: &dyn std::fmt::Display) -> String {
     format!("{subject}: {error}").chars().take(FAULT_CHARS_MAX).collect()
-}
-
-/// A request to decide commands.
-///
-/// Its functions and those of [`Outcome`] are inline, so this crate has no machine code for them.
-/// Each crate that calls them compiles the form of all commands. The actors call `leasehold-protocol` instead.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Commands {
-    /// The partition time after which the owner must not begin them.
-    pub deadline: TimestampMs,
-    /// The commands, in the order of their outcomes.
-    pub commands: Vec<Command>,
-}
-
-impl Commands {
-    /// Encodes the request without copying the commands. Fails as [`encode`] does.
-    #[inline]
-    pub fn encode(deadline: TimestampMs, commands: &[&Command]) -> Result<Bytes, EngineError> {
-        #[derive(Serialize)]
-        struct Borrowed<'a> {
-            deadline: TimestampMs,
-            commands: &'a [&'a Command],
-        }
-        encode(&Borrowed { deadline, commands })
-    }
-
-    /// Decodes the request. Fails as [`decode_request`] does.
-    #[inline]
-    pub fn decode(bytes: &[u8]) -> Result<Self, EngineError> {
-        decode_request(bytes)
-    }
-}
-
-/// The answer to one forwarded command.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Outcome {
-    /// The command was decided, and its changes are durable.
-    Decided(Reply),
-    /// The command failed with this error.
-    Failed(EngineError),
-    /// The node does not own the partition and decided nothing. Names the owner and its epoch, if they are known.
-    Elsewhere(Option<(NodeId, u64)>),
-}
-
-impl Outcome {
-    /// Encodes the answer to [`Commands`]. Fails as [`encode`] does.
-    #[inline]
-    pub fn encode_all(outcomes: &[Self]) -> Result<Bytes, EngineError> {
-        encode(outcomes)
-    }
-
-    /// Decodes the answer to [`Commands`]. Fails as [`decode_answer`] does.
-    #[inline]
-    pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, EngineError> {
-        decode_answer(bytes)
-    }
 }

@@ -9,6 +9,7 @@
 //! A duplicate lists in `differs` where the request departs from the existing
 //! execution. With `refuse_different` such a request is refused instead.
 
+use super::policies::Policies;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
@@ -19,11 +20,9 @@ use crate::trace::Traced;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use bytes::Bytes;
 use leasehold_contract::{CreateExecution, CreateOutcome, DIFFERS_UNKNOWN};
 use leasehold_core::ids::LaneId;
 use leasehold_wire::{CreateExecutionAnswer, CreateExecutionRequest};
-use serde_json::value::RawValue;
 
 impl Requested for CreateExecutionRequest {
     const ADDS_WORK: bool = true;
@@ -66,12 +65,13 @@ impl Repeatable {
 pub(crate) async fn command(
     request: CreateExecutionRequest,
     api: &Api,
+    policies: &mut Policies,
 ) -> Result<(CreateExecution, Repeatable), Refusal> {
     let namespace = api.namespace(request.namespace.as_deref())?;
     let lane_id: LaneId = ids::or_default("lane_id", request.lane_id.as_deref())?;
     let payload =
         request.payload.or_base64(request.input_payload, request.payload_encoding, ["payload", "input_payload"])?;
-    let policy_json = request.policy.as_deref().map(policy_json).transpose()?;
+    let policy_json = request.policy.map(|given| policies.check(given)).transpose()?;
     let execution_id = api
         .place(Placement {
             execution_id: request.execution_id.as_deref(),
@@ -104,18 +104,13 @@ pub(crate) async fn command(
     Ok((command, Repeatable { command: kept, refuse_different: request.refuse_different }))
 }
 
-/// Checks a policy and returns it in the engine's form.
-pub(crate) fn policy_json(policy: &RawValue) -> Result<Bytes, Refusal> {
-    Ok(leasehold_input::policy(policy.get().as_bytes())?.into())
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     trace: Traced,
     Body(request): Body<CreateExecutionRequest>,
 ) -> Result<(StatusCode, Json<CreateExecutionAnswer>), Refusal> {
     let is_new = request.execution_id.is_none();
-    let (mut command, repeatable) = command(request, &api).await?;
+    let (mut command, repeatable) = command(request, &api, &mut Policies::default()).await?;
     trace.attach(&mut command);
     let outcome =
         if is_new { api.engine.create_under_new_id(command) } else { api.engine.create_execution(command) }.await?;

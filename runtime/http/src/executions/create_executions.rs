@@ -6,6 +6,7 @@
 //! durable together.
 
 use super::create_execution;
+use super::policies::Policies;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
@@ -41,8 +42,9 @@ pub(crate) async fn handle(
     let are_new = request.executions.iter().all(|item| item.execution_id.is_none());
     let mut commands = Vec::with_capacity(request.executions.len());
     let mut items = Vec::with_capacity(request.executions.len());
+    let mut policies = Policies::default();
     for item in request.executions {
-        items.push(create_execution::command(item, &api).await.map(|(mut command, repeatable)| {
+        items.push(create_execution::command(item, &api, &mut policies).await.map(|(mut command, repeatable)| {
             trace.attach(&mut command);
             commands.push(command);
             repeatable

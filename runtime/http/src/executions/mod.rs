@@ -3,6 +3,7 @@
 pub(crate) mod cancel_execution;
 pub(crate) mod create_execution;
 pub(crate) mod create_executions;
+pub(crate) mod policies;
 pub(crate) mod promote_delayed;
 
 // Operations that share the route of another.

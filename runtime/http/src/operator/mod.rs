@@ -9,6 +9,7 @@ pub(crate) use crate::reads::read_execution_status;
 
 use crate::body::Body;
 use crate::executions::create_execution;
+use crate::executions::policies::Policies;
 use crate::handlers::handlers;
 use crate::path::Target;
 use axum::Json;
@@ -18,7 +19,7 @@ handlers! {
     api;
 
     compare_execution(Target(existing), Body<CreateExecutionRequest>(body))
-        calls(existing, &create_execution::command(body, &api).await?.0)
+        calls(existing, &create_execution::command(body, &api, &mut Policies::default()).await?.0)
         -> Json<CompareExecutionAnswer>
         = |differs| Json(CompareExecutionAnswer { differs: differs.into_iter().map(str::to_owned).collect() });
 }

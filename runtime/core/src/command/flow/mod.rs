@@ -20,6 +20,7 @@ mod recount;
 mod replay_flow;
 mod replay_step;
 mod resolve_dependency;
+pub(crate) mod results;
 mod set_edge_group_policy;
 mod set_flow_tag;
 mod sibling_cancel;

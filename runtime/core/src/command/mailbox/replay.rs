@@ -1,6 +1,7 @@
 //! Keeps a replay from changing an actor twice, or from using steps that rest on an earlier state.
 
 use super::{fail_unrun, is_poison, open};
+use crate::command::replay_choice::{Selection, StepChoice};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -14,12 +15,12 @@ use std::sync::Arc;
 pub(in crate::command) fn check_replay(
     view: &mut View<'_>,
     ended: &Execution,
-    is_named: bool,
+    selection: Selection,
 ) -> Result<(), EngineError> {
     let Some(Message { address, is_actor, .. }) = ended.message()? else { return Ok(()) };
     let detail = if is_actor && !ended.is_lost() {
         format!("has completed, and would change {address} a second time; send a new message instead")
-    } else if ended.is_rejected() && !is_named {
+    } else if ended.is_rejected() && selection == Selection::Included {
         format!("was rejected by {address}, which is an answer; replay it by its id if you want it regardless")
     } else if let Some(link) = ended.parent()?.filter(|link| is_actor && link.role == ChildRole::Attached)
         && !is_poison(view, ended)?
@@ -32,7 +33,7 @@ pub(in crate::command) fn check_replay(
 }
 
 /// Notes the choice of a replay. Returns the objection if it needs one and has none.
-fn judge(view: &mut View<'_>, id: ExecutionId, keeps: bool, has_chosen: bool) -> Result<Option<String>, EngineError> {
+fn judge(view: &mut View<'_>, id: ExecutionId, choice: StepChoice) -> Result<Option<String>, EngineError> {
     let mut next = Arc::unwrap_or_clone(view.execution(id)?);
     if let Some(message) = next.message()?
         && let Some(version) = message.version
@@ -40,7 +41,7 @@ fn judge(view: &mut View<'_>, id: ExecutionId, keeps: bool, has_chosen: bool) ->
         let mailbox = open(view, &message.address);
         // A message ahead of it may still change the state.
         let has_changed = mailbox.version(view) != version || mailbox.front() != Some(id);
-        if has_changed && !has_chosen && next.journal()?.is_some_and(|journal| journal.has_steps) {
+        if has_changed && choice == StepChoice::Unchosen && next.journal()?.is_some_and(|journal| journal.has_steps) {
             return Ok(Some(format!(
                 "the steps of {id} rest on an earlier state of {}; replay with --keep-steps, or with --from to repeat them",
                 message.address
@@ -48,7 +49,7 @@ fn judge(view: &mut View<'_>, id: ExecutionId, keeps: bool, has_chosen: bool) ->
         }
         next.set_extension(&Message { version: None, ..message })?;
     }
-    if keeps {
+    if choice == StepChoice::Keep {
         next.set_extension(&KeepsSteps)?;
     } else {
         next.remove_extension::<KeepsSteps>();
@@ -57,14 +58,13 @@ fn judge(view: &mut View<'_>, id: ExecutionId, keeps: bool, has_chosen: bool) ->
     Ok(None)
 }
 
-/// Refuses an operator's replay that needs a choice. `has_chosen` is true if it keeps or forgets steps on purpose.
+/// Refuses an operator's replay that needs a choice.
 pub(in crate::command) fn after_replay(
     view: &mut View<'_>,
     id: ExecutionId,
-    keeps: bool,
-    has_chosen: bool,
+    choice: StepChoice,
 ) -> Result<(), EngineError> {
-    judge(view, id, keeps, has_chosen)?.map_or(Ok(()), |objection| Err(EngineError::invalid_input(objection)))
+    judge(view, id, choice)?.map_or(Ok(()), |objection| Err(EngineError::invalid_input(objection)))
 }
 
 /// Ends a child again whose replay needs a choice that its parent's replay has not made.
@@ -72,7 +72,7 @@ pub(in crate::command) fn after_adoption(
     view: &mut View<'_>,
     context: &Context,
     id: ExecutionId,
-    keeps: bool,
+    choice: StepChoice,
 ) -> Result<(), Rejection> {
-    judge(view, id, keeps, keeps)?.map_or(Ok(()), |objection| fail_unrun(view, context, id, STATE_CHANGED, objection))
+    judge(view, id, choice)?.map_or(Ok(()), |objection| fail_unrun(view, context, id, STATE_CHANGED, objection))
 }

@@ -1,6 +1,7 @@
 //! Runs an earlier child or undo again under a new spawn, so that it keeps its finished steps and its keys.
 
 use super::ledger::Ledger;
+use crate::command::replay_choice::{Selection, StepChoice};
 use crate::command::{CreateExecution, ReplayExecution, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::envelope;
@@ -109,6 +110,8 @@ pub(super) fn resume(
     keeps_steps: bool,
 ) -> Result<(), Rejection> {
     let requested_by = Some(format!("its parent {parent}"));
-    ReplayExecution { execution_id: child.id, requested_by, reason: None }.reopen(view, context, child, false)?;
-    mailbox::after_adoption(view, context, child.id, keeps_steps)
+    let replay = ReplayExecution { execution_id: child.id, requested_by, reason: None };
+    replay.reopen(view, context, child, Selection::Included)?;
+    let choice = if keeps_steps { StepChoice::Keep } else { StepChoice::Unchosen };
+    mailbox::after_adoption(view, context, child.id, choice)
 }

@@ -10,6 +10,7 @@
 
 use super::ledger::{self, Ledger};
 use super::{adopt, follow, spawn};
+use crate::command::replay_choice::Selection;
 use crate::command::{CreateExecution, ReplayExecution, mailbox, posts};
 use crate::decision::{Context, Rejection};
 use crate::envelope;
@@ -222,10 +223,10 @@ pub(in crate::command) fn replay(
     let undo = view.execution(execution_id)?;
     let is_wanted = tie.is_some() || undo.parent()?.as_ref() == Some(asked);
     if is_wanted && undo.is_lost() && undo.is_settled()? && undo.flow_id.is_none() {
-        let Replay { requested_by, reason, from, keeps_steps } = replay.clone();
-        ReplayExecution { execution_id, requested_by, reason }.reopen(view, context, &undo, true)?;
+        let Replay { requested_by, reason, from, .. } = replay.clone();
+        ReplayExecution { execution_id, requested_by, reason }.reopen(view, context, &undo, Selection::Named)?;
         from.map_or(Ok(()), |from| ledger::forget_from(view, execution_id, from, context.now))?;
-        mailbox::after_replay(view, execution_id, keeps_steps, keeps_steps || from.is_some())?;
+        mailbox::after_replay(view, execution_id, replay.choice())?;
     }
     Ok(tie.map_or(Ok(()), |tie| tie.apply(view, execution_id))?)
 }

@@ -2,6 +2,7 @@
 
 use super::ledger::{self, Ledger};
 use super::{linger, succession};
+use crate::command::replay_choice::Selection;
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::format::Format;
@@ -19,7 +20,7 @@ pub(in crate::command) fn before_replay(
     view: &mut View<'_>,
     context: &Context,
     execution: &Execution,
-    is_named: bool,
+    selection: Selection,
 ) -> Result<(), EngineError> {
     if view.format() < Format::FIVE {
         return execution.check_replay();
@@ -34,7 +35,8 @@ pub(in crate::command) fn before_replay(
             (parent.map(|parent| (link, parent)), !is_settled)
         }
     };
-    if is_named && !is_awaited { execution.check_unwound() } else { execution.check_replay() }?;
+    let runs_alone = selection == Selection::Named && !is_awaited;
+    if runs_alone { execution.check_unwound() } else { execution.check_replay() }?;
     let mut next = execution.clone();
     linger::end(view, &mut next)?;
     view.put_execution(Arc::new(next.clone()));

@@ -8,6 +8,7 @@
 
 use crate::api::Api;
 use crate::error::Refusal;
+use crate::executions::policies::Policies;
 use crate::ids;
 use crate::trace::Traced;
 use leasehold_contract::{CreateExecution, FlowEdgeSpec, FlowNodeSpec, FlowSpec, SubmitFlowOutcome};
@@ -37,6 +38,7 @@ pub(super) async fn submit(
     let ends = |edge: &EdgeRequest| (edge.upstream.clone(), edge.downstream.clone());
     let mut declared: HashSet<(String, String)> = edges.iter().map(ends).collect();
     let mut pairs = edges;
+    let mut policies = Policies::default();
     for (index, member) in members.into_iter().enumerate() {
         let after = member.after.iter().map(|upstream| EdgeRequest {
             edge_id: None,
@@ -46,7 +48,8 @@ pub(super) async fn submit(
         });
         pairs.extend(after.filter(|edge| declared.insert(ends(edge))));
         nodes.push(
-            node(member, flow_id, partition, &namespace).map_err(|refusal| refusal.at(&format!("members[{index}]")))?,
+            node(member, flow_id, partition, &namespace, &mut policies)
+                .map_err(|refusal| refusal.at(&format!("members[{index}]")))?,
         );
     }
     let edges = pairs.into_iter().enumerate().map(|(index, edge)| {
@@ -90,9 +93,10 @@ fn node(
     flow_id: FlowId,
     partition: u16,
     namespace: &Namespace,
+    policies: &mut Policies,
 ) -> Result<FlowNodeSpec, Refusal> {
     let given = ids::parse_optional("execution_id", member.execution_id.as_deref())?;
-    let policy_json = member.policy.as_deref().map(crate::executions::create_execution::policy_json).transpose()?;
+    let policy_json = member.policy.map(|given| policies.check(given)).transpose()?;
     let payload =
         member.payload.or_base64(member.input_payload, member.payload_encoding, ["payload", "input_payload"])?;
     let policy = match (member.run, member.join) {

@@ -1,0 +1,15 @@
+//! Lets a person's vote count once.
+
+use super::denial;
+use crate::error::EngineError;
+use crate::mailbox::digest;
+
+/// Returns the idempotency key that marks a vote as one person's own. The partition counts such a person once.
+pub fn personal_key(name: &str) -> String {
+    format!("leasehold.person:{}", digest(&[name.as_bytes()]))
+}
+
+/// Returns the refusal of a person's second vote.
+pub fn voted_already(name: &str) -> EngineError {
+    denial("vote_refused", format!("{name} has voted already, and counts once"))
+}
