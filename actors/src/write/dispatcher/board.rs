@@ -311,13 +311,13 @@ impl Board {
         let (spec, head) = (&worker.spec, self.heads.head(turn)?);
         let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(elsewhere).max(band(turn.rank));
         let most = worker.credits.min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
-        let portions = if head.ranks.is_empty() {
+        let portions = if head.interleaves() {
+            self.heads.take_lowest(turn, &spec.capabilities, most)
+        } else {
             let count = most.min(u32::try_from(head.count_until(floor)).unwrap_or(u32::MAX)).max(1);
             let portion = Portion { partition: turn.partition, rank: turn.rank, count, has_limit: head.has_limit };
             self.heads.took(turn.partition, &turn.group, Some(count as usize));
             vec![portion]
-        } else {
-            self.heads.take_lowest(turn, &spec.capabilities, most)
         };
         let claim = |portion: &Portion| Match {
             partition: portion.partition,

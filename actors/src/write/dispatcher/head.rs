@@ -18,10 +18,10 @@ pub struct Head {
     pub(crate) unread: Option<i64>,
     /// True if an execution may have a budget or a quota.
     pub(crate) has_limit: bool,
-    /// In a fair lane, the first ranks in ascending order. A claim ends where another partition has a lower one.
-    pub(crate) ranks: Vec<i64>,
-    /// In a plain lane, the rest of the burst and the rank behind it.
-    pub(crate) burst: Option<(usize, i64)>,
+    /// True in a fair lane, where a claim ends as soon as another partition has a lower rank.
+    pub(crate) is_fair: bool,
+    /// The first executions as ascending runs, each a rank and a count. The head's rank rises when a run ends.
+    pub(crate) runs: Vec<(i64, usize)>,
 }
 
 impl Head {
@@ -33,33 +33,36 @@ impl Head {
         }
     }
 
-    /// Adds ascending ranks to those that it names.
+    /// Adds a run for each of the ascending ranks of a fair lane.
     pub(crate) fn name(&mut self, ranks: impl Iterator<Item = i64>) {
-        self.ranks.extend(ranks.take(RANKS_MAX));
-        self.ranks.sort_unstable();
-        self.ranks.truncate(RANKS_MAX);
+        self.is_fair = true;
+        self.runs.extend(ranks.take(RANKS_MAX).map(|rank| (rank, 1)));
+        self.runs.sort_unstable();
+        self.runs.truncate(RANKS_MAX);
     }
 
-    /// Notes where its burst ends among ascending ranks.
+    /// Splits the ascending ranks of a plain lane into two runs, the burst and the rest.
     pub(crate) fn end_burst(&mut self, mut ranks: impl Iterator<Item = i64>) {
-        self.burst = self.burst.or_else(|| Some((BURST, ranks.nth(BURST)?)));
+        if self.runs.is_empty()
+            && let Some((first, behind)) = ranks.next().zip(ranks.nth(BURST - 1))
+        {
+            self.runs = vec![(first, BURST), (behind, usize::MAX)];
+        }
     }
 
     /// Subtracts the first executions.
-    pub(crate) fn take(&mut self, mut count: usize) {
-        let next = self.ranks.get(count).or(self.ranks.last()).copied();
-        self.burst = self.burst.map(|(left, rank)| (left.saturating_sub(count), rank));
-        let behind_burst = self.burst.take_if(|(left, _)| *left == 0).map(|(_, rank)| rank);
-        self.ranks.drain(..count.min(self.ranks.len()));
-        self.levels.retain_mut(|(_, left)| {
-            let taken = count.min(*left);
-            (count, *left) = (count - taken, *left - taken);
-            *left > 0
-        });
-        let next = next.or_else(|| behind_burst.filter(|rank| self.rank().map(band) == Some(band(*rank))));
-        if let Some(((best, _), next)) = self.levels.first_mut().zip(next) {
+    pub(crate) fn take(&mut self, count: usize) {
+        subtract(&mut self.levels, count);
+        let Some(ended) = subtract(&mut self.runs, count) else { return };
+        let next = self.runs.first().map_or(ended, |(rank, _)| *rank);
+        if let Some((best, _)) = self.levels.first_mut().filter(|(best, _)| band(*best) == band(next)) {
             *best = next.max(*best);
         }
+    }
+
+    /// Returns true if a claim must compare its executions one by one with those of other partitions.
+    pub(crate) const fn interleaves(&self) -> bool {
+        self.is_fair && !self.runs.is_empty()
     }
 
     /// Returns the best rank.
@@ -84,5 +87,51 @@ impl Head {
     #[cfg(test)]
     pub(super) fn of(rank: i64, count: usize) -> Self {
         Self { levels: vec![(rank, count)], ..Self::default() }
+    }
+}
+
+/// Subtracts executions from the front of a list. Returns the rank of the last entry that it removes.
+fn subtract(list: &mut Vec<(i64, usize)>, mut count: usize) -> Option<i64> {
+    let mut ended = 0;
+    for (_, left) in list.iter_mut() {
+        if *left > count {
+            *left -= count;
+            break;
+        }
+        count -= *left;
+        ended += 1;
+    }
+    list.drain(..ended).next_back().map(|(rank, _)| rank)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_core::record::RANK_PER_PRIORITY;
+
+    fn rank_after(head: &mut Head, count: usize) -> Option<i64> {
+        head.take(count);
+        head.rank()
+    }
+
+    #[test]
+    fn a_fair_head_rises_with_each_named_rank() {
+        let mut head = Head::of(1, 6);
+        head.name([1, 4, 9].into_iter());
+        head.name([1, 7].into_iter());
+        assert!(head.interleaves());
+        assert_eq!([1, 1, 3].map(|count| rank_after(&mut head, count)), [1, 4, 9].map(Some));
+        assert!(!head.interleaves());
+        assert_eq!(rank_after(&mut head, 1), None);
+    }
+
+    #[test]
+    fn a_plain_head_rises_once_and_only_within_its_priority() {
+        for (first, behind) in [(1, 33), (1 + RANK_PER_PRIORITY, 1)] {
+            let mut head = Head::of(1, 100);
+            head.end_burst(first..first + 100);
+            assert!(!head.interleaves());
+            assert_eq!([31, 1, 40].map(|count| rank_after(&mut head, count)), [1, behind, behind].map(Some));
+        }
     }
 }
