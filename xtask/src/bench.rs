@@ -7,10 +7,11 @@ use crate::proofs;
 use crate::workspace::{Workspace, execute, profile};
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 28] = [
+const NAMES: [&str; 29] = [
     "throughput",
     "latency",
     "remote",
+    "policies",
     "idle",
     "timers",
     "history",

@@ -25,6 +25,7 @@ mod latency;
 mod machine;
 mod options;
 mod peers;
+mod policies;
 mod reads;
 mod remote;
 mod retention;
@@ -92,6 +93,7 @@ async fn run(options: Options) -> BenchResult<()> {
     match &options.command {
         Command::Throughput(args) => throughput::run(args).await,
         Command::Remote(args) => remote::run(args).await,
+        Command::Policies(args) => policies::run(args).await,
         Command::Peers(args) => Box::pin(peers::run(args)).await,
         Command::Latency(args) => latency::run(args).await,
         Command::Lanes(args) => lanes::run(args).await,

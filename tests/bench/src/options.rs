@@ -19,6 +19,8 @@ pub(super) enum Command {
     Throughput(Throughput),
     /// Drain with a worker over HTTP, beside a fleet in the node.
     Remote(Remote),
+    /// Bulk submit over HTTP with retries and a timeout, beside one without a policy.
+    Policies(Policies),
     /// Leasehold beside graphile_worker, pg-boss, DBOS, BullMQ and Restate, which it installs.
     Peers(super::peers::Args),
     /// Submit to handler start to result on an idle node.
@@ -164,6 +166,18 @@ pub(super) struct Remote {
     #[arg(long, default_value_t = 0)]
     pub(super) prefetch: u32,
     /// Alternating rounds of the two workers.
+    #[arg(long, default_value_t = 5)]
+    pub(super) rounds: usize,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Policies {
+    #[command(flatten)]
+    pub(super) common: Common,
+    /// Executions of either side in a round, rounded up to whole calls.
+    #[arg(long, default_value = "20000")]
+    pub(super) executions: std::num::NonZeroUsize,
+    /// Alternating rounds of the two sides.
     #[arg(long, default_value_t = 5)]
     pub(super) rounds: usize,
 }
