@@ -148,7 +148,7 @@ impl ReplayExecution {
         match choice {
             StepChoice::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,
             StepChoice::Unchosen if !execution.is_lost() => {
-                steps::forget_from(view, self.execution_id, 1, context.now)?
+                steps::forget_from(view, self.execution_id, 1, context.now)?;
             }
             StepChoice::Unchosen | StepChoice::Keep => {}
         }
