@@ -8,12 +8,14 @@ use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::prelude::*;
 use leasehold_contract::{
     CreateExecution, CreateQuotaPolicy, DescribeSupervision, EngineResult, Events, Executions, Leases, ListFindings,
-    Quotas, Stats, Subscribe, Supervised, Work,
+    Quotas, Retention, SetRetention, Stats, Subscribe, Supervised, Work,
 };
 use leasehold_core::command::Defer;
+use leasehold_core::command::limits::{ApplyEffects, TakeSlots};
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Timer;
+use leasehold_core::record::limits::{Effect, Gate, LimitId};
 use leasehold_memory::{CallFault, MemoryBackend, MemoryStore};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -91,6 +93,12 @@ impl<'a> Callers<'a> {
                 CreateExecution { policy_json, delay_until: (number < 3).then_some(soon), ..node.create_args(id) };
             self.insist(async || node.engine.create_execution(args.clone()).await).await;
         }
+        // Only the upkeep of the quota frees this slot, whose claim never comes.
+        let home = LimitId::Quota(QUOTA).home(&node.options.partitions);
+        let take = TakeSlots { home, id: QUOTA, asks: vec![(ids[7], Gate::default())], ranks: None, key: None };
+        self.insist(async || node.engine.router().submit(take.clone()).await).await;
+        let doubt = ApplyEffects { home, effects: vec![Effect::Doubt(QUOTA, ids[7])] };
+        self.insist(async || node.engine.router().submit(doubt.clone()).await).await;
         let timer = Defer::new(FLOWS).set(Timer::new(soon, b"label", label(ids[0], "fired")));
         self.insist(async || node.engine.router().submit(timer.clone()).await).await;
         ids[0]
@@ -115,7 +123,7 @@ impl<'a> Callers<'a> {
 
     async fn submit_reload_and_drain(&mut self) {
         let labelled = self.submit().await;
-        for handle in self.node.engine.router().routes().get(FLOWS).iter() {
+        if let Some(handle) = self.node.engine.router().routes().get(FLOWS) {
             handle.send(PartitionMsg::Reload).unwrap();
         }
         self.drain(labelled).await;
@@ -149,6 +157,9 @@ async fn whichever_call_of_the_store_panics_all_work_ends_and_the_failure_is_sho
             node.plan.panic_after(calls);
             let mut callers = Callers::of(&node);
             callers.submit_reload_and_drain().await;
+            // This wakes the duty of retention.
+            let retention = SetRetention { max_age_ms: Some(3_600_000), ..SetRetention::default() };
+            callers.insist(async || node.engine.set_retention(retention.clone()).await).await;
             node.pass(5).await;
             let failed = node.failed_by("an injected panic").await;
             let has_panicked = node.plan.injected().contains_key("store_panic");

@@ -8,6 +8,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::FlowKey;
 use leasehold_core::record::{BlobKey, BlobKind, Execution, KeptKind, Record, WaitKey};
 use leasehold_core::retention::{Horizon, Reminded, Reminder};
+use leasehold_core::state::TerminalOutcome;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -31,7 +32,9 @@ const UNDER_EXECUTIONS: [KeptKind; 11] = {
 
 /// Returns true for a message that has failed for good. The reminder of a poison outlasts its skip or its replay.
 fn may_have_poisoned(execution: &Execution) -> bool {
-    execution.is_message() && (execution.is_lost() && !execution.is_rejected() || execution.replay_count > 0)
+    let has_failed =
+        matches!(execution.vector().terminal_outcome(), TerminalOutcome::Failed | TerminalOutcome::Expired);
+    execution.is_message() && (has_failed && !execution.is_rejected() || execution.replay_count > 0)
 }
 
 /// Checks a partition, and takes the events of rightly removed executions out of `contents`.

@@ -28,7 +28,7 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         Ok(Reply::DescribeCluster(all)) => format!("{} {} {}", all.store == tag.as_str(), all.format, all.partitions),
         // The running tasks depend on the store.
         Ok(Reply::DescribeSupervision(tree)) => {
-            format!("{:?}", Vec::from_iter(tree.items.iter().map(|row| (&row.kind, row.restarts))))
+            format!("{:?}", tree.items.iter().map(|row| (&row.kind, row.restarts)).collect::<Vec<_>>())
         }
         Ok(Reply::CreateApiKey(new) | Reply::RotateApiKey(new)) => {
             format!("{} {:?} {:?}", api_key(&new.key), new.private_lanes, new.warnings)

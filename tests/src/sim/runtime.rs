@@ -34,7 +34,6 @@ pub fn run(patience: Duration, acts: impl Future<Output = ()>) -> Result<(), &'s
 }
 
 /// Returns once two looks have found the same paused time.
-#[expect(clippy::disallowed_methods, reason = "paused tokio time counts the barriers")]
 async fn standstill(look: &Notify) {
     loop {
         let before = tokio::time::Instant::now();

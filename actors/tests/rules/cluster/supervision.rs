@@ -70,7 +70,7 @@ async fn whichever_call_of_a_receiver_panics_the_cluster_serves_again() {
         callers.drain(labelled).await;
         plan.calm();
         cluster.nodes[0].pass(2 * LEASE_MS / 1000).await;
-        assert_eq!(cluster.served(), [0, 3], "call {calls}");
+        assert_eq!(cluster.served(), [0, 4], "call {calls}");
         let failed = cluster.nodes[0].failed_by("an injected panic").await;
         let has_panicked = plan.injected().contains_key("store_panic");
         assert_eq!(has_panicked, !failed.is_empty(), "call {calls}");
