@@ -3,6 +3,7 @@
 use crate::address::is_on_this_machine;
 use leasehold_client::wire::Envelope;
 use leasehold_client::{Cause, StatusCode};
+use leasehold_contract::RefusalCause;
 use serde_json::{Value, json};
 use thiserror::Error;
 
@@ -30,6 +31,11 @@ impl Refusal {
     /// Returns the fields of the envelope. Another program's answer has none.
     pub(crate) fn fields(&self) -> Envelope {
         Envelope::read(self.envelope.to_string().as_bytes()).unwrap_or_default()
+    }
+
+    /// Returns the refused field, if the refusal has this cause.
+    pub(crate) fn field_with(&self, cause: RefusalCause) -> Option<String> {
+        self.fields().fault().filter(|fault| fault.cause == cause.as_str()).map(|fault| fault.field)
     }
 
     /// The refusal for people.
@@ -140,7 +146,9 @@ impl ClientError {
     pub(crate) fn of_cause(url: &str, cause: Cause<'_>) -> Self {
         match cause {
             Cause::Unanswered(error) => Self::of_transport(url, error.clone()),
-            Cause::Refused(status, envelope) => Self::Refused(Box::new(Refusal { status, envelope: json!(envelope) })),
+            Cause::Refused(status, envelope) => {
+                Self::Refused(Box::new(Refusal { status, envelope: json!(envelope.map(Envelope::with_fault)) }))
+            }
         }
     }
 }

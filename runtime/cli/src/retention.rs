@@ -3,9 +3,10 @@
 use crate::error::CliError;
 use crate::fields::typed;
 use crate::output;
+use crate::refusal::Refusal;
 use crate::server::Server;
 use clap::{Arg, ArgAction};
-use leasehold_contract::{Retention, RetentionPreview, SetRetentionRule};
+use leasehold_contract::{RefusalCause, Retention, RetentionPreview, SetRetentionRule};
 use serde_json::Value;
 use std::io::{IsTerminal, stderr, stdin};
 
@@ -19,6 +20,11 @@ pub(crate) fn yes() -> Arg {
     Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Set the rule without asking at a terminal")
 }
 
+/// Returns true if an older server has no dry run, or a record is damaged. Neither must bar a rule.
+fn is_uncountable(refusal: &Refusal) -> bool {
+    refusal.field_with(RefusalCause::UnknownField).as_deref() == Some("dry_run") || refusal.code() == "corruption"
+}
+
 /// Fails if a person declines the rule. A script is never asked.
 pub(crate) async fn confirm(server: &Server, fields: &Value) -> Result<(), CliError> {
     if !(stdin().is_terminal() && stderr().is_terminal()) {
@@ -30,10 +36,7 @@ pub(crate) async fn confirm(server: &Server, fields: &Value) -> Result<(), CliEr
     }
     let loss = match server.ask(server.engine.set_retention_rule(rule.clone())).await {
         Ok(settings) => settings.would_remove.and_then(loss),
-        // An older server has no dry run, and a damaged record must not bar a rule.
-        Err(error) if error.to_string().contains("dry_run") || error.to_string().contains("corruption") => {
-            Some(format!("This cannot be counted: {error}."))
-        }
+        Err(error) if error.refusal().is_some_and(is_uncountable) => Some(format!("This cannot be counted: {error}.")),
         Err(error) => return Err(error),
     };
     let age = rule.max_age_ms.map(|ms| format!("The rule keeps {}. ", in_words(ms))).unwrap_or_default();

@@ -98,7 +98,7 @@ pub use leasehold_core::command::{
     RescheduleExecution, Rescheduled, ResumeExecution, Resumed, RevokeLease, RevokeOutcome, SetExecutionTag,
     SignalOutcome, TagSet, UnblockExecution, Unblocked,
 };
-pub use leasehold_core::error::EngineError;
+pub use leasehold_core::error::{EngineError, RefusalCause};
 pub use leasehold_core::handle::Handle;
 pub use leasehold_core::token::SecretHex;
 

@@ -1,6 +1,5 @@
 //! Reads what the SDKs' codec leaves readable. The engine holds no key, and opens no envelope.
 
-use crate::record::Execution;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -8,7 +7,9 @@ use std::collections::BTreeMap;
 /// Begins every envelope.
 pub const MARK: &[u8] = br#"{"$leasehold":{"#;
 
-/// Begins the progress message of a worker whose codec cannot read or store a value. The next claim removes it.
+/// Begins the progress message of a worker whose codec cannot read or store a value. By itself it ends that wait.
+///
+/// Released SDKs write it. It also carries the `cause` of a request through the released signature of `progress`.
 pub const WAITS: &str = "it waits for its worker's codec: ";
 
 /// The most digests of one payload that count, since each may cost a comparison.
@@ -57,7 +58,7 @@ pub fn readable(reason: &str) -> &str {
     if parse(reason.as_bytes()).is_some_and(|(codec, _)| codec != "plain") { "(encrypted reason)" } else { reason }
 }
 
-/// Returns the message with which the worker of the last lease has reported a fault of its codec.
-pub(crate) fn fault(execution: &Execution) -> Option<&str> {
-    execution.progress.message.as_deref().filter(|message| message.starts_with(WAITS))
+/// Returns a progress message as 0.3.0 reads it, where an empty one ends the wait for a codec.
+pub fn for_older_node(message: String) -> String {
+    if message == WAITS { String::new() } else { message }
 }

@@ -360,7 +360,7 @@ impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let Told { status, ref envelope, from_store } = *self.0;
         // A cached 404 would hide a token or a result that exists a moment later.
-        let mut response = (status, [(CACHE_CONTROL, "no-store")], Json(envelope)).into_response();
+        let mut response = (status, [(CACHE_CONTROL, "no-store")], Json(envelope.with_fault())).into_response();
         if let Some(ms) = envelope.retry_after_ms {
             // The header counts in whole seconds, and 0 would mean at once.
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(ms.div_ceil(1000).max(1)));

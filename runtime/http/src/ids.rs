@@ -3,6 +3,7 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::error::RefusalCause;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, Namespace, SignalId};
 use leasehold_core::mailbox::MailboxPolicy;
 use leasehold_core::partition::PartitionFamily;
@@ -111,7 +112,7 @@ impl Api {
         if partition < count {
             return Ok(());
         }
-        Err(Refusal::invalid_input(format!("{field}: partition {partition}, below {count}")))
+        Err(RefusalCause::UnknownPartition.error(&[&field, &partition, &count]).into())
     }
 
     /// The lease id a claim names, or a new one.

@@ -5,11 +5,11 @@ use crate::flow_reads::EdgeView;
 use crate::values::Named;
 use leasehold_contract::EngineError;
 use leasehold_core::error::{
-    BackendErrorKind, BugKind, ConflictKind, ContentionKind, Entity, NotActive, StateKind, ValidationKind,
+    BackendErrorKind, BugKind, ConflictKind, ContentionKind, Entity, NotActive, RefusalCause, StateKind, ValidationKind,
 };
 use leasehold_core::record::flow::Edge;
 use leasehold_core::wire::intern;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
 
 /// A refusal. Programs read `code`, and show `message`.
@@ -50,6 +50,17 @@ pub struct Envelope {
     /// The values that the message names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub facts: Option<Facts>,
+}
+
+/// The exact cause of a refused argument.
+// `Envelope` is released and gains no field, so the server writes this beside its members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Fault {
+    /// A stable word, such as `unknown_field`. Later versions may add causes.
+    pub cause: String,
+    /// The name of the refused field.
+    pub field: String,
 }
 
 /// Details with which a caller distinguishes a repeat of its own call from another caller's.
@@ -143,6 +154,30 @@ impl Envelope {
             .fold(root, |source, context| EngineError::Contextual { source: Box::new(source), context })
     }
 
+    /// Returns the member `fault`. It also finds that of an older server, which sends none and may send no code.
+    pub fn fault(&self) -> Option<Fault> {
+        let is_input = matches!(self.code.as_deref(), None | Some("invalid_input" | "invalid_policy_json"));
+        let reading = is_input.then(|| RefusalCause::read(self.text()))??;
+        Some(Fault { cause: reading.cause.as_str().to_owned(), field: reading.field.to_owned() })
+    }
+
+    /// Returns it as the server sends it, with its [`Self::fault`].
+    #[doc(hidden)]
+    pub fn with_fault(&self) -> impl Serialize {
+        #[derive(Serialize)]
+        struct Sent<'a> {
+            #[serde(flatten)]
+            envelope: &'a Envelope,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            fault: Option<Fault>,
+        }
+        Sent { envelope: self, fault: self.fault() }
+    }
+
+    fn serialize_with_fault<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.with_fault().serialize(serializer)
+    }
+
     fn text(&self) -> &str {
         self.message.as_deref().unwrap_or(&self.error)
     }
@@ -215,14 +250,20 @@ impl Envelope {
         })
     }
 
+    fn lacks_route(&self) -> bool {
+        match self.code.as_deref() {
+            Some(code) => matches!(code, "route_not_found" | "method_not_allowed"),
+            // A server of 0.1.0 sends no code here.
+            None => self.error.starts_with("no route") || self.error.starts_with("method not allowed"),
+        }
+    }
+
     fn of_status(&self, status: u16, op: &'static str) -> EngineError {
         let transport =
             |kind| EngineError::Transport { backend: "http", kind, message: format!("{status} {}", self.text()) };
         match status {
             401 | 403 => EngineError::validation(ValidationKind::Unauthorized, self.text()),
-            404 | 405 if self.error.starts_with("no route") || self.error.starts_with("method not allowed") => {
-                EngineError::Unavailable { op }
-            }
+            404 | 405 if self.lacks_route() => EngineError::Unavailable { op },
             408 => transport(BackendErrorKind::Timeout),
             413 => EngineError::validation(ValidationKind::PayloadTooLarge, self.text()),
             429 => EngineError::ResourceExhausted { pool: "server", max: 0, retry_after_ms: self.retry_after_ms },
@@ -238,7 +279,7 @@ pub struct ItemError {
     /// The status that it would have had by itself.
     pub status: u16,
     /// The refusal.
-    #[serde(flatten)]
+    #[serde(flatten, serialize_with = "Envelope::serialize_with_fault")]
     pub envelope: Envelope,
 }
 

@@ -246,6 +246,14 @@ pub struct ProgressRequest {
     pub percent: Option<i64>,
     /// A text for people.
     pub message: Option<String>,
+    /// With `codec_failing`, the message is a report for `explain`, and the handler's own stays. An empty one ends it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+}
+
+impl ProgressRequest {
+    /// The `cause` of a worker that waits for its codec.
+    pub const CODEC_FAILING: &str = "codec_failing";
 }
 
 tagged!(ProgressAnswer: ProgressUpdated(ProgressUpdated));

@@ -8,7 +8,7 @@ mod requests;
 mod values;
 
 use crate::actors::AddressQuery;
-use crate::error::Envelope;
+use crate::error::{Envelope, Fault};
 use leasehold_operations::Operation;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
@@ -125,11 +125,14 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
         paths[endpoint.path][endpoint.method.to_lowercase()] = operation(endpoint, &mut used);
     }
     let refusal = json!({"description": "A refusal.", "content": content(Shape::of::<Envelope>(), &mut used)});
+    let fault = Shape::of::<Fault>().0(&mut used);
+    used.push(fault);
     for (name, schema) in used {
         if schemas.insert(name.clone(), json!(schema)).is_some_and(|other| other != schemas[&name]) {
             return Err(format!("two types have the name {name}"));
         }
     }
+    schemas["Envelope"]["properties"]["fault"] = reference("Fault");
     for (endpoint, body) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.body?))) {
         requests::complete_body(&mut schemas, &body.0(&mut Vec::new()).0, endpoint);
     }

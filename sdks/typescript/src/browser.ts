@@ -80,8 +80,9 @@ function source({ url, token, signal }: WatchOptions, pathOf: (token: Token) => 
     try {
       const reply = await send({ url: address + query, method: "GET", headers, timeoutMs: SILENCE_MS, signal });
       if (reply.status === 200) return reply;
-      const { code, message, error } = JSON.parse(new TextDecoder().decode(await reply.bytes())) as Wire["Envelope"];
-      refusal = new Refused(message ?? error, code, reply.status);
+      const body = new TextDecoder().decode(await reply.bytes());
+      const { code, message, error, fault } = JSON.parse(body) as Wire["Envelope"];
+      refusal = new Refused(message ?? error, code, reply.status, undefined, undefined, fault);
     } catch (cause) {
       // A proxy's own page allows no foreign origin, so a page cannot tell it from a broken network.
       throw new Unreachable(`No answer from ${url} (${messageOf(cause)}); check the server and its proxy.`, { cause });

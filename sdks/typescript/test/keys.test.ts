@@ -85,7 +85,7 @@ test.for([1, 3])("an older server gets %i submits without a token, and no repeat
     const body = (init!.body as string).replaceAll("submit_token", "submit_token_unknown");
     const answer = await fetch(input, { ...init, body });
     if (isLosing && body.includes("replace")) throw new TypeError(`answer ${++lost} is lost`);
-    return answer;
+    return new Response((await answer.text()).replaceAll("submit_token_unknown", "submit_token"), answer);
   };
   const client = new Client({ url: e.url, fetch: older });
   const submit = () => Array.from({ length: count }, (_, n) => client.submit("save", n, { replacing: "doc" }));

@@ -7,6 +7,7 @@ use leasehold_contract::{
     BULK_MAX, ChildRequest, CreateExecution, CreateFlowOutcome, CreateOutcome, EngineError, EngineResult,
     ExecutionInfo, FlowSpec, MailboxAddress, ReadExecutionPolicy, StepsWritten, SubmitFlowOutcome, WriteSteps,
 };
+use leasehold_core::error::RefusalCause;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_operations::Scope;
 use std::fmt::Display;
@@ -133,8 +134,8 @@ impl Checked {
         }
         let answer = self.engine().submit_flow(spec).await;
         // The engine finds a member's id in use. Reading each before would cost as much as the flow.
-        if let Err(EngineError::Validation { detail, .. }) = &answer
-            && let Some(id) = detail.strip_prefix("execution_id: ").and_then(|rest| rest.strip_suffix(" is taken"))
+        if let Err(error) = &answer
+            && let Some(id) = error.refused_value(RefusalCause::IdTaken)
             && let Ok(id) = id.parse()
             && self.sees(id, false).await? == Some(false)
         {

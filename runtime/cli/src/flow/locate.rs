@@ -3,6 +3,7 @@
 use super::file::FlowFile;
 use super::object::{Object, items};
 use crate::refusal::Refusal;
+use leasehold_core::error::RefusalCause;
 use leasehold_input::{nearest, shown};
 
 /// A dependency, with the part of the file that declares it.
@@ -20,7 +21,7 @@ pub(super) fn reword(file: &FlowFile<'_>, refusal: &Refusal) -> Option<String> {
         "cycle_detected" | "self_referencing_edge" => cycle(&dependencies(file))?,
         _ if !is_input => return None,
         // The server numbers these among dependencies that the file does not list as `edges`.
-        _ if message.contains("there is no node") => unknown_member(file)?,
+        _ if refusal.field_with(RefusalCause::UnknownMember).is_some() => unknown_member(file)?,
         _ => by_path(file, detail(refusal, message)),
     };
     Some(format!("{}: {cause}", file.place(part)))

@@ -6,6 +6,7 @@ use leasehold_contract::{
     Executions, ExpireExecution, ExpireOutcome, Handle, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayAnswer,
     ReplayExecution, Replayed, SetExecutionTag, TagSet,
 };
+use leasehold_core::envelope::{WAITS, for_older_node};
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
 use leasehold_wire::{
@@ -67,9 +68,23 @@ impl Executions for HttpEngine {
         message: Option<String>,
     ) -> EngineResult<ProgressUpdated> {
         let (id, handle) = held(handle)?;
-        let request =
-            ProgressRequest { handle, percent: percent.map(Into::into), message, ..ProgressRequest::default() };
-        self.call::<ProgressAnswer>(call!(progress, id).json(&request)).await.map(Into::into)
+        let send = |cause: Option<&str>, message| {
+            let request = ProgressRequest {
+                handle: handle.clone(),
+                percent: percent.map(Into::into),
+                message,
+                cause: cause.map(str::to_owned),
+                ..ProgressRequest::default()
+            };
+            self.call::<ProgressAnswer>(call!(progress, id).json(&request))
+        };
+        if let Some(report) = message.as_deref().and_then(|message| message.strip_prefix(WAITS)) {
+            match send(Some(ProgressRequest::CODEC_FAILING), Some(report.to_owned())).await {
+                Err(error) if error.is_unknown_field("cause") => {}
+                answer => return answer.map(Into::into),
+            }
+        }
+        send(None, message.map(for_older_node)).await.map(Into::into)
     }
 
     async fn expire_execution(&self, args: ExpireExecution) -> EngineResult<ExpireOutcome> {

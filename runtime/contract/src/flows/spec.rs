@@ -6,7 +6,7 @@
 
 use leasehold_core::command::{CreateExecution, KIND_BYTES_MAX};
 use leasehold_core::envelope;
-use leasehold_core::error::EngineError;
+use leasehold_core::error::{EngineError, RefusalCause};
 use leasehold_core::flow::{EdgeGroupPolicy, PolicySpec, Shape, ShapeEdge, check_edges, check_nodes, results};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
 use leasehold_core::partition::fnv1a64;
@@ -206,7 +206,7 @@ impl FlowSpec {
         let mut edges = Vec::with_capacity(self.edges.len());
         for (index, edge) in self.edges.iter().enumerate() {
             let number = |name: &str| {
-                let missing = || EngineError::invalid_input(format!("edges[{index}]: there is no node {name}"));
+                let missing = || RefusalCause::UnknownMember.error(&[&index, &name]);
                 numbers.get(name).copied().ok_or_else(missing)
             };
             edges.push(ShapeEdge { upstream: number(&edge.upstream)?, downstream: number(&edge.downstream)? });

@@ -3,7 +3,6 @@
 //! Every door into and out of the active phase goes through here, so that a
 //! lease, its attempt, its events and its timers change together.
 
-use crate::envelope;
 use crate::error::EngineError;
 use crate::event::{Fact, LeaseFact};
 use crate::format::Format;
@@ -273,9 +272,7 @@ fn activate(
     next.lease_revoked_at = None;
     next.lease_revoke_reason = None;
     next.blocking_detail = None;
-    if envelope::fault(&next).is_some() {
-        next.progress.message = None;
-    }
+    next.clear_codec_fault();
     // Any other lease follows one that was given back, which ends a row of reclaims.
     let is_reclaim = matches!(what, LeaseFact::Reclaimed { .. });
     next.lease_reclaim_count = if is_reclaim { next.lease_reclaim_count + 1 } else { 0 };

@@ -3,8 +3,11 @@
 use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
+use crate::envelope::{WAITS, for_older_node};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::ExecutionId;
+use crate::record::Execution;
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -34,6 +37,17 @@ pub struct ProgressUpdated {
     pub updated_at: TimestampMs,
 }
 
+impl UpdateProgress {
+    /// Returns the codec's report, if the message is one. An empty report ends the wait.
+    fn codec_report(&self, execution: &Execution) -> Option<&str> {
+        match self.message.as_deref()? {
+            // A released SDK ends the wait with an empty message.
+            "" if execution.codec_fault().is_some() => Some(""),
+            message => message.strip_prefix(WAITS),
+        }
+    }
+}
+
 impl Decide for UpdateProgress {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
@@ -55,8 +69,10 @@ impl Decide for UpdateProgress {
         )?;
         let mut next = (*held.execution).clone();
         next.progress.percent = self.percent.or(next.progress.percent);
-        if self.message.is_some() {
-            next.progress.message.clone_from(&self.message);
+        if let Some(report) = self.codec_report(&next).filter(|_| view.format() >= Format::SIX) {
+            next.set_codec_fault(report)?;
+        } else if let Some(message) = &self.message {
+            next.progress.message = Some(for_older_node(message.clone()));
         }
         next.progress.updated_at = Some(context.now);
         next.last_mutation_at = context.now;

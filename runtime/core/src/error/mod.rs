@@ -3,9 +3,13 @@
 //! A variant says what a caller can do, a kind says what exactly happened, and
 //! a code names the kind on the wire. The table of all codes is in `kinds`.
 
+mod cause;
 mod class;
 mod kinds;
 
+#[doc(hidden)]
+pub use cause::Reading;
+pub use cause::RefusalCause;
 pub use class::{BackendErrorKind, ErrorClass};
 pub use kinds::{ALL_CODES, BugKind, ConflictKind, ContentionKind, Entity, NotActive, StateKind, ValidationKind};
 

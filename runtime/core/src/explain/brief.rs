@@ -1,7 +1,7 @@
 //! Names the wait of an execution from its record alone, for lists and counts.
 
 use super::{Cause, steps};
-use crate::envelope;
+use crate::envelope::WAITS;
 use crate::record::Execution;
 use crate::record::flow::Beneath;
 use crate::search::last_error;
@@ -47,10 +47,11 @@ impl Cause {
 }
 
 /// Returns the report of a worker that has delayed or still holds the execution because of its codec.
-pub(super) fn codec_fault(execution: &Execution) -> Option<&str> {
-    let (fault, vector) = (envelope::fault(execution)?, execution.vector());
+pub(super) fn codec_fault(execution: &Execution) -> Option<String> {
+    let report = execution.codec_fault()?;
+    let vector = execution.vector();
     let is_leased = vector.lifecycle_phase() == LifecyclePhase::Active && !vector.is_reclaimable();
-    (is_leased || vector.public_state() == PublicState::Delayed).then_some(fault)
+    (is_leased || vector.public_state() == PublicState::Delayed).then(|| format!("{WAITS}{report}"))
 }
 
 /// Returns the cause of a delay that is no park.

@@ -2,7 +2,7 @@
 
 use super::policy::EdgeGroupPolicy;
 use super::{check_edges, check_nodes};
-use crate::error::{ConflictKind, EngineError};
+use crate::error::{ConflictKind, EngineError, RefusalCause};
 
 /// One dependency of a declared graph; nodes are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -36,7 +36,7 @@ impl Shape {
         check_edges(self.edges.len())?;
         for (index, edge) in self.edges.iter().enumerate() {
             if let Some(end) = [edge.upstream, edge.downstream].into_iter().find(|end| !self.has(*end)) {
-                return Err(EngineError::invalid_input(format!("edges[{index}]: there is no node {end}")));
+                return Err(RefusalCause::UnknownMember.error(&[&index, &end]));
             }
         }
         if self.edges.iter().any(|edge| edge.upstream == edge.downstream) {

@@ -1,6 +1,6 @@
 //! Names one event, and a place in the logs of all partitions.
 
-use crate::error::EngineError;
+use crate::error::{EngineError, RefusalCause};
 use crate::event::EventId;
 use crate::ids::text::serde_as_text;
 use crate::partition::{Partition, crc16};
@@ -192,20 +192,17 @@ pub struct CursorTooOld {
     pub removed_until: TimestampMs,
 }
 
-const TOO_OLD: &str = "cursor_too_old: events were removed up to ";
-
 impl CursorTooOld {
     /// Returns the refusal if the error is one.
     pub fn of(error: &EngineError) -> Option<Self> {
-        let EngineError::Validation { detail, .. } = error.root() else { return None };
-        let at: jiff::Timestamp = detail.strip_prefix(TOO_OLD)?.split(';').next()?.parse().ok()?;
+        let at: jiff::Timestamp = error.refused_value(RefusalCause::CursorTooOld)?.parse().ok()?;
         Some(Self { removed_until: TimestampMs(at.as_millisecond()) })
     }
 }
 
 impl From<CursorTooOld> for EngineError {
     fn from(old: CursorTooOld) -> Self {
-        Self::invalid_input(format!("{TOO_OLD}{}; subscribe from `start` or `now`", Rfc3339(old.removed_until)))
+        RefusalCause::CursorTooOld.error(&[&Rfc3339(old.removed_until)])
     }
 }
 
@@ -215,22 +212,16 @@ impl From<CursorTooOld> for EngineError {
 #[non_exhaustive]
 pub struct CursorRolledBack;
 
-const ROLLED_BACK: &str = "cursor_rolled_back: ";
-
 impl CursorRolledBack {
     /// Returns the refusal if the error is one.
     pub fn of(error: &EngineError) -> Option<Self> {
-        matches!(error.root(), EngineError::Validation { detail, .. } if detail.starts_with(ROLLED_BACK))
-            .then_some(Self)
+        (error.refusal_cause() == Some(RefusalCause::CursorRolledBack)).then_some(Self)
     }
 }
 
 impl From<CursorRolledBack> for EngineError {
     fn from(_: CursorRolledBack) -> Self {
-        Self::invalid_input(format!(
-            "{ROLLED_BACK}it is ahead of the log of this store, which was restored or has lost writes; \
-             subscribe from an older cursor, `start` or `now`"
-        ))
+        RefusalCause::CursorRolledBack.error(&[])
     }
 }
 

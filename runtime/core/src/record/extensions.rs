@@ -82,6 +82,7 @@ tags! {
     StoredHook = 185 since FIVE,
     HookStarted = 186 since FIVE,
     LimitName = 187 since FIVE,
+    CodecFault = 190 since SIX,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

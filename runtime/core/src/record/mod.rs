@@ -7,6 +7,7 @@
 mod attempt;
 mod attributes;
 pub mod bulk;
+mod codec_fault;
 mod execution;
 mod extensions;
 mod extras;

@@ -1,7 +1,7 @@
 //! Defines the two tags of an execution that has a journal or a parent.
 
 use super::{EntryKind, StepEntry, StepPark};
-use crate::error::{EngineError, StateKind};
+use crate::error::{EngineError, RefusalCause, StateKind};
 use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::{AT_ONCE, Execution, Extension, RecordKey, Tag, Timer};
 use crate::time::TimestampMs;
@@ -222,8 +222,7 @@ impl Execution {
     /// Refuses a replay that would repeat the work of its parent's replay, or that would cut its unwinding short.
     pub(crate) fn check_replay(&self) -> Result<(), EngineError> {
         if let Some(parent) = self.parent()?.filter(|parent| parent.role == ChildRole::Attached) {
-            let (id, parent) = (self.id, parent.id);
-            return Err(EngineError::invalid_input(format!("{id} is a child; replay its parent {parent} instead")));
+            return Err(RefusalCause::AttachedChild.error(&[&self.id, &parent.id]));
         }
         self.check_unwound()
     }

@@ -1,7 +1,7 @@
 //! Validates the arguments of a suspension before any record is read.
 
 use super::condition::{CompositeBody, CountKind, MAX_COMPOSITE_DEPTH, ResumeCondition};
-use crate::error::EngineError;
+use crate::error::{EngineError, RefusalCause};
 use crate::ids::WaitpointId;
 use crate::text;
 use crate::time::TimestampMs;
@@ -103,7 +103,7 @@ pub fn validate(
         return refuse("resume_condition: empty signal name (use Wildcard instead)".to_owned());
     }
     if timeout_at.is_some_and(|at| at.plus(PAST_TOLERANCE_MS) < now) {
-        return refuse("timeout_at_in_past".to_owned());
+        return Err(RefusalCause::TimeoutInPast.error(&[]));
     }
     each_composite(condition, depth)?;
     each_composite(condition, shape)?;

@@ -2,7 +2,12 @@
 
 use crate::fixture::{START, TTL_MS, World, refused};
 use crate::situation::{Situation as S, Staged};
-use leasehold_core::command::{FenceTriple, REASON_BYTES_MAX, RenewLease, StoreRenewal, UpdateProgress};
+use leasehold_core::command::{
+    FenceTriple, MarkLeaseExpired, REASON_BYTES_MAX, RenewLease, StoreRenewal, UpdateProgress,
+};
+use leasehold_core::envelope::WAITS;
+use leasehold_core::explain::Cause;
+use leasehold_core::format::Format;
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::index::Queue;
 
@@ -63,6 +68,44 @@ fn progress_keeps_what_is_not_given() {
     let progress = world.execution(id).progress.clone();
     assert_eq!((progress.percent, progress.message.as_deref()), (Some(0), Some("nearly")), "it may go back");
     assert!(world.told().is_empty());
+}
+
+/// The message that released SDKs write.
+const NO_KEY: &str = "it waits for its worker's codec: no key";
+
+#[test]
+fn a_fault_of_the_codec_and_its_end_leave_the_message_of_the_handler() {
+    for ends in [&[""][..], &[WAITS, WAITS]] {
+        let Staged { mut world, id, fence } = S::Leased.stage();
+        for message in ["page 4", NO_KEY] {
+            world.run(report(id, fence, None, Some(message))).unwrap();
+        }
+        assert_eq!(Cause::of(&world.execution(id)), Some(Cause::CodecFailing));
+        for end in ends {
+            world.run(report(id, fence, None, Some(end))).unwrap();
+            assert_eq!(Cause::of(&world.execution(id)), None);
+            assert_eq!(world.execution(id).progress.message.as_deref(), Some("page 4"));
+        }
+    }
+}
+
+#[test]
+fn the_next_lease_removes_a_fault_of_the_codec_in_either_format() {
+    for (format, during, after) in [(Format::FIVE, NO_KEY, None), (Format::SIX, "page 4", Some("page 4"))] {
+        let Staged { mut world, id, fence } = S::Leased.stage();
+        world.format = format;
+        for message in ["page 4", NO_KEY] {
+            world.run(report(id, fence, None, Some(message))).unwrap();
+        }
+        world.format = Format::SIX;
+        assert_eq!(Cause::of(&world.execution(id)), Some(Cause::CodecFailing));
+        assert_eq!(world.execution(id).progress.message.as_deref(), Some(during));
+        world.pass(TTL_MS);
+        world.run(MarkLeaseExpired { execution_id: id }).unwrap();
+        world.reclaim(id);
+        assert_eq!(Cause::of(&world.execution(id)), None);
+        assert_eq!(world.execution(id).progress.message.as_deref(), after);
+    }
 }
 
 #[test]

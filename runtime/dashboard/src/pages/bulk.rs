@@ -6,6 +6,7 @@ use crate::parts::paging::by_number;
 use crate::parts::refusal::absent;
 use crate::prelude::*;
 use leasehold_contract::{BulkAction, BulkRefusal, BulkReport, BulkState, CancelBulk, DescribeBulk, ListBulks};
+use leasehold_core::error::RefusalCause;
 use leasehold_core::ids::ExecutionId;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -186,7 +187,8 @@ async fn one(cx: &Cx) -> Answer {
 
 /// Returns the parent that the refusal of a child names.
 fn parent(refusal: &BulkRefusal) -> Option<ExecutionId> {
-    refusal.error.split_once("is a child; replay its parent ")?.1.split(' ').next()?.parse().ok()
+    let reading = RefusalCause::read(&refusal.error).filter(|reading| reading.cause == RefusalCause::AttachedChild)?;
+    reading.values.last()?.parse().ok()
 }
 
 fn refusals(cx: &Cx, job: &BulkReport) -> Markup {

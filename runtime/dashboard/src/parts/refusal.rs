@@ -40,11 +40,13 @@ pub(crate) fn needs(things: &str, scope: Scope) -> Markup {
     notice(Tone::Idle, html! { (things) " need the scope " code { (scope.name()) } "." })
 }
 
-const ABSENT: &str = "there is no such ";
+/// The context that marks the error of [`absent`].
+const ABSENT: &str = "absent";
 
 /// Returns the error for an unknown thing that the engine's `not_found` cannot name. Its page has the status 404.
 pub(crate) fn absent(thing: &str) -> EngineError {
-    EngineError::invalid_input(format!("{ABSENT}{thing}; it may have been deleted"))
+    let source = Box::new(EngineError::invalid_input(format!("there is no such {thing}; it may have been deleted")));
+    EngineError::Contextual { source, context: ABSENT.to_owned() }
 }
 
 /// Returns the status of the page that shows an error.
@@ -52,10 +54,12 @@ pub(crate) fn status(error: &EngineError) -> StatusCode {
     if let Some(denial) = Denial::of(error) {
         return StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
     }
+    if matches!(error, EngineError::Contextual { context, .. } if context == ABSENT) {
+        return StatusCode::NOT_FOUND;
+    }
     match error.root() {
         EngineError::NotFound { .. } => StatusCode::NOT_FOUND,
         EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => StatusCode::FORBIDDEN,
-        EngineError::Validation { detail, .. } if detail.starts_with(ABSENT) => StatusCode::NOT_FOUND,
         EngineError::Validation { .. } => StatusCode::BAD_REQUEST,
         EngineError::Contention { .. } | EngineError::Conflict { .. } | EngineError::State { .. } => {
             StatusCode::CONFLICT

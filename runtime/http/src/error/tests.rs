@@ -1,7 +1,9 @@
 //! The envelope, row by row of its table.
 
 use super::*;
-use leasehold_core::error::{BackendErrorKind, BugKind, ConflictKind, Entity, NotActive};
+use crate::testing::Harness;
+use axum::http::Method;
+use leasehold_core::error::{BackendErrorKind, BugKind, ConflictKind, Entity, NotActive, RefusalCause};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, LeaseEpoch};
 use leasehold_core::record::flow::Edge;
 use leasehold_core::state::{LifecyclePhase, TerminalOutcome};
@@ -241,4 +243,29 @@ fn when_to_come_back_is_a_header_in_whole_seconds_and_exact_in_the_body() {
     }
     let response = Refusal::from(EngineError::OutcomeUnknown { op: "x" }).into_response();
     assert!(response.headers().get(RETRY_AFTER).is_none());
+}
+
+#[tokio::test]
+async fn a_refused_argument_names_its_cause_and_field_in_json_and_to_a_rust_client() {
+    let api = Harness::new().await;
+    for (request, cause, field) in [
+        (json!({"kind": "a", "prioity": 5}), "unknown_field", "prioity"),
+        (json!({"kind": "a", "policy": {"colour": 1}}), "unknown_field", "colour"),
+        (json!({"kind": "a", "partition_id": 60_000}), "unknown_partition", "partition_id"),
+    ] {
+        let answer = api.send(Method::POST, "/v1/executions", Some(request)).await;
+        assert_eq!(answer.body["fault"], json!({"cause": cause, "field": field}), "{}", answer.body);
+        let error = Envelope::read(&answer.bytes).unwrap().into_error(answer.status.as_u16(), "create_execution");
+        assert_eq!(error.refusal_cause().map(RefusalCause::as_str), Some(cause));
+        assert_eq!(error.refused_field(), Some(field));
+    }
+}
+
+#[test]
+fn an_item_of_a_list_has_a_fault_only_for_a_named_cause() {
+    let item = |error: EngineError| json!(ItemError::from(Refusal::from(error).at("writes[1]")));
+    let used = item(RefusalCause::SequenceUsed.error(&[&3]));
+    assert_eq!(used["fault"], json!({"cause": "sequence_used", "field": "sequence"}));
+    assert_eq!(used["code"], "invalid_input");
+    assert_eq!(item(EngineError::invalid_input("lane id is empty")).get("fault"), None);
 }

@@ -17,6 +17,8 @@ use crate::ids;
 use crate::path::{Segments, Target};
 use axum::Json;
 use leasehold_contract::{ChangePriority, ExpireExecution, ExpirePhase, ReplayExecution, SetExecutionTag};
+use leasehold_core::command::{REASON_BYTES_MAX, fitted};
+use leasehold_core::envelope::WAITS;
 use leasehold_wire::{
     ChangePriorityAnswer, ChangePriorityRequest, ExpireExecutionAnswer, ExpireExecutionRequest, ProgressAnswer,
     ProgressRequest, ReplayExecutionRequest, ReplayWithWarningsAnswer, SetExecutionTagAnswer, SetExecutionTagRequest,
@@ -44,7 +46,7 @@ handlers! {
         calls(
             &api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?,
             body.percent.map(percent).transpose()?,
-            body.message,
+            message(body.cause.as_deref(), body.message)?,
         )
         -> Json<ProgressAnswer>;
 
@@ -61,6 +63,17 @@ handlers! {
 
 fn percent(given: i64) -> Result<u8, Refusal> {
     u8::try_from(given).map_err(|_| Refusal::invalid_input(format!("percent: {given}, from 0 to 100")))
+}
+
+/// Puts the cause of a progress into its message, as the engine takes it.
+fn message(cause: Option<&str>, text: Option<String>) -> Result<Option<String>, Refusal> {
+    match cause {
+        None => Ok(text),
+        Some(ProgressRequest::CODEC_FAILING) => {
+            Ok(Some(fitted(&format!("{WAITS}{}", text.unwrap_or_default()), REASON_BYTES_MAX)))
+        }
+        Some(_) => Err(Refusal::invalid_input("cause: codec_failing, or none")),
+    }
 }
 
 fn phase(text: &str) -> Result<ExpirePhase, Refusal> {

@@ -284,6 +284,22 @@ mod read_execution_info {
     }
 
     #[tokio::test]
+    async fn progress_with_a_cause_is_explained_and_leaves_the_message() {
+        let api = Harness::new().await;
+        let id = api.create("mail").await;
+        let handle = &api.lease(&id).await["handle"];
+        api.post(&id, "progress", json!({"handle": handle, "message": "page 4"})).await;
+        for (report, detail) in [("no key", json!("it waits for its worker's codec: no key")), ("", json!(null))] {
+            api.post(&id, "progress", json!({"handle": handle, "cause": "codec_failing", "message": report})).await;
+            let explained = api.send(Method::GET, &format!("/v1/executions/{id}/explain"), None).await.body;
+            assert_eq!(explained["blockers"][0]["detail"], detail);
+            assert_eq!(api.info(&id).await["progress"]["message"], "page 4");
+        }
+        let refused = api.post(&id, "progress", json!({"handle": handle, "cause": "tired"})).await;
+        assert_eq!(refused.error(), "invalid_input: cause: codec_failing, or none");
+    }
+
+    #[tokio::test]
     async fn progress_failure_and_times_stand_in_the_main_answer() {
         let api = Harness::new().await;
         let id = api.create("mail").await;

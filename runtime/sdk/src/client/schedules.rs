@@ -107,7 +107,7 @@ impl ScheduleHandle {
         args.trace_context.clone_from(&self.trace);
         match self.target.engine().trigger_schedule(args.clone()).await {
             // An older server has started nothing.
-            Err(error) if error.to_string().contains("unknown field `trace_context`") => {
+            Err(error) if error.is_unknown_field("trace_context") => {
                 args.trace_context = None;
                 self.target.engine().trigger_schedule(args).await
             }

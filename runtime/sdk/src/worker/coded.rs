@@ -36,10 +36,12 @@ impl Coded {
     pub async fn show(&self, reason: &str) {
         let execution = self.execution_id();
         tracing::warn!(%execution, reason, "a task waits for its codec");
-        self.note(fitted(&format!("{WAITS}{reason}"), REASON_BYTES_MAX)).await;
+        self.note(reason).await;
     }
 
-    async fn note(&self, message: String) {
+    /// Stores the report. An empty one ends the wait.
+    async fn note(&self, report: &str) {
+        let message = fitted(&format!("{WAITS}{report}"), REASON_BYTES_MAX);
         if let Err(error) = self.progress(None, Some(message)).await {
             tracing::debug!(execution = %self.execution_id(), %error, "the cause of a wait is not stored");
         }
@@ -60,7 +62,7 @@ impl Coded {
                 Err(error) if !self.is_lease_lost() => error,
                 done => {
                     if is_shown {
-                        Box::pin(self.note(String::new())).await;
+                        Box::pin(self.note("")).await;
                     }
                     return done;
                 }

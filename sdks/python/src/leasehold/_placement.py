@@ -50,7 +50,7 @@ class Placement:
 
     def withdraw(self, body: Json, refusal: Refused) -> bool:
         """Returns true after removing a partition that the store lacks. No earlier try can have reached it."""
-        if "partition_id" not in body or "partition_id: partition" not in str(refusal):
+        if "partition_id" not in body or refusal.cause != "unknown_partition":
             return False
         del body["partition_id"]
         self._partitions, self._fresh_until = [], 0

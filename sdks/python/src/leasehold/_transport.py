@@ -13,6 +13,7 @@ from importlib import resources
 from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
+from . import _older
 from ._io import AsyncIo, BlockingIo, Io, Proxy, Unanswered, tls
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
@@ -193,15 +194,15 @@ class Transport:
         if refusal.status == 401:
             message = f"the server at {url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token"
             return Refused(401, {**refusal.envelope, "code": "unauthorized", "message": message})
-        is_unknown = any(sign in str(refusal) for sign in ("no route", "unknown field", "unknown variant"))
-        if is_unknown and operation not in ("capabilities", *_OPTIONAL):
+        lack = _older.lack(str(refusal))
+        if lack and operation not in ("capabilities", *_OPTIONAL):
             with suppress(LeaseholdError):
                 version = (await self.call("capabilities", {}))["identity"]["version"]
                 numbers = [version["major"], version["minor"], version["patch"]]
                 if numbers < [int(number) for number in VERSION.split(".")]:
                     message = (
                         f"the server at {url} has version {'.'.join(map(str, numbers))}, which is too old for this "
-                        f"{operation} ({str(refusal).partition('. Known')[0]}); upgrade it to {VERSION}"
+                        f"{operation} ({lack}); upgrade it to {VERSION}"
                     )
                     return Refused(refusal.status, {**refusal.envelope, "message": message})
         return refusal
@@ -275,7 +276,7 @@ def _refusal(url: str, status: int, data: bytes, *, has_route: bool) -> Refused 
     # A proxy's own page is not repeated, because it may echo the token.
     if status >= 500 or (status == 404 and has_route and "error" not in envelope):
         return Unanswered(OSError(f"a proxy answered {status}"), was_sent=True)
-    if str(envelope.get("error")).startswith("no route"):
+    if _older.lacks_route(str(envelope.get("error"))):
         return Refused(status, {**envelope, "code": "route_not_found"})
     return _foreign(url, status)
 

@@ -168,7 +168,7 @@ class AsyncClient:
         try:
             run = await self._on_schedule("trigger_schedule", name, idempotency_key=key, **trace)
         except Refused as refusal:
-            if "trace_context" not in str(refusal):  # An older server does not know that member.
+            if refusal.cause != "unknown_field":  # An older server takes no trace here.
                 raise
             run = await self._on_schedule("trigger_schedule", name, idempotency_key=key)
         return str(run.get("execution_id") or run["flow_id"])

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from . import _older
+
 if TYPE_CHECKING:
     from ._values import When
 
@@ -27,6 +29,7 @@ class Refused(LeaseholdError):
     """The server refused a call. `code` is a stable word to match, such as `execution_not_found`.
 
     `status` is the HTTP status. `envelope` is the body of the response, and `details` its facts for this code.
+    A refused argument may have an exact `cause`, such as `unknown_field`, and the name of its `field`.
     """
 
     def __init__(self, status: int, envelope: Mapping[str, Any]) -> None:
@@ -35,6 +38,9 @@ class Refused(LeaseholdError):
         self.code: str = envelope.get("code") or ""
         self.details: Mapping[str, Any] = envelope.get("details") or {}
         self.envelope = envelope
+        fault = envelope.get("fault") or _older.fault(self.code, str(self))
+        self.cause: str | None = fault.get("cause")
+        self.field: str | None = fault.get("field")
 
 
 class Unreachable(LeaseholdError):

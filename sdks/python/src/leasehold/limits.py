@@ -37,7 +37,7 @@ async def create(transport: Transport, operation: str, limit: Json, given: str |
         try:
             return dict(await transport.call(operation, {**limit, "name": given}, repeat=True))
         except Refused as refusal:
-            if "unknown field `name`" not in str(refusal):
+            if refusal.cause != "unknown_field" or refusal.field != "name":
                 raise
     return dict(await transport.call(operation, limit, repeat=True))
 

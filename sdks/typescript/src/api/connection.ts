@@ -3,6 +3,7 @@ import { LeaseholdError, messageOf, OutcomeUnknown, Refused, Unreachable } from 
 import { builtin, env, isNode } from "../core/node.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
+import { olderCode, olderFault } from "./older.js";
 import { type Route, routes } from "./operations.js";
 import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
@@ -186,30 +187,41 @@ function envelopeOf(status: number, text: string): Wire["Envelope"] | undefined 
     return undefined;
   }
   if (typeof body?.error !== "string") return undefined;
-  // Some refusals of a server of 0.1.0 have no code.
   const { error } = body;
-  const known = { 400: "invalid_input", 401: "unauthorized", 422: "invalid_input" }[status];
-  const code =
-    body.code ?? known ?? (error.startsWith("no route") ? "route_not_found" : /^\w+_not_found$/.exec(error)?.[0]);
+  const code = body.code ?? olderCode(status, error);
   return typeof code === "string" ? { message: error, ...body, error, code } : undefined;
 }
+
+/** The fields that this SDK sends, and that some released server lacks. */
+const NEWER_FIELDS = [
+  "quota_key",
+  "on_duplicate",
+  "debounce_max_ms",
+  "trace_context",
+  "retention_ms",
+  "reset_cron",
+  "keep_key",
+  "debounce_waits",
+  "replace_unclaimed",
+  "mailbox",
+  "fair_key",
+  "spread",
+  "after_failure",
+];
 
 /** Turns the server's refusal into an error. A wrong token and an older server get their remedy. */
 export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
   const { code, status, details, facts, retry_after_ms } = envelope;
   let message = envelope.message ?? envelope.error;
-  const newer =
-    /unknown field `(quota_key|on_duplicate|debounce_max_ms|trace_context|retention_ms|reset_cron|keep_key|debounce_waits|replace_unclaimed|mailbox|fair_key|spread|after_failure)`/.exec(
-      message,
-    )?.[1];
+  const fault = envelope.fault ?? olderFault(code, message);
   if (status === 401) {
     message = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token.`;
   } else if (code === "route_not_found") {
     message = `The server at ${url} lacks this call; upgrade it to ${VERSION}, or take a wrong path off LEASEHOLD_URL.`;
-  } else if (newer) {
-    message = `The server at ${url} is older than this SDK, and lacks ${newer}; upgrade it to ${VERSION}.`;
+  } else if (fault?.cause === "unknown_field" && NEWER_FIELDS.includes(fault.field)) {
+    message = `The server at ${url} is older than this SDK, and lacks ${fault.field}; upgrade it to ${VERSION}.`;
   }
-  return new Refused(message, code, status, details ?? facts ?? undefined, retry_after_ms ?? undefined);
+  return new Refused(message, code, status, details ?? facts ?? undefined, retry_after_ms ?? undefined, fault);
 }
 
 function readSettings(options: ConnectionOptions): {

@@ -6,7 +6,7 @@ import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { CodedConnection } from "../codec/connection.js";
 import type { Codec } from "../codec/envelope.js";
 import { encode, toBase64 } from "../core/codec.js";
-import { isRefused, Refused, refuseUnknown } from "../core/errors.js";
+import { hasFault, isRefused, Refused, refuseUnknown } from "../core/errors.js";
 import { type Logger, stderr } from "../core/log.js";
 import { isUuid, limitId } from "../core/names.js";
 import { type TaskLike, toTask } from "../core/task.js";
@@ -207,7 +207,7 @@ export class Client {
       this[link].connection.call("trigger_schedule", { ...args, trace_context }, { repeatable: true });
     const answer = await trigger(traceContext(this.#telemetry)).catch((error: unknown) => {
       // An older server takes no trace here, and has started nothing.
-      if (!isRefused(error, "invalid_input") || !error.message.includes("trace_context")) throw error;
+      if (!hasFault(error, "unknown_field")) throw error;
       return trigger();
     });
     return found(name, answer);
@@ -249,7 +249,7 @@ export class Client {
   ) {
     const answer = await this.call(operation, isUuid(name) ? args : { ...args, name }).catch((error: unknown) => {
       // An older server stores no name, and needs only the id.
-      if (!isRefused(error, "invalid_input") || !error.message.includes("unknown field `name`")) throw error;
+      if (!hasFault(error, "unknown_field", "name")) throw error;
       return this.call(operation, args);
     });
     for (const warning of (answer as { warnings?: string[] }).warnings ?? []) this[link].logger.warn(warning);

@@ -2,7 +2,7 @@
 import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
-import { isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
+import { hasFault, isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
 import { performance } from "../core/timers.js";
 import { generatedKey, isMisplaced, type Placed, Placement } from "./placement.js";
@@ -19,8 +19,7 @@ interface Submit extends Item, Placed {
 const TOKENLESS_MS = 60_000;
 
 const refusesToken = (error: unknown) =>
-  isRefused(error, "unavailable") ||
-  (isRefused(error, "invalid_policy_json") && error.message.includes("submit_token"));
+  isRefused(error, "unavailable") || hasFault(error, "unknown_field", "submit_token");
 
 const bodyOf = (submit: Submit) =>
   submit.partition === undefined ? submit.body() : `{"partition_id":${submit.partition},${submit.body().slice(1)}`;

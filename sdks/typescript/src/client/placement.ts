@@ -1,6 +1,6 @@
 // Places the creates whose keys the SDK generates. A store reads and writes neighbours far more cheaply.
 import { type Connection, jsonOf } from "../api/connection.js";
-import { isRefused } from "../core/errors.js";
+import { hasFault } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 
 /** The consecutive creates that share a partition. */
@@ -18,8 +18,7 @@ export function generatedKey(): string {
 }
 
 /** Returns true if the store lacks the partition of a create. No earlier try can have reached it. */
-export const isMisplaced = (error: unknown): boolean =>
-  isRefused(error, "invalid_input") && error.message.includes("partition_id: partition");
+export const isMisplaced = (error: unknown): boolean => hasFault(error, "unknown_partition", "partition_id");
 
 export interface Placed {
   /** True until it has had its turn. Any server then finds a repeat where the first try went. */

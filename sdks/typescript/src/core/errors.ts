@@ -20,6 +20,8 @@ export class Refused extends LeaseholdError {
     readonly details?: Record<string, unknown>,
     /** The server's advice on when to try again. */
     readonly retryAfterMs?: number,
+    /** The exact `cause` of a refused argument, such as `unknown_field`, and the name of its `field`. */
+    readonly fault?: { cause: string; field: string },
   ) {
     super(message);
   }
@@ -178,6 +180,12 @@ export function messageOf(error: unknown): string {
 
 export function isRefused(error: unknown, ...codes: string[]): error is Refused {
   return error instanceof Refused && codes.includes(error.code);
+}
+
+/** Returns true for a refusal with this cause. Without a field, any field counts. */
+export function hasFault(error: unknown, cause: string, field?: string): boolean {
+  const fault = error instanceof Refused ? error.fault : undefined;
+  return fault?.cause === cause && (field === undefined || fault.field === field);
 }
 
 /** Returns true if the same call may succeed later. */

@@ -147,7 +147,7 @@ export class Attempt {
   }
 
   /**
-   * Lets the run wait out a short backoff, since a park would keep what the handler holds, such as a place in a limiter.
+   * Lets the run wait out a short backoff. A park would keep what the handler holds, such as a place in a limiter.
    *
    * A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
    */

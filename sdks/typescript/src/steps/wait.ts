@@ -1,7 +1,16 @@
 // Suspends an execution for votes or signals, and stores the outcome as a step.
 import type { Wire } from "../api/types.js";
 import { fitted, fromBase64, utf8 } from "../core/codec.js";
-import { isOutage, isRefused, messageOf, Permanent, Refused, refuseUnknown, Transient } from "../core/errors.js";
+import {
+  hasFault,
+  isOutage,
+  isRefused,
+  messageOf,
+  Permanent,
+  Refused,
+  refuseUnknown,
+  Transient,
+} from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { isLockout, type Lease } from "../worker/lease.js";
 import { Attempt } from "./attempt.js";
@@ -247,7 +256,7 @@ async function suspend(
     });
   const answer = await send(subject)
     .catch((error: unknown) => {
-      if (!subject || !(error instanceof Refused) || !error.message.includes("unknown field")) throw error;
+      if (!subject || !hasFault(error, "unknown_field")) throw error;
       lease.host.warnOnce("A wait goes without its subject, which this server lacks; upgrade it.");
       return send();
     })

@@ -1,10 +1,11 @@
 // Passes a task and the calls under its lease through the worker's codec.
+import { olderCodecMessage } from "../api/older.js";
 import type { Wire } from "../api/types.js";
 import { decodeAnswer, encodeRequest, needsEncoding } from "../codec/calls.js";
 import { type Codec, hasMark, isSet, MARK, toText } from "../codec/envelope.js";
 import { type Holder, type Places, WORKERS_ENTRY, WORKERS_SUSPENSION } from "../codec/places.js";
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
-import { CodecError, messageOf } from "../core/errors.js";
+import { CodecError, hasFault, messageOf } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
 import type { Lease } from "./lease.js";
 
@@ -110,9 +111,15 @@ async function openFollowers(codec: Codec, text: string): Promise<string> {
   return JSON.stringify(opened);
 }
 
-/** Reports the cause of a wait, or its end. `explain` and the findings know this progress by its first words. */
+/** Reports the cause of a wait, or its end, for `explain` and the findings. */
 export async function show(lease: Lease, error?: unknown): Promise<void> {
-  const message = error ? fitted(`it waits for its worker's codec: ${messageOf(error)}`, 4096) : "";
-  // The log has it too, so a refusal does no harm.
-  await Promise.allSettled([lease.call("progress", { handle: lease.task.handle, message })]);
+  const report = error ? messageOf(error) : "";
+  const send = (message: string, cause?: string) =>
+    lease.call("progress", { handle: lease.task.handle, message: fitted(message, 4096), cause });
+  try {
+    await send(report, "codec_failing");
+  } catch (refusal) {
+    // The log has it too, so a refusal does no harm.
+    if (hasFault(refusal, "unknown_field", "cause")) await Promise.allSettled([send(olderCodecMessage(report))]);
+  }
 }

@@ -5,7 +5,7 @@
 import { serializer } from "../api/batch.js";
 import type { Wire } from "../api/types.js";
 import { withValue } from "../core/codec.js";
-import { isOutage, isRefused, messageOf } from "../core/errors.js";
+import { hasFault, isOutage, messageOf } from "../core/errors.js";
 import { backoffMs, nextTurn, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Write } from "../steps/plan.js";
@@ -77,7 +77,7 @@ export class Writer {
         return true;
       } catch (error) {
         if (isOutage(error) && performance.now() < until && !this.#released) continue;
-        if (isRefused(error, "invalid_input") && error.message.includes("was used for another write")) {
+        if (hasFault(error, "sequence_used")) {
           // The write that had these entries was stored before the end.
           this.#sequence++;
           return true;

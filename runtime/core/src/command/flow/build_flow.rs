@@ -12,7 +12,7 @@ use super::edges::{Counts, NewEdge, connect};
 use super::view::{FlowView, Halt, missing};
 use super::{DecideFlow, On, header, parking};
 use crate::command::{CreateExecution, CreateOutcome, Decide};
-use crate::error::{EngineError, StateKind};
+use crate::error::{EngineError, RefusalCause, StateKind};
 use crate::flow::{EdgeGroup, EdgeGroupPolicy, check_edges, check_nodes};
 use crate::ids::{ExecutionId, FlowId, Namespace};
 use crate::record::RecordKey;
@@ -161,7 +161,7 @@ impl BuildFlow {
             node.create.refuse_mailbox("a flow")?;
             let created = node.create.decide(&mut view.view, on.context)?;
             if !matches!(created, CreateOutcome::Created { .. }) {
-                return Err(EngineError::invalid_input(format!("execution_id: {execution_id} is taken")).into());
+                return Err(RefusalCause::IdTaken.error(&[&execution_id]).into());
             }
             let ordinal = flow.node_count;
             flow.node_count += 1;

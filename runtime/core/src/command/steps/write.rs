@@ -6,7 +6,7 @@ use crate::command::fencing::{self, OnLapse, Override, Source};
 use crate::command::{Decide, fitted, leasing};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
-use crate::error::EngineError;
+use crate::error::{EngineError, RefusalCause};
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::partition::fnv1a64;
@@ -78,9 +78,7 @@ impl AppendSteps {
         let WriteSteps { fence, sequence, seen, .. } = self.write;
         let detail = match journal.last_write.filter(|last| last.lease_epoch == fence.lease_epoch) {
             Some(last) if sequence == last.sequence && self.digest() == last.digest => return Ok(true),
-            Some(last) if sequence == last.sequence => {
-                format!("sequence: {sequence} was used for another write; give each a higher number")
-            }
+            Some(last) if sequence == last.sequence => return Err(RefusalCause::SequenceUsed.error(&[&sequence])),
             Some(last) if sequence < last.sequence => format!("sequence: {sequence} is behind {}", last.sequence),
             _ if self.write.linger_ms.is_some() => return Ok(false),
             _ if seen > journal.length => format!("seen: {seen}, but the journal ends at {}", journal.length),

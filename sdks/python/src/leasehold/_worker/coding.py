@@ -9,6 +9,7 @@ from contextlib import suppress
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
+from .. import _older
 from .._values import Json, Misfit, Verbatim, decode, dumps, fitted, members_of
 from ..codec.calls import STORED, Coder, encode_request
 from ..codec.envelope import MARK
@@ -147,7 +148,11 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
 
 
 async def _show(lease: Lease, error: Exception | None) -> None:
-    """Reports the cause of a wait, or its end. `explain` and the findings know this progress by its first words."""
-    message = f"it waits for its worker's codec: {error}" if error else ""
-    with suppress(Refused):  # The log has the cause too.
-        await lease.call("progress", {"message": fitted(message, 4096)})
+    """Reports the cause of a wait, or its end, for `explain` and the findings."""
+    report = str(error) if error else ""
+    try:
+        await lease.call("progress", {"cause": "codec_failing", "message": fitted(report, 4096)})
+    except Refused as refusal:  # The log has the cause too.
+        if refusal.cause == "unknown_field":
+            with suppress(Refused):
+                await lease.call("progress", {"message": fitted(_older.codec_message(report), 4096)})

@@ -128,10 +128,10 @@ class Suspension:
             try:
                 return dict(await self._lease.call("suspend", request))
             except Refused as refusal:
-                if "unknown field" in str(refusal) and request.pop("subject", None):
+                if refusal.cause == "unknown_field" and request.pop("subject", None):
                     self._lease.warn_once("", "%s waits without its subject, which this server lacks; upgrade it")
                     continue
-                if "timeout_at_in_past" not in str(refusal):
+                if refusal.cause != "timeout_in_past":
                     raise
             request["timeout_at"] = (await self._lease.repeat("server_time_ms", {}))["server_time_ms"] + lead
             lead = 2 * lead + 1000  # The request itself may be slow.

@@ -1,0 +1,34 @@
+//! Keeps a worker's report that its codec cannot read or store a value. The next claim removes it.
+//!
+//! From format 6 the report has a tag. Before that it takes the place of the progress message.
+
+use super::{Execution, Extension, Tag};
+use crate::envelope::WAITS;
+use crate::error::EngineError;
+
+#[derive(bincode::Encode, bincode::Decode)]
+struct CodecFault(String);
+
+impl Extension for CodecFault {
+    const TAG: u16 = Tag::CodecFault as u16;
+}
+
+impl Execution {
+    /// Returns the report of the last lease's worker. A damaged one counts as none, since it decides nothing.
+    pub(crate) fn codec_fault(&self) -> Option<String> {
+        let tagged = self.extension().ok().flatten().map(|CodecFault(report)| report);
+        tagged.or_else(|| self.progress.message.as_deref()?.strip_prefix(WAITS).map(str::to_owned))
+    }
+
+    /// Replaces the report. An empty one only removes it.
+    pub(crate) fn set_codec_fault(&mut self, report: &str) -> Result<(), EngineError> {
+        self.clear_codec_fault();
+        if report.is_empty() { Ok(()) } else { self.set_extension(&CodecFault(report.to_owned())) }
+    }
+
+    /// Removes the report from both of its places.
+    pub(crate) fn clear_codec_fault(&mut self) {
+        self.remove_extension::<CodecFault>();
+        self.progress.message.take_if(|message| message.starts_with(WAITS));
+    }
+}
