@@ -95,9 +95,4 @@ mod serve;
 pub use definition::{Address, AnyActor, DurableActor, Method};
 pub use function::{MethodFn, StepsMethodFn};
 pub use me::{Me, Remind};
-pub(crate) use {
-    codec::read,
-    function::{Registered, method_registration},
-    guard::check_send,
-    serve::Serving,
-};
+pub(crate) use {codec::read, function::Registered, guard::check_send, serve::Serving};

@@ -31,8 +31,7 @@ pub(crate) use addresses::Addresses;
 pub use error::RemoteError;
 
 use crate::worker::declarations::{Declarations, Declaring};
-use crate::worker::{Handlers, IntoHandler, Origin};
-use crate::{OnBug, StepDefaults, TaskOptions};
+use crate::worker::{Handlers, Origin};
 use futures::future::join_all;
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
@@ -127,19 +126,6 @@ impl RemoteWorker {
         self
     }
 
-    /// Takes work from all `count` lanes over which `fair_by` spreads `lane`, in place of other lanes.
-    #[must_use]
-    pub fn fair_lanes(self, lane: impl AsRef<str>, count: u8) -> Self {
-        self.lanes(crate::fair::lanes(lane.as_ref(), count))
-    }
-
-    /// Sets the version of the program, which the list of workers shows.
-    #[must_use]
-    pub fn version(mut self, version: impl Into<String>) -> Self {
-        self.version = Some(version.into());
-        self
-    }
-
     /// Sets its capabilities, such as `gpu`. It gets only executions whose policy requires no others.
     #[must_use]
     pub fn capabilities<C: Into<String>>(mut self, tokens: impl IntoIterator<Item = C>) -> Self {
@@ -151,16 +137,6 @@ impl RemoteWorker {
     #[must_use]
     pub fn slots(mut self, slots: u32) -> Self {
         self.slots = slots.max(1);
-        self
-    }
-
-    /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit. The default is 0.
-    ///
-    /// A waiting task is renewed, and goes back when the worker stops.
-    /// One with a quota or a time limit never waits. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
-    #[must_use]
-    pub fn prefetch(mut self, count: u32) -> Self {
-        self.prefetch = count;
         self
     }
 
@@ -179,77 +155,7 @@ impl RemoteWorker {
         self
     }
 
-    /// Sets the memory for journals between the runs of their executions. The default is 64 MiB.
-    #[must_use]
-    pub fn journal_cache(mut self, bytes: usize) -> Self {
-        self.handlers.journals = Arc::new(crate::steps::Cache::new(bytes));
-        self
-    }
-
-    /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared that kind.
-    /// Ten minutes suit most deployments. By default a plain task of an unknown kind fails its attempt at once.
-    #[must_use]
-    pub fn wait_for_handlers(mut self, patience: Duration) -> Self {
-        self.handlers.patience = patience;
-        self
-    }
-
-    /// Shares a value with all handlers, which extract it as `Data<T>`.
-    #[must_use]
-    pub fn data<T: Send + Sync + 'static>(mut self, value: T) -> Self {
-        self.handlers.share(value);
-        self
-    }
-
-    /// Registers the handler of a kind.
-    #[must_use]
-    pub fn on<Marker>(self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
-        self.on_with(kind, TaskOptions::new(), handler)
-    }
-
-    /// Registers the handler of a kind with its own options.
-    #[must_use]
-    pub fn on_with<Marker>(
-        mut self,
-        kind: impl Into<Arc<str>>,
-        options: TaskOptions,
-        handler: impl IntoHandler<Marker>,
-    ) -> Self {
-        self.handlers.by_kind.insert(kind.into(), (handler.into_handler(), options));
-        self
-    }
-
-    crate::durable::method_registration!();
-
-    /// Sets the options of steps for which neither they nor their task set any.
-    #[must_use]
-    pub fn step_defaults(mut self, defaults: StepDefaults) -> Self {
-        self.handlers.step_defaults = defaults;
-        self
-    }
-
-    /// Sets the [codec](crate::codec) of all values. Its clients need the same.
-    #[must_use]
-    pub fn codec(mut self, codec: crate::codec::Codec) -> Self {
-        self.handlers.codec = codec;
-        self
-    }
-
-    /// Sets the reaction to a bug outside the body of a step, for tasks that set none.
-    #[must_use]
-    pub fn on_bug(mut self, on_bug: OnBug) -> Self {
-        self.handlers.on_bug = on_bug;
-        self
-    }
-
-    /// Declares all schedules of an owner, at the start and each minute. Each is named `owner:name`.
-    ///
-    /// A schedule that the owner declared earlier and that is missing here is retired. A second call adds to the set.
-    #[must_use]
-    pub fn schedules(mut self, owner: impl Into<String>, schedules: impl IntoIterator<Item = crate::Schedule>) -> Self {
-        self.schedules.add(owner.into(), schedules);
-        self
-    }
+    crate::worker::builder_methods!();
 
     /// Works until `stop` is cancelled and its handlers have ended.
     ///

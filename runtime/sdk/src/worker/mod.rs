@@ -4,6 +4,8 @@
 
 #[cfg(feature = "engine")]
 mod actor_handler;
+#[cfg(any(feature = "engine", feature = "remote"))]
+mod builder_methods;
 pub mod category;
 mod coded;
 #[cfg(any(feature = "engine", feature = "remote"))]
@@ -22,6 +24,8 @@ mod upstreams;
 
 #[cfg(feature = "engine")]
 pub use actor_handler::{ActorHandler, ActorTask};
+#[cfg(any(feature = "engine", feature = "remote"))]
+pub(crate) use builder_methods::builder_methods;
 pub(crate) use coded::Coded;
 pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
 pub use frames::Frames;

@@ -1,0 +1,171 @@
+//! The methods that the builders of local and remote workers share.
+//!
+//! A macro defines them, because callers would have to import a trait.
+
+/// Expands in a builder with the method `lanes` and the fields `handlers`, `schedules`, `version` and `prefetch`.
+macro_rules! builder_methods {
+    () => {
+        /// Takes work from all `count` lanes over which `fair_by` spreads `lane`, in place of other lanes.
+        #[must_use]
+        pub fn fair_lanes(self, lane: impl AsRef<str>, count: u8) -> Self {
+            self.lanes($crate::fair::lanes(lane.as_ref(), count))
+        }
+
+        /// Sets the version of the program, which the list of workers shows.
+        #[must_use]
+        pub fn version(mut self, version: impl Into<String>) -> Self {
+            self.version = Some(version.into());
+            self
+        }
+
+        /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit. The default is 0.
+        ///
+        /// A waiting task is renewed, and goes back when the worker stops or pauses.
+        /// One with a quota or a time limit never waits. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+        #[must_use]
+        pub fn prefetch(mut self, count: u32) -> Self {
+            self.prefetch = count;
+            self
+        }
+
+        /// Sets the memory for journals between the runs of their executions. The default is 64 MiB.
+        #[must_use]
+        pub fn journal_cache(mut self, bytes: usize) -> Self {
+            self.handlers.journals = std::sync::Arc::new($crate::steps::Cache::new(bytes));
+            self
+        }
+
+        /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared that kind.
+        /// Ten minutes suit most deployments. By default a plain task of an unknown kind fails its attempt at once.
+        #[must_use]
+        pub fn wait_for_handlers(mut self, patience: std::time::Duration) -> Self {
+            self.handlers.patience = patience;
+            self
+        }
+
+        /// Shares a value with all handlers, which extract it as `Data<T>`. One of each type.
+        #[must_use]
+        pub fn data<T: Send + Sync + 'static>(mut self, value: T) -> Self {
+            self.handlers.share(value);
+            self
+        }
+
+        /// Registers the handler of a kind; a later one takes the place of an earlier.
+        #[must_use]
+        pub fn on<Marker>(
+            self,
+            kind: impl Into<std::sync::Arc<str>>,
+            handler: impl $crate::worker::IntoHandler<Marker>,
+        ) -> Self {
+            self.on_with(kind, $crate::TaskOptions::new(), handler)
+        }
+
+        /// Registers the handler of a kind with its own options.
+        #[must_use]
+        pub fn on_with<Marker>(
+            mut self,
+            kind: impl Into<std::sync::Arc<str>>,
+            options: $crate::TaskOptions,
+            handler: impl $crate::worker::IntoHandler<Marker>,
+        ) -> Self {
+            self.handlers.by_kind.insert(kind.into(), (handler.into_handler(), options));
+            self
+        }
+
+        /// Sets the options of steps for which neither they nor their task set any.
+        #[must_use]
+        pub fn step_defaults(mut self, defaults: $crate::StepDefaults) -> Self {
+            self.handlers.step_defaults = defaults;
+            self
+        }
+
+        /// Sets the [codec](crate::codec) of all values. Its clients need the same.
+        #[must_use]
+        pub fn codec(mut self, codec: $crate::codec::Codec) -> Self {
+            self.handlers.codec = codec;
+            self
+        }
+
+        /// Sets the reaction to a bug outside the body of a step, for tasks that set none.
+        #[must_use]
+        pub fn on_bug(mut self, on_bug: $crate::OnBug) -> Self {
+            self.handlers.on_bug = on_bug;
+            self
+        }
+
+        /// Declares all schedules of an owner, at the start and each minute. Each is named `owner:name`.
+        ///
+        /// A schedule that the owner declared earlier and that is missing here is retired. A second call adds to the set.
+        #[must_use]
+        pub fn schedules(
+            mut self,
+            owner: impl Into<String>,
+            schedules: impl IntoIterator<Item = $crate::Schedule>,
+        ) -> Self {
+            self.schedules.add(owner.into(), schedules);
+            self
+        }
+
+        /// Registers a method of a [durable actor](crate::durable); a later one takes the place of an earlier.
+        ///
+        /// The worker serves the lanes of its methods with a second set of slots, so tasks that ask cannot starve them.
+        #[must_use]
+        pub fn method<A, I, O>(
+            mut self,
+            method: $crate::Method<A, I, O>,
+            function: impl for<'a> $crate::durable::MethodFn<'a, A, I, O>,
+        ) -> Self
+        where
+            A: $crate::DurableActor,
+            I: serde::de::DeserializeOwned + Send + 'static,
+            O: serde::Serialize + Send + 'static,
+        {
+            let method = $crate::durable::Registered::new(&method, move |me, argument| function.begin(me, argument));
+            self.handlers.add_method(method);
+            self
+        }
+
+        /// Registers a method that takes [`Steps`](crate::Steps). Each of its runs starts from the stored state.
+        #[must_use]
+        pub fn method_with_steps<A, I, O>(
+            mut self,
+            method: $crate::Method<A, I, O>,
+            function: impl for<'a> $crate::durable::StepsMethodFn<'a, A, I, O>,
+        ) -> Self
+        where
+            A: $crate::DurableActor,
+            I: serde::de::DeserializeOwned + Send + 'static,
+            O: serde::Serialize + Send + 'static,
+        {
+            let mut method = $crate::durable::Registered::new(&method, move |me, argument| match me.ctx() {
+                Ok(steps) => function.begin(me, argument, steps),
+                Err(error) => Box::pin(std::future::ready(Err(error))),
+            });
+            method.takes_steps = true;
+            self.handlers.add_method(method);
+            self
+        }
+
+        /// Registers a method that touches nothing but `me`. Up to 64 such messages of a key share one commit.
+        #[must_use]
+        pub fn pure_method<A, I, O>(
+            mut self,
+            method: $crate::Method<A, I, O>,
+            function: impl Fn(&mut $crate::Me<A>, I) -> Result<O, $crate::HandlerError> + Send + Sync + 'static,
+        ) -> Self
+        where
+            A: $crate::DurableActor,
+            I: serde::de::DeserializeOwned + Send + 'static,
+            O: serde::Serialize + Send + 'static,
+        {
+            let mut method = $crate::durable::Registered::new(&method, move |me, argument| {
+                Box::pin(std::future::ready(function(me, argument)))
+            });
+            method.is_pure = true;
+            self.handlers.add_method(method);
+            self
+        }
+    };
+}
+
+pub(crate) use builder_methods;
