@@ -31,6 +31,8 @@ mod membership;
 mod scan;
 mod silence;
 #[doc(hidden)]
+pub mod sql;
+#[doc(hidden)]
 pub mod upgrade;
 
 pub use audit::{AUDIT_PAGE, AuditPage, AuditPlace, Flaw, FlawKind};

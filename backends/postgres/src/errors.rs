@@ -3,7 +3,6 @@
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
-use std::fmt::Display;
 
 /// The phase in which a call failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -171,11 +170,6 @@ pub(crate) fn text_of(error: &sqlx::Error) -> String {
 /// The SQLSTATE, where the server answered with one.
 pub(crate) fn code_of(error: &sqlx::Error) -> Option<String> {
     Some(error.as_database_error()?.code()?.into_owned())
-}
-
-/// A stored value that cannot be read, with its table and row.
-pub(crate) fn corrupt(table: &str, row: impl Display, column: &str, why: impl Display) -> StoreError {
-    StoreError::Corrupt(EngineError::corruption(&format!("{table}[{row}]"), column, &why.to_string()))
 }
 
 #[cfg(test)]

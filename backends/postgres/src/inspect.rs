@@ -6,13 +6,12 @@
 
 use crate::address::without_password;
 use crate::binds::Binds;
-use crate::errors;
 use crate::ownership;
 use crate::pool::Transaction;
-use crate::read::Column;
 use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT, WITH_LEASES, format_of};
 use crate::wire::Purpose;
 use crate::{PostgresBackend, PostgresOptions};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::upgrade::Remaining;
 use leasehold_backend::{Clock as _, ClockReading, Holdings, Lifecycle as _, Obstacle, StoreResult, SystemClock};
 use leasehold_core::ids::NodeId;
@@ -265,7 +264,7 @@ async fn look_at_server(store: &PostgresBackend, transaction: &mut Transaction<'
     let mut binds = Binds::default();
     binds.text(schema);
     let rows = transaction.run(store.texts().get(KIND), binds).await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("server", schema, "kind", "no answer")) };
+    let Some(row) = rows.first() else { return Err(corrupt("server", schema, "kind", "no answer")) };
     let column = Column::of(row, "server", &schema);
     let server = Server {
         version_number: column.small_int(0, "server_version_num")?,
@@ -302,7 +301,7 @@ async fn look_inside(
         return Ok(Contents::Newer(version));
     }
     let rows = transaction.run(store.texts().get(META), Binds::default()).await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("meta", schema, "store_id", "it is missing")) };
+    let Some(row) = rows.first() else { return Err(corrupt("meta", schema, "store_id", "it is missing")) };
     let column = Column::of(row, "meta", &"store");
     Ok(Contents::Store {
         version,
@@ -326,9 +325,9 @@ async fn admits_this_program(store: &PostgresBackend, transaction: &mut Transact
 pub(crate) async fn version(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<u32> {
     let schema = store.texts().schema();
     let rows = transaction.run(store.texts().get(VERSION), Binds::default()).await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("migrations", schema, "version", "no answer")) };
+    let Some(row) = rows.first() else { return Err(corrupt("migrations", schema, "version", "no answer")) };
     let version = Column::of(row, "migrations", &schema).small_int(0, "version")?;
-    u32::try_from(version).map_err(|error| errors::corrupt("migrations", schema, "version", error))
+    u32::try_from(version).map_err(|error| corrupt("migrations", schema, "version", error))
 }
 
 async fn remaining(

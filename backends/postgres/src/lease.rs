@@ -9,15 +9,15 @@
 //! A heartbeat updates the row in `leases` and a burial deletes it. The later one waits for the earlier one and
 //! then checks the row again. So a buried node is never renewed, and a renewed one is not buried.
 
+use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::pool::Pool;
-use crate::read::Column;
+use crate::row::Row;
 use crate::write::number;
-use crate::{PostgresBackend, errors};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
-use sqlx::postgres::PgRow;
 use std::time::Duration;
 
 /// The server's clock in milliseconds, unless a time is given.
@@ -79,7 +79,7 @@ pub(crate) async fn send(
     statement: &'static str,
     node: NodeId,
     ttl_ms: u64,
-) -> StoreResult<Option<(TimestampMs, Vec<PgRow>)>> {
+) -> StoreResult<Option<(TimestampMs, Vec<Row>)>> {
     let limit_ms = ttl_ms.div_ceil(3);
     let answer = tokio::time::timeout(Duration::from_millis(limit_ms), renew(store, statement, node, ttl_ms)).await;
     answer.unwrap_or_else(|_| Err(StoreError::busy(format!("no answer to a heartbeat within {limit_ms} ms"))))
@@ -90,7 +90,7 @@ async fn renew(
     statement: &'static str,
     node: NodeId,
     ttl_ms: u64,
-) -> StoreResult<Option<(TimestampMs, Vec<PgRow>)>> {
+) -> StoreResult<Option<(TimestampMs, Vec<Row>)>> {
     let (ttl, pool) = (number("lease time", ttl_ms)?, &store.pools.heartbeats);
     let binds = || {
         let mut binds = Binds::default();
@@ -123,6 +123,6 @@ pub(crate) async fn bury(store: &PostgresBackend, pool: &Pool, node: NodeId, pro
         binds
     });
     let rows = rows.await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("nodes", node, "dead", "no answer")) };
+    let Some(row) = rows.first() else { return Err(corrupt("nodes", node, "dead", "no answer")) };
     Column::of(row, "nodes", &node).bool(0, "dead")
 }

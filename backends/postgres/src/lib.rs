@@ -60,6 +60,7 @@ mod pool;
 mod prepare;
 mod read;
 mod refusal;
+mod row;
 mod schema;
 mod session;
 mod stats;
@@ -85,7 +86,7 @@ use leasehold_macros::async_impl;
 use open::Pools;
 use place::Place;
 use pool::{Pool, Transaction};
-use sqlx::postgres::PgRow;
+use row::Row;
 use stats::{Counters, Recorder};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -198,17 +199,17 @@ impl PostgresBackend {
     }
 
     /// Runs a reading statement.
-    async fn read(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<PgRow>> {
+    async fn read(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         self.read_made((template, 0), |_| template.to_owned(), binds).await
     }
 
-    async fn read_text(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<PgRow>> {
+    async fn read_text(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         Counters::add(&self.counters.reads, 1);
         self.pools.readers.repeatable(text, binds).await
     }
 
     /// Runs a statement about ownership that does the same a second time.
-    async fn own_again(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<PgRow>> {
+    async fn own_again(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         self.write_again(&self.pools.ownership, template, binds).await
     }
 
@@ -217,7 +218,7 @@ impl PostgresBackend {
         pool: &Pool,
         template: &'static str,
         binds: impl Fn() -> Binds,
-    ) -> StoreResult<Vec<PgRow>> {
+    ) -> StoreResult<Vec<Row>> {
         let rows = pool.repeatable(&self.texts.get(template), binds).await;
         self.note_room(&rows);
         rows

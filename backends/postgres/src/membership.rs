@@ -1,15 +1,15 @@
 //! Implements the calls of a cluster.
 
+use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lease::{self, now_ms};
-use crate::read::Column;
+use crate::row::Row;
 use crate::takeover::Taker;
-use crate::{PostgresBackend, errors};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{Member, Membership, NodeRow, Owner, Roster, Setting, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
-use sqlx::postgres::PgRow;
 
 /// Stores a card. It locks the row of the lease, so like a heartbeat it does not wait for the disk.
 const PUBLISH: &str =
@@ -62,7 +62,7 @@ impl Membership for PostgresBackend {
             binds
         });
         let rows = rows.await?;
-        let first = rows.first().ok_or_else(|| errors::corrupt("leases", "roster", "now", "no answer"))?;
+        let first = rows.first().ok_or_else(|| corrupt("leases", "roster", "now", "no answer"))?;
         roster(TimestampMs(Column::of(first, "leases", &"roster").int(0, "now")?), &rows)
     }
 
@@ -103,7 +103,7 @@ impl Membership for PostgresBackend {
 }
 
 /// Decodes the rows of a roster. Only the first holds the wishes.
-fn roster(now: TimestampMs, rows: &[PgRow]) -> StoreResult<Roster> {
+fn roster(now: TimestampMs, rows: &[Row]) -> StoreResult<Roster> {
     let mut roster = Roster { now, ..Roster::default() };
     for row in rows {
         let column = Column::of(row, "leases", &"roster");
@@ -121,13 +121,13 @@ fn roster(now: TimestampMs, rows: &[PgRow]) -> StoreResult<Roster> {
     Ok(roster)
 }
 
-fn owner(row: &PgRow) -> StoreResult<Owner> {
+fn owner(row: &Row) -> StoreResult<Owner> {
     let partition = Column::of(row, "partitions", &"?").partition(0, "partition")?;
     let column = Column::of(row, "partitions", &partition);
     Ok(Owner { partition, node: NodeId::from_uuid(column.uuid(1, "owner")?), epoch: column.count(2, "epoch")? })
 }
 
-fn value(setting: Setting, rows: &[PgRow]) -> StoreResult<Option<Vec<u8>>> {
+fn value(setting: Setting, rows: &[Row]) -> StoreResult<Option<Vec<u8>>> {
     rows.first()
         .map(|row| Column::of(row, "settings", &setting.name()).bytes(0, "value").map(<[u8]>::to_vec))
         .transpose()

@@ -3,20 +3,20 @@
 //! Time is the server's unless the store was opened with a clock. An unburied
 //! node has a row in `leases`; `lease` renews it.
 
+use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lease::{self, now_ms};
 use crate::pool::Transaction;
-use crate::read::Column;
+use crate::row::Row;
 use crate::schema::{MIGRATIONS, SWITCHED, WITH_LEASES};
 use crate::takeover::Taker;
 use crate::write::number;
-use crate::{PostgresBackend, errors};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{Membership, NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
-use sqlx::postgres::PgRow;
 
 /// The time.
 const NOW: &str = concat!("SELECT ", now_ms!());
@@ -61,10 +61,10 @@ pub(crate) async fn now(store: &PostgresBackend) -> StoreResult<TimestampMs> {
             binds
         })
         .await?;
-    time_of(&rows)?.ok_or_else(|| errors::corrupt("server", "clock", "now", "no answer"))
+    time_of(&rows)?.ok_or_else(|| corrupt("server", "clock", "now", "no answer"))
 }
 
-fn time_of(rows: &[PgRow]) -> StoreResult<Option<TimestampMs>> {
+fn time_of(rows: &[Row]) -> StoreResult<Option<TimestampMs>> {
     rows.first().map(|row| Column::of(row, "nodes", &"now").int(0, "now").map(TimestampMs)).transpose()
 }
 
@@ -138,7 +138,7 @@ pub(crate) async fn of_older_programs(
 }
 
 /// A row of [`NODES`].
-fn node_row(row: &PgRow) -> StoreResult<NodeRow> {
+fn node_row(row: &Row) -> StoreResult<NodeRow> {
     let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
     let column = Column::of(row, "nodes", &node);
     Ok(NodeRow { node, expires_at: TimestampMs(column.int(1, "expires_at")?), dead: column.bool(2, "dead")? })

@@ -3,9 +3,9 @@
 use crate::binds::Binds;
 use crate::dialer::Dialer;
 use crate::errors::{self, Failed, Session};
+use crate::row::Row;
 use crate::wire::Wire;
 use leasehold_backend::{StoreError, StoreResult};
-use sqlx::postgres::PgRow;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -96,12 +96,12 @@ impl Pool {
     }
 
     /// Runs a statement that changes something, as a transaction of its own.
-    pub(crate) async fn write(&self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<PgRow>> {
+    pub(crate) async fn write(&self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         self.write_by(self.permit().await?, text, binds).await
     }
 
     /// Writes on a connection of this pool, or on one of `lender` if that is free first.
-    pub(crate) async fn write_or_borrow(&self, lender: &Self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<PgRow>> {
+    pub(crate) async fn write_or_borrow(&self, lender: &Self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         let (pool, permit) = tokio::select! {
             biased;
             permit = self.permit() => (self, permit?),
@@ -110,7 +110,7 @@ impl Pool {
         pool.write_by(permit, text, binds).await
     }
 
-    async fn write_by(&self, permit: SemaphorePermit<'_>, text: Arc<str>, binds: Binds) -> StoreResult<Vec<PgRow>> {
+    async fn write_by(&self, permit: SemaphorePermit<'_>, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         let mut held = self.held_by(permit).await?;
         match held.wire.run_alone(text, binds).await {
             Ok(rows) => {
@@ -127,7 +127,7 @@ impl Pool {
     /// Runs a statement that may be repeated: a read, or a write that does
     /// the same a second time. Where a connection that had been idle turns out
     /// to be gone or stale, a fresh one is tried.
-    pub(crate) async fn repeatable(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<PgRow>> {
+    pub(crate) async fn repeatable(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         loop {
             let mut held = self.held().await?;
             match held.wire.run_alone(Arc::clone(text), binds()).await {
@@ -198,12 +198,12 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    pub(crate) async fn run(&mut self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<PgRow>> {
+    pub(crate) async fn run(&mut self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         self.held.wire.run(text, binds).await.map_err(|failed| errors::of_write(&failed))
     }
 
     /// Runs statements without values.
-    pub(crate) async fn run_plain(&mut self, text: &str) -> StoreResult<Vec<PgRow>> {
+    pub(crate) async fn run_plain(&mut self, text: &str) -> StoreResult<Vec<Row>> {
         self.held.wire.run_plain(text).await.map_err(|failed| errors::of_write(&failed))
     }
 
@@ -212,11 +212,11 @@ impl Transaction<'_> {
     }
 
     /// Runs statements without values and commits, in one message.
-    pub(crate) async fn commit_with(self, text: &str) -> StoreResult<Vec<PgRow>> {
+    pub(crate) async fn commit_with(self, text: &str) -> StoreResult<Vec<Row>> {
         self.end(&format!("{text}; COMMIT")).await
     }
 
-    async fn end(mut self, text: &str) -> StoreResult<Vec<PgRow>> {
+    async fn end(mut self, text: &str) -> StoreResult<Vec<Row>> {
         let rows = self.held.wire.commit(text).await.map_err(|failed| errors::of_write(&failed))?;
         self.pool.put_back(self.held.wire);
         Ok(rows)

@@ -2,11 +2,10 @@
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use crate::errors;
 use crate::inspect::{self, Contents};
 use crate::pool::Transaction;
-use crate::read::Column;
 use crate::schema::{MARK, MIGRATIONS, WITH_HEADS, WITH_LEASES, format_of};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{StoreError, StoreIdentity, StoreResult, SystemClock, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use std::sync::atomic::Ordering::Relaxed;
@@ -66,7 +65,7 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
 
 async fn born_format(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<u32> {
     let rows = transaction.run(store.texts().get(BORN), Binds::default()).await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("migrations", "first", "version", "no answer")) };
+    let Some(row) = rows.first() else { return Err(corrupt("migrations", "first", "version", "no answer")) };
     Column::of(row, "migrations", &"first").small_int(0, "version").map(format_of)
 }
 
@@ -113,6 +112,6 @@ async fn set_up(
     binds.small_int(config.num_budget_partitions.into());
     binds.small_int(config.num_quota_partitions.into());
     let rows = transaction.run(store.texts().get(SET_UP), binds).await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("meta", "store", "store_id", "no answer")) };
+    let Some(row) = rows.first() else { return Err(corrupt("meta", "store", "store_id", "no answer")) };
     Column::of(row, "meta", &"store").uuid(0, "store_id")
 }

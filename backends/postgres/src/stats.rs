@@ -1,9 +1,8 @@
 //! Counters for benches, and the record of commits they replay.
 
-use crate::binds::Binds;
 use sqlx::postgres::PgArguments;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Counters of the store's activity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,29 +65,4 @@ pub struct RecordedCommit {
     pub events: usize,
 }
 
-/// Buffers recorded commits until they are taken.
-#[derive(Debug, Default)]
-pub(crate) struct Recorder {
-    on: AtomicBool,
-    done: Mutex<Vec<RecordedCommit>>,
-}
-
-impl Recorder {
-    pub(crate) fn switch(&self, on: bool) {
-        self.on.store(on, Relaxed);
-    }
-
-    /// A copy of what is about to be sent, while recording.
-    pub(crate) fn copy(&self, text: &Arc<str>, binds: &Binds, events: usize) -> Option<RecordedCommit> {
-        let copy = || RecordedCommit { text: Arc::clone(text), arguments: binds.arguments().clone(), events };
-        self.on.load(Relaxed).then(copy)
-    }
-
-    pub(crate) fn push(&self, commit: RecordedCommit) {
-        self.done.lock().unwrap_or_else(PoisonError::into_inner).push(commit);
-    }
-
-    pub(crate) fn take(&self) -> Vec<RecordedCommit> {
-        std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
+pub(crate) type Recorder = leasehold_backend::sql::Recorder<RecordedCommit>;

@@ -5,9 +5,9 @@
 //! and heartbeats do not.
 
 use crate::binds::Binds;
-use crate::read::Column;
 use crate::schema::{SWITCHED, WITH_HEADS, format_of};
-use crate::{PostgresBackend, errors, inspect, ownership};
+use crate::{PostgresBackend, inspect, ownership};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::upgrade::FORMAT_BEFORE_SWITCH;
 use leasehold_backend::{Clock as _, NodeRow, StoreError, StoreResult, SystemClock};
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Reads the store's format and notes its layout. Also returns true if it has `heads` and `claims`.
 pub(crate) async fn look(store: &PostgresBackend) -> StoreResult<(u32, bool)> {
     let rows = store.own_again(inspect::VERSION, Binds::default).await?;
-    let row = rows.first().ok_or_else(|| errors::corrupt("migrations", "newest", "version", "no answer"))?;
+    let row = rows.first().ok_or_else(|| corrupt("migrations", "newest", "version", "no answer"))?;
     let version = Column::of(row, "migrations", &"newest").small_int(0, "version")?;
     let has_heads = version >= WITH_HEADS.cast_signed();
     store.has_heads.store(has_heads, Relaxed);

@@ -5,14 +5,14 @@
 //! bound values. Theirs are written into the text, and are only numbers and uuids.
 
 use crate::PostgresBackend;
-use crate::read::Column;
+use crate::row::Row;
 use crate::write::{number, unpack};
+use leasehold_backend::sql::Column;
 use leasehold_backend::{Owner, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
-use sqlx::Row;
-use sqlx::postgres::PgRow;
+use sqlx::Row as _;
 
 /// Keeps other takeovers away. It is a statement of its own, so that the next one sees the takeover before this one.
 const ONE_AT_A_TIME: &str = "SELECT FROM @meta FOR UPDATE";
@@ -96,7 +96,7 @@ impl Taker {
         let rows = transaction.commit_with(&store.texts().qualified(&text)).await;
         store.standings().forget();
         // The row of the lock has no columns.
-        rows?.iter().filter(|row| !row.is_empty()).map(taken).collect()
+        rows?.iter().filter(|row| !row.0.is_empty()).map(taken).collect()
     }
 }
 
@@ -105,7 +105,7 @@ fn array(of: &str, values: impl Iterator<Item = impl ToString>) -> String {
     format!("'{{{}}}'::{of}[]", values.map(|value| value.to_string()).collect::<Vec<_>>().join(","))
 }
 
-fn taken(row: &PgRow) -> StoreResult<Taken> {
+fn taken(row: &Row) -> StoreResult<Taken> {
     let partition = Column::of(row, "partitions", &"?").partition(0, "partition")?;
     let column = Column::of(row, "partitions", &partition);
     Ok(Taken {

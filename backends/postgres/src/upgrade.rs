@@ -2,9 +2,9 @@
 
 use crate::binds::Binds;
 use crate::pool::Transaction;
-use crate::read::Column;
 use crate::schema::{MIGRATIONS, UNCONVERTED, WITH_LEASES, shutting_out};
 use crate::{PostgresBackend, inspect, ownership, prepare};
+use leasehold_backend::sql::Column;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
 use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};

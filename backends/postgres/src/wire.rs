@@ -13,9 +13,10 @@
 
 use crate::binds::Binds;
 use crate::errors::{Failed, Phase, STANDBY};
+use crate::row::Row;
 use crate::stats::Counters;
 use futures::TryStreamExt;
-use sqlx::postgres::{PgConnection, PgRow};
+use sqlx::postgres::PgConnection;
 use sqlx::{AssertSqlSafe, Either, Executor};
 use std::collections::HashSet;
 use std::future::Future;
@@ -73,7 +74,7 @@ impl Wire {
     }
 
     /// Runs a statement as a transaction of its own.
-    pub(crate) async fn run_alone(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<PgRow>, Failed> {
+    pub(crate) async fn run_alone(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<Row>, Failed> {
         if !self.pooler {
             self.phase = Phase::Sent;
             return self.send(text, binds).await;
@@ -96,25 +97,25 @@ impl Wire {
     }
 
     /// Runs a statement in an open transaction.
-    pub(crate) async fn run(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<PgRow>, Failed> {
+    pub(crate) async fn run(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<Row>, Failed> {
         self.phase = Phase::Within;
         self.send(text, binds).await
     }
 
     /// Runs statements without values in an open transaction.
-    pub(crate) async fn run_plain(&mut self, text: &str) -> Result<Vec<PgRow>, Failed> {
+    pub(crate) async fn run_plain(&mut self, text: &str) -> Result<Vec<Row>, Failed> {
         self.phase = Phase::Within;
         self.send_plain(text).await
     }
 
     /// Sends statements without values, of which the last is `COMMIT`.
-    pub(crate) async fn commit(&mut self, text: &str) -> Result<Vec<PgRow>, Failed> {
+    pub(crate) async fn commit(&mut self, text: &str) -> Result<Vec<Row>, Failed> {
         self.phase = Phase::Committing;
         self.extra_time = Duration::ZERO;
         self.send_plain(text).await
     }
 
-    async fn send(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<PgRow>, Failed> {
+    async fn send(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<Row>, Failed> {
         let manner = Arc::clone(&self.manner);
         let counters = &manner.counters;
         Counters::add(&counters.bytes_bound, binds.bytes_bound());
@@ -129,7 +130,7 @@ impl Wire {
             let mut rows = Vec::new();
             while let Some(message) = stream.try_next().await? {
                 match message {
-                    Either::Right(row) => rows.push(row),
+                    Either::Right(row) => rows.push(Row(row)),
                     // The commit of a statement that is its own transaction
                     // comes after this and before the end of the answer.
                     Either::Left(_) if *phase == Phase::Sent => *phase = Phase::Committing,
@@ -143,12 +144,13 @@ impl Wire {
         answer.map_err(|source| self.failed(source))
     }
 
-    async fn send_plain(&mut self, text: &str) -> Result<Vec<PgRow>, Failed> {
+    async fn send_plain(&mut self, text: &str) -> Result<Vec<Row>, Failed> {
         Counters::add(&self.manner.counters.statements, statements_of(text));
         Counters::add(&self.manner.counters.round_trips, 1);
         let query = sqlx::raw_sql(AssertSqlSafe(text));
         let answer = within(self.manner.trip + self.extra_time, self.connection.fetch_all(query)).await;
-        answer.map_err(|source| self.failed(source))
+        let rows = answer.map_err(|source| self.failed(source))?;
+        Ok(rows.into_iter().map(Row).collect())
     }
 
     fn failed(&self, source: sqlx::Error) -> Failed {

@@ -124,16 +124,6 @@ pub(crate) fn of_write(error: &sqlx::Error, committing: bool, rolled_back: bool)
     }
 }
 
-/// A stored value that cannot be read, with its table and row.
-pub(crate) fn corrupt(
-    table: &str,
-    row: impl std::fmt::Display,
-    column: &str,
-    why: impl std::fmt::Display,
-) -> StoreError {
-    StoreError::Corrupt(EngineError::corruption(&format!("{table}[{row}]"), column, &why.to_string()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

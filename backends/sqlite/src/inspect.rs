@@ -6,13 +6,14 @@
 
 use crate::descriptor::Descriptor;
 use crate::lock::Owner;
-use crate::read::Column;
+use crate::row::Row;
 use crate::schema::{self, APPLICATION_ID, MIGRATIONS};
 use crate::{errors, paths, place};
+use leasehold_backend::sql::Column;
 use leasehold_backend::upgrade::Remaining;
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use leasehold_core::partition::PartitionConfig;
-use sqlx::sqlite::{SqliteConnection, SqliteRow};
+use sqlx::sqlite::SqliteConnection;
 use sqlx::{ConnectOptions, Connection, Executor};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -187,8 +188,8 @@ async fn contents_of(
     Ok((FileKind::Store(version), Some(stored), upgrade))
 }
 
-async fn row_of(connection: &mut SqliteConnection, sql: &'static str) -> StoreResult<SqliteRow> {
-    connection.fetch_one(sql).await.map_err(errors::of_read)
+async fn row_of(connection: &mut SqliteConnection, sql: &'static str) -> StoreResult<Row> {
+    connection.fetch_one(sql).await.map(Row).map_err(errors::of_read)
 }
 
 #[cfg(test)]

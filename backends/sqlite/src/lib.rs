@@ -48,6 +48,7 @@ mod prepare;
 mod quiet;
 mod read;
 mod room;
+mod row;
 mod schema;
 mod served;
 mod stats;
@@ -75,8 +76,9 @@ use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use lock::FileLock;
 use quiet::Quiet;
+use row::Row;
 use served::{Changed, Served};
-use sqlx::sqlite::{SqlitePool, SqliteRow};
+use sqlx::sqlite::SqlitePool;
 use sqlx::{AssertSqlSafe, Executor};
 use stats::{Counters, Recorder};
 use std::path::{Path, PathBuf};
@@ -241,14 +243,15 @@ impl SqliteBackend {
     }
 
     /// Runs one reading statement.
-    async fn read(&self, sql: Arc<str>, binds: Binds) -> StoreResult<Vec<SqliteRow>> {
+    async fn read(&self, sql: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         Counters::add(&self.counters.reads, 1);
         let args = binds.finish().map_err(errors::of_read)?;
         let query = sqlx::query_with(AssertSqlSafe(sql), args);
-        (&self.readers).fetch_all(query).await.map_err(|error| match self.served.check() {
+        let rows = (&self.readers).fetch_all(query).await.map_err(|error| match self.served.check() {
             Err(changed) if !self.readers.is_closed() => changed.into(),
             _ => errors::of_read(error),
-        })
+        })?;
+        Ok(rows.into_iter().map(Row).collect())
     }
 
     fn counters(&self) -> &Counters {

@@ -5,17 +5,16 @@
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use crate::errors;
-use crate::read::Column;
+use crate::row::Row;
 use crate::texts::{ROWS_MAX, Shape, size_for};
 use crate::write::number;
 use crate::writer::{Step, Writer};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
-use sqlx::sqlite::SqliteRow;
 
 /// Adds a node and forgets those long dead. An identity that was used before
 /// stays as it is, so that nobody comes back from the dead.
@@ -180,7 +179,7 @@ async fn free_partitions(
     Ok(taken)
 }
 
-fn free(row: &SqliteRow, node: NodeId, epoch_floor: u64) -> StoreResult<Option<Taken>> {
+fn free(row: &Row, node: NodeId, epoch_floor: u64) -> StoreResult<Option<Taken>> {
     let partition = Column::of(row, "partitions", &"?").partition(0, "partition")?;
     let column = Column::of(row, "partitions", &partition);
     let Some(epoch) = column.maybe_int(1, "epoch")? else {
@@ -195,7 +194,7 @@ fn free(row: &SqliteRow, node: NodeId, epoch_floor: u64) -> StoreResult<Option<T
         return Ok(None);
     }
     let next = epoch.checked_add(1).filter(|next| i64::try_from(*next).is_ok());
-    let next = next.ok_or_else(|| errors::corrupt("partitions", partition, "epoch", "it cannot grow"))?;
+    let next = next.ok_or_else(|| corrupt("partitions", partition, "epoch", "it cannot grow"))?;
     // Time is kept with the node that writes; every owner passes it on here.
     let written = column.maybe_int(5, "time")?.unwrap_or_default();
     Ok(Some(Taken {

@@ -2,11 +2,10 @@
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use crate::errors;
 use crate::inspect;
-use crate::read::Column;
 use crate::schema::{APPLICATION_ID, KIND, META, MIGRATIONS, counts_of, version_of};
 use crate::writer::{Step, Writer};
+use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{Obstacle, StoreError, StoreIdentity, StoreResult, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use std::path::Path;
@@ -35,7 +34,7 @@ pub(crate) async fn prepare(store: &SqliteBackend, config: &PartitionConfig) -> 
         upgrade::run(store, config, store.clock.as_ref()).await?;
     }
     let rows = store.read("SELECT born_format FROM meta".into(), Binds::default()).await?;
-    let row = rows.first().ok_or_else(|| errors::corrupt("meta", "store", "born_format", "it is missing"))?;
+    let row = rows.first().ok_or_else(|| corrupt("meta", "store", "born_format", "it is missing"))?;
     let born_format = Column::of(row, "meta", &"store").index(0, "born_format")?.into();
     Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32, born_format })
 }
@@ -88,7 +87,7 @@ async fn apply(writer: &mut Writer, from: usize, to: usize) -> StoreResult<()> {
 async fn schema_version(writer: &mut Writer, path: &str) -> StoreResult<usize> {
     let answers = writer.run_plain(KIND).await?;
     let Some(row) = answers.first().and_then(|answer| answer.rows.first()) else {
-        return Err(errors::corrupt("pragma", path, "user_version", "no answer"));
+        return Err(corrupt("pragma", path, "user_version", "no answer"));
     };
     let Some(version) = version_of(&Column::of(row, "pragma", &"kind"))? else {
         return Err(inspect::foreign(Path::new(path)).into());
@@ -113,7 +112,7 @@ async fn meta(writer: &mut Writer, config: &PartitionConfig, path: &str) -> Stor
 async fn set_up(store: &SqliteBackend, writer: &mut Writer, config: &PartitionConfig) -> StoreResult<Uuid> {
     let answers = writer.run_plain(RANDOM).await?;
     let Some(row) = answers.first().and_then(|answer| answer.rows.first()) else {
-        return Err(errors::corrupt("meta", "store", "store_id", "no random bytes"));
+        return Err(corrupt("meta", "store", "store_id", "no random bytes"));
     };
     let random = Column::of(row, "meta", &"store").uuid(0, "store_id")?;
     let store_id = uuid::Builder::from_random_bytes(random.into_bytes()).into_uuid();

@@ -1,7 +1,7 @@
 //! Lists the migrations, and reads the version and the partition counts of a file.
 
-use crate::read::Column;
 use leasehold_backend::StoreResult;
+use leasehold_backend::sql::Column;
 use leasehold_core::partition::PartitionConfig;
 
 /// Migrations in order; the schema's version is how many were applied.

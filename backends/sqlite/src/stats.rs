@@ -1,7 +1,6 @@
 //! Counters for benches, and the record of write transactions they replay.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Counters of the writing connection, and the number of reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,27 +70,4 @@ pub struct RecordedTransaction {
     pub statements: Vec<(String, Vec<RecordedValue>)>,
 }
 
-/// Buffers recorded transactions until they are taken.
-#[derive(Debug, Default)]
-pub(crate) struct Recorder {
-    on: AtomicBool,
-    done: Mutex<Vec<RecordedTransaction>>,
-}
-
-impl Recorder {
-    pub(crate) fn switch(&self, on: bool) {
-        self.on.store(on, Relaxed);
-    }
-
-    pub(crate) fn is_on(&self) -> bool {
-        self.on.load(Relaxed)
-    }
-
-    pub(crate) fn push(&self, transaction: RecordedTransaction) {
-        self.done.lock().unwrap_or_else(PoisonError::into_inner).push(transaction);
-    }
-
-    pub(crate) fn take(&self) -> Vec<RecordedTransaction> {
-        std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
+pub(crate) type Recorder = leasehold_backend::sql::Recorder<RecordedTransaction>;

@@ -3,9 +3,9 @@
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::prepare::migrate_to;
-use crate::read::Column;
 use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
 use crate::texts::Shape;
+use leasehold_backend::sql::Column;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
 use leasehold_backend::{NodeRow, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};

@@ -21,12 +21,13 @@ use crate::SqliteBackend;
 use crate::descriptor::Descriptor;
 use crate::flush::Flusher;
 use crate::paths::beside;
-use crate::read::Column;
+use crate::row::Row;
 use crate::served::{self, Served};
 use crate::writer::Writer;
 use crate::{SqliteOptions, errors};
 use leasehold_backend::StoreResult;
-use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
+use leasehold_backend::sql::Column;
+use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, Executor};
 use std::fs::File;
 use std::io::Read;
@@ -291,7 +292,7 @@ impl Copier {
         };
         let mut before = 0;
         for pieces in PIECES {
-            let row = connection.fetch_one(COPY).await.map_err(errors::of_read)?;
+            let row = connection.fetch_one(COPY).await.map(Row).map_err(errors::of_read)?;
             let (_, copied) = progress(&row);
             let flusher = Arc::clone(&self.flusher);
             match tokio::task::spawn_blocking(move || flusher.flush(pieces)).await {
@@ -318,14 +319,14 @@ pub(crate) fn may_copy_beside(version: &str) -> bool {
 }
 
 /// Frames in the log and frames copied.
-fn progress(row: &SqliteRow) -> (i64, i64) {
+fn progress(row: &Row) -> (i64, i64) {
     let column = Column::of(row, "pragma", &"wal_checkpoint");
     let number = |index| column.int(index, "frames").unwrap_or(-1);
     (number(1), number(2))
 }
 
 /// Returns true if a checkpoint copied every frame. Its row is (busy, frames in the log, frames copied).
-fn copied_all(row: &SqliteRow) -> bool {
+fn copied_all(row: &Row) -> bool {
     let column = Column::of(row, "pragma", &"wal_checkpoint");
     let (frames, copied) = progress(row);
     column.int(0, "busy").unwrap_or(-1) == 0 && frames == copied

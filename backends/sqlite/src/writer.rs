@@ -15,12 +15,13 @@
 //! sent has finished by then.
 
 use crate::binds::Binds;
+use crate::row::Row;
 use crate::stats::{Counters, RecordedTransaction, Recorder};
 use crate::texts::{Kind, ROWS_MAX, Shape, Texts, Wholes, size_for};
 use crate::{errors, room};
 use futures::TryStreamExt;
 use leasehold_backend::{StoreError, StoreResult};
-use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
+use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Either, Executor};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -56,7 +57,7 @@ impl Step {
 #[derive(Default)]
 pub(crate) struct Answer {
     /// The rows returned.
-    pub(crate) rows: Vec<SqliteRow>,
+    pub(crate) rows: Vec<Row>,
     /// Number of rows changed.
     pub(crate) changes: u64,
 }
@@ -208,12 +209,12 @@ impl Writer {
     }
 
     /// Runs a checkpoint on the connection that is open. The statistics do not count it.
-    pub(crate) async fn checkpoint(&mut self, sql: &'static str) -> StoreResult<SqliteRow> {
+    pub(crate) async fn checkpoint(&mut self, sql: &'static str) -> StoreResult<Row> {
         if self.open {
             self.roll_back().await;
         }
         let connection = self.connection.as_mut().ok_or_else(|| StoreError::busy("the writer is not connected"))?;
-        connection.fetch_one(sql).await.map_err(errors::of_read)
+        connection.fetch_one(sql).await.map(Row).map_err(errors::of_read)
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -239,7 +240,7 @@ impl Writer {
         let mut answer = Answer::default();
         let failure = loop {
             match stream.try_next().await {
-                Ok(Some(Either::Right(row))) => answer.rows.push(row),
+                Ok(Some(Either::Right(row))) => answer.rows.push(Row(row)),
                 Ok(Some(Either::Left(done))) => {
                     answer.changes = done.rows_affected();
                     answers.push(std::mem::take(&mut answer));

@@ -2,10 +2,10 @@
 
 use crate::binds::Binds;
 use crate::layout::laid_out;
+use crate::row::Row;
 use crate::stats::Counters;
 use crate::{PostgresBackend, switch};
 use leasehold_backend::{StoreError, StoreResult};
-use sqlx::postgres::PgRow;
 use std::sync::atomic::Ordering::Relaxed;
 
 impl PostgresBackend {
@@ -20,7 +20,7 @@ impl PostgresBackend {
         (name, number): (&'static str, u32),
         template: impl Fn(bool) -> String,
         binds: impl Fn() -> Binds,
-    ) -> StoreResult<Vec<PgRow>> {
+    ) -> StoreResult<Vec<Row>> {
         Counters::add(&self.counters.reads, 1);
         loop {
             let has_heads = self.has_heads();

@@ -1,12 +1,11 @@
 //! Reads the inbox entries of outside writers.
 
-use super::{Column, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
+use leasehold_backend::sql::{page, parse};
 use leasehold_backend::{Hints, INBOX_PAGE_BYTES, Inbox, InboxEntry, StoreResult};
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
-use sqlx::postgres::PgRow;
 
 /// Entries by number, as many as fit into a page, but at least one.
 const INBOX: &str = "\
@@ -34,7 +33,7 @@ impl Inbox for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter().map(entry).collect()
+        rows.iter().map(|row| parse::inbox_entry(row)).collect()
     }
 
     async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
@@ -46,7 +45,7 @@ impl Inbox for PostgresBackend {
                 binds
             })
             .await?;
-        rows.first().map(entry).transpose()
+        rows.first().map(|row| parse::inbox_entry(row)).transpose()
     }
 
     fn watch(&self) -> Option<Hints> {
@@ -56,11 +55,4 @@ impl Inbox for PostgresBackend {
     fn announce(&self) {
         self.pools.watch.announce();
     }
-}
-
-fn entry(row: &PgRow) -> StoreResult<InboxEntry> {
-    let number = Column::of(row, "inbox", &"?").int(0, "number")?;
-    let column = Column::of(row, "inbox", &number);
-    let execution = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "execution")?);
-    Ok(InboxEntry { number, execution, create: column.bytes(3, "create_bytes")?.to_vec() })
 }

@@ -1,10 +1,12 @@
 //! Reads the first pages of many partitions in one statement. Each page is an index scan of its own.
 
+use super::group_text;
 use super::ready::{group, jump};
-use super::{Column, execution, group_text, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{packed_in, ready_in};
+use crate::row::Row;
+use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{
     DueEntry, HeadLimits, HeadPages, JointReads, ReadyGroup, StoreResult, kept_bounds, kept_record,
 };
@@ -12,7 +14,6 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
-use sqlx::postgres::PgRow;
 use std::sync::Arc;
 
 /// The values of the column `list` in [`HEADS`]. A positive one is the number of a kind of kept records.
@@ -53,7 +54,7 @@ const QUEUES: &str = concat!(
 );
 
 /// Reads a column that counts from 1, and returns the index in a list of that length.
-fn index_in(length: usize, row: &PgRow, at: usize) -> StoreResult<usize> {
+fn index_in(length: usize, row: &Row, at: usize) -> StoreResult<usize> {
     let column = Column::of(row, "partitions", &"?");
     let index = (column.count(at, "place")? as usize).checked_sub(1).filter(|index| *index < length);
     index.ok_or_else(|| column.corrupt("place", "it was not asked for"))
@@ -85,7 +86,7 @@ impl JointReads for PostgresBackend {
             let (partition, head) = (partitions[place], &mut heads[place]);
             let column = Column::of(row, "executions", &partition);
             match column.int(3, "list")? {
-                ACTIVE => head.active.push(execution(row, partition)?),
+                ACTIVE => head.active.push(parse::execution(row, partition)?),
                 GROUPS => head.groups.push(group(row, [4, 5, 1])?),
                 DUE => {
                     let due_at = TimestampMs(column.int(6, "due_at")?);
@@ -121,7 +122,7 @@ impl JointReads for PostgresBackend {
         let mut queues = vec![Vec::new(); partitions.len()];
         for row in &rows {
             let place = index_in(partitions.len(), row, 2)?;
-            queues[place].push(execution(row, partitions[place])?);
+            queues[place].push(parse::execution(row, partitions[place])?);
         }
         Ok(queues)
     }

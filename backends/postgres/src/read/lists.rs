@@ -1,14 +1,12 @@
 //! Lists for people and for the checker.
 
 use super::scans::bind_after;
-use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{pack_of, packed_in, present_record, row_of};
 use crate::write::number;
-use leasehold_backend::{
-    Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, log,
-};
+use leasehold_backend::sql::{Column, corrupt, page, parse};
+use leasehold_backend::{Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, StoreResult, StoredIndex};
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
@@ -112,7 +110,7 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter().map(|row| execution(row, partition)).collect()
+        rows.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
@@ -126,13 +124,7 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter()
-            .map(|row| {
-                let column = Column::of(row, "executions", &"ended");
-                let execution_id = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "id")?);
-                Ok(Ended { completed_at: TimestampMs(column.int(0, "score")?), execution_id })
-            })
-            .collect()
+        rows.iter().map(|row| parse::ended(row)).collect()
     }
 
     async fn list_newest(
@@ -154,7 +146,7 @@ impl Lists for PostgresBackend {
             })
             .await?;
         rows.iter()
-            .map(|row| execution(row, Column::of(row, "executions", &"newest").partition(2, "partition")?))
+            .map(|row| parse::execution(row, Column::of(row, "executions", &"newest").partition(2, "partition")?))
             .collect()
     }
 
@@ -181,23 +173,7 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter()
-            .map(|row| {
-                let partition = Column::of(row, "executions", &"active").partition(2, "partition")?;
-                let execution = execution(row, partition)?;
-                let column = Column::of(row, "executions", &execution.id);
-                let lease =
-                    execution.lease.as_ref().ok_or_else(|| column.corrupt("record", "active without a lease"))?;
-                Ok(ExpiredLease {
-                    execution_id: execution.id,
-                    lease_id: lease.lease_id,
-                    lease_epoch: lease.lease_epoch,
-                    worker_instance_id: lease.worker_instance_id.clone(),
-                    expires_at: lease.expires_at,
-                    attempt_index: execution.current_attempt_index(),
-                })
-            })
-            .collect()
+        rows.iter().map(parse::expired_lease).collect()
     }
 
     async fn list_attempts(
@@ -228,12 +204,7 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter()
-            .map(|row| {
-                let column = Column::of(row, "lanes", &"?");
-                LaneId::try_new(column.text(0, "lane")?).map_err(|error| column.corrupt("lane", error))
-            })
-            .collect()
+        rows.iter().map(|row| Column::of(row, "lanes", &"?").lane(0)).collect()
     }
 
     async fn read_events(
@@ -254,16 +225,7 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        let (mut found, limit) = (Vec::new(), limit.min(PAGE_MAX));
-        for row in &rows {
-            let last = event_id(&Column::of(row, "events", &partition))?;
-            let place = format!("{partition}/{}/{}", last.epoch, last.number);
-            let column = Column::of(row, "events", &place);
-            let events =
-                log::numbered(last, column.bytes(2, "record")?).map_err(|error| column.corrupt("record", error))?;
-            found.extend(events.filter(|event| event.id > after).take(limit - found.len()));
-        }
-        Ok(found)
+        parse::events(&rows, partition, after, limit)
     }
 
     async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>> {
@@ -275,7 +237,7 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        rows.first().map(|row| event_id(&Column::of(row, "events", &partition))).transpose()
+        rows.first().map(|row| parse::event_id(row, partition)).transpose()
     }
 
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
@@ -287,20 +249,10 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        let Some(row) = rows.first() else { return Ok(None) };
-        let column = Column::of(row, "executions", &execution);
         if rows.len() > 1 {
-            return Err(column.corrupt("queue", "it stands among those that have ended and those that have not"));
+            let why = "it stands among those that have ended and those that have not";
+            return Err(corrupt("executions", execution, "queue", why));
         }
-        Ok(Some(StoredIndex {
-            queue: column.text(0, "queue")?.to_owned(),
-            lane_id: LaneId::try_new(column.text(1, "lane")?).map_err(|error| column.corrupt("lane", error))?,
-            score: column.int(2, "score")?,
-            due_at: column.maybe_int(3, "due_at")?.map(TimestampMs),
-        }))
+        rows.first().map(|row| parse::stored_index(row, execution)).transpose()
     }
-}
-
-fn event_id(column: &Column<'_>) -> StoreResult<EventId> {
-    Ok(EventId { epoch: column.count(0, "epoch")?, number: column.count(1, "number")? })
 }

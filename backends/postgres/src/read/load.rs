@@ -3,22 +3,22 @@
 //! Keys of several kinds and partitions are looked up by one statement, so that all of them
 //! come from one snapshot in one trip.
 
-use super::Column;
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{present_record, row_of};
-use leasehold_backend::{Loaded, Loads, StoreError, StoreResult, Wanted, kept_name, kept_record};
-use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_backend::sql::{Column, parse};
+use leasehold_backend::{Loaded, Loads, StoreError, StoreResult, Wanted, kept_name};
+use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{BlobKey, Idempotency, IdempotencyKey, Lane, Record, RecordKey};
-use leasehold_core::state::LaneState;
-use leasehold_core::time::TimestampMs;
+use leasehold_core::record::{BlobKey, IdempotencyKey, RecordKey};
 use leasehold_macros::async_impl;
-use sqlx::postgres::PgRow;
-use std::sync::Arc;
 
 /// The most keys one call looks up.
 const KEYS_MAX: usize = 4096;
+
+/// The columns that [`Kind::query`] selects.
+const LAYOUT: parse::Layout =
+    parse::Layout { record: 2, execution: 4, execution_partition: 5, expires_at: 6, state: 3, registered_at: 6 };
 
 /// The kind of a result row.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -204,7 +204,7 @@ impl Loads for PostgresBackend {
             if column.small_int(0, "kind")? == Kind::Blob as i32 {
                 loaded[load].blobs[index] = Some(column.bytes(2, "bytes")?.to_vec().into());
             } else {
-                loaded[load].records[index] = Some(record(row, partition, &wanted[load].keys[index])?);
+                loaded[load].records[index] = Some(parse::record(row, &LAYOUT, partition, &wanted[load].keys[index])?);
             }
         }
         Ok(loaded)
@@ -220,43 +220,4 @@ fn template(used: u32) -> String {
     }
     parts.extend(Kind::ALL.into_iter().filter(|kind| used & kind.bit() != 0).map(Kind::query));
     parts.join(" UNION ALL ")
-}
-
-fn record(row: &PgRow, partition: Partition, key: &RecordKey) -> StoreResult<Record> {
-    match key {
-        RecordKey::Execution(id) => {
-            let id = ExecutionId::from_parts(partition.index, *id);
-            Ok(Record::Execution(Arc::new(Column::of(row, "executions", &id).decode(2, "record")?)))
-        }
-        RecordKey::Attempt(key) => {
-            let place = format!("{}/{}", key.execution, key.index);
-            Ok(Record::Attempt(Arc::new(Column::of(row, "attempts", &place).decode(2, "record")?)))
-        }
-        RecordKey::Idempotency(key) => {
-            let place = format!("{partition}/{}/{}", key.namespace, key.key);
-            let column = Column::of(row, "idempotency", &place);
-            let execution = column.uuid(4, "execution")?;
-            Ok(Record::Idempotency(Arc::new(Idempotency {
-                key: key.clone(),
-                execution_id: ExecutionId::from_parts(column.index(5, "execution_partition")?, execution),
-                expires_at: TimestampMs(column.int(6, "expires_at")?),
-            })))
-        }
-        RecordKey::Lane(lane) => Ok(Record::Lane(Arc::new(stored_lane(row, partition, lane)?))),
-        RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
-            let (kind, name) = kept_name(key)?;
-            kept_record(partition, kind, &name, Column::of(row, "kept", &partition).bytes(2, "record")?)
-        }
-    }
-}
-
-fn stored_lane(row: &PgRow, partition: Partition, lane: &LaneId) -> StoreResult<Lane> {
-    let place = format!("{partition}/{lane}");
-    let column = Column::of(row, "lanes", &place);
-    let state = column.text(3, "state")?;
-    Ok(Lane {
-        lane_id: lane.clone(),
-        state: LaneState::parse(state).ok_or_else(|| column.corrupt("state", state))?,
-        registered_at: TimestampMs(column.int(6, "registered_at")?),
-    })
 }

@@ -1,9 +1,10 @@
 //! Reads the executions that are ready to be claimed.
 
-use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::ready_in;
+use crate::row::Row;
+use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{Queues, ReadyGroup, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::codec;
@@ -11,7 +12,6 @@ use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_macros::async_impl;
-use sqlx::postgres::PgRow;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -121,7 +121,7 @@ impl Queues for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter().map(|row| execution(row, partition)).collect()
+        rows.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
@@ -143,9 +143,9 @@ impl Queues for PostgresBackend {
 }
 
 /// Reads a group from the columns with these numbers.
-pub(super) fn group(row: &PgRow, [lane, requirements, record]: [usize; 3]) -> StoreResult<ReadyGroup> {
+pub(super) fn group(row: &Row, [lane, requirements, record]: [usize; 3]) -> StoreResult<ReadyGroup> {
     let column = Column::of(row, "executions", &"ready");
-    let lane_id = LaneId::try_new(column.text(lane, "lane")?).map_err(|error| column.corrupt("lane", error))?;
+    let lane_id = column.lane(lane)?;
     let requirements = match column.maybe_bytes(record, "record")? {
         Some(record) => {
             let execution: Execution = codec::decode(record).map_err(|error| column.corrupt("record", error))?;

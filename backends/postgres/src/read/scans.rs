@@ -1,15 +1,14 @@
 //! Timers, active executions and kept records of a partition.
 
-use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::packed_in;
+use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{
-    DueEntry, JointReads, KeyPage, Scans, StoreResult, kept_bounds, kept_record, key_cursor, split_key_cursor,
+    DueEntry, JointReads, KeyPage, Scans, StoreResult, kept_bounds, kept_record, split_key_cursor,
 };
-use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
@@ -59,12 +58,7 @@ impl Scans for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter()
-            .map(|row| {
-                let column = Column::of(row, "executions", &"due");
-                Ok(DueEntry { due_at: TimestampMs(column.int(0, "due_at")?), execution: column.uuid(1, "id")? })
-            })
-            .collect()
+        rows.iter().map(|row| parse::due(row)).collect()
     }
 
     async fn scan_active(
@@ -82,7 +76,7 @@ impl Scans for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter().map(|row| execution(row, partition)).collect()
+        rows.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     async fn scan_idempotency(
@@ -102,22 +96,7 @@ impl Scans for PostgresBackend {
                 binds
             })
             .await?;
-        let mut keys = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let column = Column::of(row, "idempotency", &partition);
-            let namespace =
-                Namespace::try_new(column.text(0, "namespace")?).map_err(|error| column.corrupt("namespace", error))?;
-            keys.push(Arc::new(Idempotency {
-                key: IdempotencyKey { namespace, key: column.text(1, "key")?.into() },
-                execution_id: ExecutionId::from_parts(
-                    column.index(2, "execution_partition")?,
-                    column.uuid(3, "execution")?,
-                ),
-                expires_at: TimestampMs(column.int(4, "expires_at")?),
-            }));
-        }
-        let next = keys.last().filter(|_| keys.len() as i64 == limit).map(|last| key_cursor(&last.key));
-        Ok((keys, next))
+        parse::keys(&rows, partition, limit)
     }
 
     async fn scan_kept(

@@ -7,13 +7,13 @@ use super::values::{CHANGING, ENDED, FIXED, KEYS, bind_changing, bind_ended, bin
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::row_of;
-use crate::read::{Column, execution};
+use crate::row::Row;
+use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::{codec, index};
 use leasehold_macros::async_impl;
-use sqlx::postgres::PgRow;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -90,11 +90,11 @@ impl Audits for PostgresBackend {
 
 impl PostgresBackend {
     /// Derives the columns as a commit does. A row whose record has changed meanwhile is passed over.
-    async fn misindexed(&self, table: &'static str, page: &[PgRow]) -> StoreResult<Vec<Flaw>> {
+    async fn misindexed(&self, table: &'static str, page: &[Row]) -> StoreResult<Vec<Flaw>> {
         let (mut flaws, mut due) = (Vec::new(), Vec::new());
         for row in page {
             let key = key(row, table)?;
-            match execution(row, key.0) {
+            match parse::execution(row, key.0) {
                 Ok(found) if found.vector().is_terminal() == (table == DONE) => {
                     due.push((key.0, encoded(found, record(row)?)));
                 }
@@ -154,11 +154,11 @@ fn encoded(execution: Arc<Execution>, record: Vec<u8>) -> EncodedExecution {
     }
 }
 
-fn key(row: &PgRow, table: &'static str) -> StoreResult<(Partition, Uuid)> {
+fn key(row: &Row, table: &'static str) -> StoreResult<(Partition, Uuid)> {
     let column = Column::of(row, table, &"?");
     Ok((column.partition(2, "partition")?, column.uuid(0, "id")?))
 }
 
-fn record(row: &PgRow) -> StoreResult<Vec<u8>> {
+fn record(row: &Row) -> StoreResult<Vec<u8>> {
     Column::of(row, "executions", &"?").bytes(1, "record").map(<[u8]>::to_vec)
 }

@@ -3,9 +3,9 @@
 use super::rows::number;
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use crate::read::Column;
+use crate::row::Row;
+use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, StoreError, StoreResult};
-use sqlx::postgres::PgRow;
 
 /// The place of a node's committer in its sequence, and what its last commit
 /// left out.
@@ -54,10 +54,10 @@ pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Ba
 }
 
 /// Returns the lead of the head's sequence number over the batch's, and which parts were applied.
-fn by_part(row: &PgRow, batch: &Batch, seq: i64) -> StoreResult<(i64, Vec<bool>)> {
+fn by_part(row: &Row, batch: &Batch, seq: i64) -> StoreResult<(i64, Vec<bool>)> {
     let column = Column::of(row, "heads", &batch.node);
     let steps = column.int(0, "seq")?.saturating_sub(seq);
-    let refused = column.partitions(1, "refused")?;
+    let refused = row.partitions(&column, 1, "refused")?;
     let landed = |partition| match steps {
         ..=0 => false,
         1 => !refused.contains(partition),

@@ -39,7 +39,7 @@ pub(crate) use standing::Standings;
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use crate::stats::Counters;
+use crate::stats::{Counters, RecordedCommit};
 use head::{Advance, COMMITTERS};
 use leasehold_backend::{Batch, Commits, PartOutcome, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
@@ -145,7 +145,11 @@ async fn send(store: &PostgresBackend, advance: &Advance<'_>, rows: &Rows) -> St
     let text = store.texts().made_of(name, shape.number(), || shape.template(opening));
     let mut binds = Binds::for_commit();
     shape.bind(advance, rows, &mut binds)?;
-    let copy = store.recorder().copy(&text, &binds, advance.events());
+    let copy = store.recorder().is_on().then(|| RecordedCommit {
+        text: text.clone(),
+        arguments: binds.arguments().clone(),
+        events: advance.events(),
+    });
     store.write_batch(text, binds).await?;
     if let Some(copy) = copy {
         store.recorder().push(copy);

@@ -7,7 +7,7 @@ use super::head::HEADS;
 use super::rows::number;
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use crate::read::Column;
+use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, Expected, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;

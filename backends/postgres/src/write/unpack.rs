@@ -14,8 +14,8 @@ use crate::binds::Binds;
 use crate::layout::laid_out;
 use crate::lookup::{pack_of, row_of};
 use crate::pool::Pool;
-use crate::read::Column;
 use crate::stats::Counters;
+use leasehold_backend::sql::Column;
 use leasehold_backend::{Clock, StoreResult};
 use leasehold_core::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -125,7 +125,7 @@ impl ByAge {
         if let Some(row) = pool.repeatable(&self.text, binds).await?.first() {
             let column = Column::of(row, "heads", &node);
             self.standings.note_reached(node, COMMITTERS, column.int(0, "seq")?);
-            passed_over = column.partitions(1, "partition")?;
+            passed_over = row.partitions(&column, 1, "partition")?;
             Counters::add(&self.counters.rows_written, column.count(2, "rows")?);
         }
         let mut known = self.packs.known();

@@ -1,12 +1,11 @@
 //! Reads the inbox entries of outside writers.
 
-use super::{Column, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
+use leasehold_backend::sql::{page, parse};
 use leasehold_backend::{Hints, INBOX_PAGE_BYTES, Inbox, InboxEntry, StoreResult};
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
-use sqlx::sqlite::SqliteRow;
 
 /// Entries by number up to a number of rows and of bytes. The bytes are summed
 /// over the lengths alone, which SQLite knows without reading the entries.
@@ -27,14 +26,14 @@ impl Inbox for SqliteBackend {
         binds.int(after.unwrap_or(i64::MIN));
         binds.int(page(limit));
         binds.int(INBOX_PAGE_BYTES as i64);
-        self.read(PAGE.into(), binds).await?.iter().map(entry).collect()
+        self.read(PAGE.into(), binds).await?.iter().map(|row| parse::inbox_entry(row)).collect()
     }
 
     async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
         let mut binds = Binds::with_capacity(2);
         binds.partition(execution.home());
         binds.uuid(execution.uuid());
-        self.read(OF.into(), binds).await?.first().map(entry).transpose()
+        self.read(OF.into(), binds).await?.first().map(|row| parse::inbox_entry(row)).transpose()
     }
 
     /// SQLite does not tell one connection what another one does.
@@ -44,11 +43,4 @@ impl Inbox for SqliteBackend {
 
     /// The file belongs to one node, which has heard it already.
     fn announce(&self) {}
-}
-
-fn entry(row: &SqliteRow) -> StoreResult<InboxEntry> {
-    let number = Column::of(row, "inbox", &"?").int(0, "number")?;
-    let column = Column::of(row, "inbox", &number);
-    let execution = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "execution")?);
-    Ok(InboxEntry { number, execution, create: column.bytes(3, "create_bytes")?.to_vec() })
 }

@@ -4,25 +4,24 @@
 //! come from one snapshot in one trip. The join is a `CROSS JOIN`, which keeps
 //! SQLite from visiting the table and looking its rows up among the keys.
 
-use super::Column;
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::texts::size_for;
-use leasehold_backend::{Loaded, Loads, StoreResult, kept_name, kept_record};
-use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_backend::sql::{Column, parse};
+use leasehold_backend::{Loaded, Loads, StoreResult, kept_name};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{BlobKey, Idempotency, Lane, Record, RecordKey};
-use leasehold_core::state::LaneState;
-use leasehold_core::time::TimestampMs;
+use leasehold_core::record::{BlobKey, RecordKey};
 use leasehold_macros::async_impl;
-use sqlx::sqlite::SqliteRow;
 use std::fmt::Write as _;
 use std::sync::Arc;
-use uuid::Uuid;
 
 /// The most keys one statement looks up; six values each stay below SQLite's
 /// limit.
 const KEYS_MAX: usize = 4096;
+
+/// The columns that [`Kind::query`] selects.
+const LAYOUT: parse::Layout =
+    parse::Layout { record: 2, execution: 2, execution_partition: 3, expires_at: 4, state: 2, registered_at: 3 };
 
 /// The kind of a result row.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -115,7 +114,7 @@ impl Loads for SqliteBackend {
                     *place = Some(column.bytes(2, "bytes")?.to_vec().into());
                 }
             } else if let (Some(place), Some(key)) = (loaded.records.get_mut(at), keys.get(at)) {
-                *place = Some(record(row, partition, key)?);
+                *place = Some(parse::record(row, &LAYOUT, partition, key)?);
             }
         }
         Ok(loaded)
@@ -194,43 +193,4 @@ fn bind_blob(at: usize, key: &BlobKey, binds: &mut Binds) {
     binds.int(at as i64);
     binds.uuid(key.execution);
     binds.text(key.kind.as_str());
-}
-
-fn record(row: &SqliteRow, partition: Partition, key: &RecordKey) -> StoreResult<Record> {
-    match key {
-        RecordKey::Execution(id) => {
-            let id = ExecutionId::from_parts(partition.index, *id);
-            Ok(Record::Execution(Arc::new(Column::of(row, "executions", &id).decode(2, "record")?)))
-        }
-        RecordKey::Attempt(key) => {
-            let place = format!("{}/{}", key.execution, key.index);
-            Ok(Record::Attempt(Arc::new(Column::of(row, "attempts", &place).decode(2, "record")?)))
-        }
-        RecordKey::Idempotency(key) => {
-            let place = format!("{partition}/{}/{}", key.namespace, key.key);
-            let column = Column::of(row, "idempotency", &place);
-            let execution: Uuid = column.uuid(2, "execution")?;
-            Ok(Record::Idempotency(Arc::new(Idempotency {
-                key: key.clone(),
-                execution_id: ExecutionId::from_parts(column.index(3, "execution_partition")?, execution),
-                expires_at: TimestampMs(column.int(4, "expires_at")?),
-            })))
-        }
-        RecordKey::Lane(lane) => Ok(Record::Lane(Arc::new(stored_lane(row, partition, lane)?))),
-        RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
-            let (kind, name) = kept_name(key)?;
-            kept_record(partition, kind, &name, Column::of(row, "kept", &partition).bytes(2, "record")?)
-        }
-    }
-}
-
-fn stored_lane(row: &SqliteRow, partition: Partition, lane: &LaneId) -> StoreResult<Lane> {
-    let place = format!("{partition}/{lane}");
-    let column = Column::of(row, "lanes", &place);
-    let state = column.text(2, "state")?;
-    Ok(Lane {
-        lane_id: lane.clone(),
-        state: LaneState::parse(state).ok_or_else(|| column.corrupt("state", state))?,
-        registered_at: TimestampMs(column.int(3, "registered_at")?),
-    })
 }

@@ -1,15 +1,15 @@
 //! Reads the executions that are ready to be claimed.
 
-use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
+use crate::row::Row;
+use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{PAGE_MAX, Queues, ReadyGroup, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_macros::async_impl;
-use sqlx::sqlite::SqliteRow;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -93,7 +93,7 @@ impl Queues for SqliteBackend {
             binds.bytes(Vec::new());
         }
         binds.int(page(limit));
-        self.read(READY.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
+        self.read(READY.into(), binds).await?.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     /// The groups of a lane are each in rank order; their first entries, merged,
@@ -118,9 +118,9 @@ impl Queues for SqliteBackend {
     }
 }
 
-fn group(row: &SqliteRow) -> StoreResult<ReadyGroup> {
+fn group(row: &Row) -> StoreResult<ReadyGroup> {
     let column = Column::of(row, "executions", &"ready");
-    let lane_id = LaneId::try_new(column.text(0, "lane")?).map_err(|error| column.corrupt("lane", error))?;
+    let lane_id = column.lane(0)?;
     let requirements =
         CapabilitySet::parse_required(column.text(1, "requirements")?.split(',').filter(|t| !t.is_empty()))
             .map_err(|error| column.corrupt("requirements", error))?;

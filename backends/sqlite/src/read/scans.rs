@@ -1,14 +1,11 @@
 //! Timers, active executions and kept records of a partition.
 
-use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use leasehold_backend::{
-    DueEntry, KeyPage, Scans, StoreResult, kept_bounds, kept_record, key_cursor, split_key_cursor,
-};
-use leasehold_core::ids::{ExecutionId, Namespace};
+use leasehold_backend::sql::{Column, page, parse};
+use leasehold_backend::{DueEntry, KeyPage, Scans, StoreResult, kept_bounds, kept_record, split_key_cursor};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
@@ -49,12 +46,7 @@ impl Scans for SqliteBackend {
         }
         binds.int(page(limit));
         let rows = self.read(DUE.into(), binds).await?;
-        rows.iter()
-            .map(|row| {
-                let column = Column::of(row, "executions", &"due");
-                Ok(DueEntry { due_at: TimestampMs(column.int(0, "due_at")?), execution: column.uuid(1, "id")? })
-            })
-            .collect()
+        rows.iter().map(|row| parse::due(row)).collect()
     }
 
     async fn scan_active(
@@ -67,7 +59,7 @@ impl Scans for SqliteBackend {
         binds.partition(partition);
         binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
         binds.int(page(limit));
-        self.read(ACTIVE.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
+        self.read(ACTIVE.into(), binds).await?.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     async fn scan_idempotency(
@@ -83,22 +75,7 @@ impl Scans for SqliteBackend {
         binds.text(key);
         binds.int(limit);
         let rows = self.read(KEYS.into(), binds).await?;
-        let mut keys = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let column = Column::of(row, "idempotency", &partition);
-            let namespace =
-                Namespace::try_new(column.text(0, "namespace")?).map_err(|error| column.corrupt("namespace", error))?;
-            keys.push(Arc::new(Idempotency {
-                key: IdempotencyKey { namespace, key: column.text(1, "key")?.into() },
-                execution_id: ExecutionId::from_parts(
-                    column.index(2, "execution_partition")?,
-                    column.uuid(3, "execution")?,
-                ),
-                expires_at: TimestampMs(column.int(4, "expires_at")?),
-            }));
-        }
-        let next = keys.last().filter(|_| keys.len() as i64 == limit).map(|last| key_cursor(&last.key));
-        Ok((keys, next))
+        parse::keys(&rows, partition, limit)
     }
 
     async fn scan_kept(

@@ -4,14 +4,14 @@ use super::executions::bind_whole;
 use super::rows::EncodedExecution;
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use crate::read::{Column, execution};
+use crate::row::Row;
 use crate::texts::Shape;
 use crate::writer::Step;
+use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
-use sqlx::sqlite::SqliteRow;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -109,11 +109,11 @@ impl Audits for SqliteBackend {
 
 impl SqliteBackend {
     /// Derives the columns as a commit does. A row whose record has changed meanwhile is passed over.
-    async fn misindexed(&self, rows: &[SqliteRow]) -> StoreResult<Vec<Flaw>> {
+    async fn misindexed(&self, rows: &[Row]) -> StoreResult<Vec<Flaw>> {
         let (table, mut flaws, mut binds) = (TABLES[0], Vec::new(), Binds::default());
         for row in rows {
             let key = key(row, table)?;
-            match execution(row, key.0) {
+            match parse::execution(row, key.0) {
                 Ok(execution) => bind_whole((key.0, EncodedExecution { execution, record: record(row)? }), &mut binds),
                 Err(_) => flaws.push(Flaw::of(FlawKind::Unreadable, table, key)),
             }
@@ -127,11 +127,11 @@ impl SqliteBackend {
     }
 }
 
-fn key(row: &SqliteRow, table: &'static str) -> StoreResult<(Partition, Uuid)> {
+fn key(row: &Row, table: &'static str) -> StoreResult<(Partition, Uuid)> {
     let column = Column::of(row, table, &"?");
     Ok((column.partition(2, "partition")?, column.uuid(0, "id")?))
 }
 
-fn record(row: &SqliteRow) -> StoreResult<Vec<u8>> {
+fn record(row: &Row) -> StoreResult<Vec<u8>> {
     Column::of(row, "executions", &"?").bytes(1, "record").map(<[u8]>::to_vec)
 }

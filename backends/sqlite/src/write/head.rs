@@ -5,9 +5,9 @@
 
 use super::rows::number;
 use crate::binds::Binds;
-use crate::read::Column;
 use crate::texts::{Shape, size_for};
 use crate::writer::{Step, Writer};
+use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, Part, StoreResult};
 use leasehold_core::partition::Partition;
 use std::collections::HashSet;

@@ -3,11 +3,11 @@
 use super::rows::number;
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use crate::read::Column;
+use crate::row::Row;
 use crate::writer::Step;
+use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
-use sqlx::sqlite::SqliteRow;
 use std::collections::HashSet;
 
 /// The place of a node's committer in its sequence, and what its last commit
@@ -45,7 +45,7 @@ struct Landed {
     parts: Vec<bool>,
 }
 
-fn by_part(row: &SqliteRow, batch: &Batch, seq: i64) -> StoreResult<Landed> {
+fn by_part(row: &Row, batch: &Batch, seq: i64) -> StoreResult<Landed> {
     let column = Column::of(row, "nodes", &batch.node);
     let steps = column.int(0, "commit_seq")?.saturating_sub(seq);
     let refused: HashSet<Partition> = column

@@ -48,9 +48,9 @@ mod whole;
 pub(crate) use rows::number;
 
 use crate::SqliteBackend;
-use crate::errors;
 use crate::stats::Counters;
 use crate::writer::{Step, Writer};
+use leasehold_backend::sql::corrupt;
 use leasehold_backend::{Batch, Commits, PartOutcome, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
@@ -136,7 +136,7 @@ async fn run_exactly(writer: &mut Writer, step: Step) -> StoreResult<()> {
     match expected {
         Some(expected) if changed != expected => {
             writer.roll_back().await;
-            Err(errors::corrupt(name, "batch", "rows", format!("{changed} rows found, {expected} known to the engine")))
+            Err(corrupt(name, "batch", "rows", format!("{changed} rows found, {expected} known to the engine")))
         }
         _ => Ok(()),
     }

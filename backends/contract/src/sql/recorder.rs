@@ -1,0 +1,35 @@
+//! Records commits, which benches replay.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+
+/// Buffers recorded commits until they are taken.
+#[derive(Debug)]
+pub struct Recorder<T> {
+    on: AtomicBool,
+    done: Mutex<Vec<T>>,
+}
+
+impl<T> Default for Recorder<T> {
+    fn default() -> Self {
+        Self { on: AtomicBool::new(false), done: Mutex::default() }
+    }
+}
+
+impl<T> Recorder<T> {
+    pub fn switch(&self, on: bool) {
+        self.on.store(on, Relaxed);
+    }
+
+    pub fn is_on(&self) -> bool {
+        self.on.load(Relaxed)
+    }
+
+    pub fn push(&self, commit: T) {
+        self.done.lock().unwrap_or_else(PoisonError::into_inner).push(commit);
+    }
+
+    pub fn take(&self) -> Vec<T> {
+        std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
