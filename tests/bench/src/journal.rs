@@ -11,15 +11,11 @@ use super::{BenchResult, machine, stores};
 use leasehold::{Data, HandlerError, Payload, RemoteWorker, Steps};
 use leasehold_backend::Clock;
 use leasehold_contract::{EntryKind, StepEntry};
+use leasehold_services::TcpProxy;
 use serde_json::json;
-use std::net::SocketAddr;
 use std::num::NonZeroU32;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio_util::task::AbortOnDropHandle;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -51,9 +47,9 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let mut report = args.common.report("journal");
     report.note(&place.settings().await?);
     let rig = Rig::fresh(&*place).await?;
-    let (door, listener) = (Door::open(&rig).await?, TcpListener::bind("127.0.0.1:0").await?);
-    let (url, received) = (format!("http://{}", listener.local_addr()?), Arc::new(AtomicUsize::new(0)));
-    let relay = AbortOnDropHandle::new(tokio::spawn(relay(listener, door.address, received.clone())));
+    let door = Door::open(&rig).await?;
+    let proxy = TcpProxy::to(door.address.port())?;
+    let url = format!("http://{}", proxy.address());
     let shared = Arc::new(Shared { clock: rig.clock.clone(), steps: Mutex::default(), catch_ups: Mutex::default() });
     let worker = RemoteWorker::new(&url, None)?.journal_cache(usize::from(args.cache_mib) << 20);
     let crew = Crew::remote(worker.data(shared.clone()).on("long", long))?;
@@ -63,7 +59,8 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     crew.during(async { completed(client.wait(id, PATIENCE).await?) }).await?;
     let seconds = rig.elapsed().saturating_sub(began).as_secs_f64();
     let entries = client.steps(id).await?;
-    drop((relay, door));
+    let received = proxy.response_bytes();
+    drop((proxy, door));
     rig.remove().await?;
 
     report.note(&format!("load {}", machine::load()));
@@ -72,7 +69,7 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     report.must("results", stored(EntryKind::Result), "entries", steps..=steps);
     report.must("sleeps", stored(EntryKind::Sleep), "entries", sleeps..=sleeps);
     report.must("bodies", lock(&shared.steps).len() as f64, "bodies", steps..=steps);
-    let (bytes, received) = (entries.iter().map(StepEntry::size).sum::<usize>(), received.load(Ordering::Relaxed));
+    let bytes: usize = entries.iter().map(StepEntry::size).sum();
     report.add("journal_bytes", bytes as f64, "bytes", &[]);
     report.add("received_bytes", received as f64, "bytes", &[]);
     report.must("received_by_journal", received as f64 / bytes as f64, "ratio", ..=2.0);
@@ -112,24 +109,4 @@ async fn long(size: Payload<(u32, u32)>, steps: Steps, shared: Data<Arc<Shared>>
         steps.sleep(("sleep", round), Duration::from_millis(1)).await?;
     }
     Ok(())
-}
-
-/// Passes connections on to the server, and counts the bytes that come back.
-async fn relay(listener: TcpListener, server: SocketAddr, received: Arc<AtomicUsize>) -> std::io::Result<()> {
-    loop {
-        let (near, far) = (listener.accept().await?.0, TcpStream::connect(server).await?);
-        near.set_nodelay(true)?;
-        far.set_nodelay(true)?;
-        let ((mut requests, mut to_worker), (mut answers, mut to_server)) = (near.into_split(), far.into_split());
-        let received = received.clone();
-        tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_server).await });
-        tokio::spawn(async move {
-            let mut buffer = vec![0; 1 << 16];
-            while let length @ 1.. = answers.read(&mut buffer).await? {
-                received.fetch_add(length, Ordering::Relaxed);
-                to_worker.write_all(&buffer[..length]).await?;
-            }
-            std::io::Result::Ok(())
-        });
-    }
 }

@@ -35,6 +35,7 @@ mod proxy;
 mod redis;
 mod resp;
 mod services;
+mod tcp_proxy;
 mod version;
 mod wait;
 
@@ -51,5 +52,6 @@ pub use proxy::Proxy;
 pub use redis::{Flavour, Redis, RedisConfig, SENTINEL_NAME};
 pub use resp::Reply;
 pub use services::{POSTGRES_VARIABLE, REDIS_VARIABLE, Services, VALKEY_CLUSTER_VARIABLE, VALKEY_VARIABLE};
+pub use tcp_proxy::{Connection, Tap, TcpProxy};
 pub use version::Version;
 pub use wait::wait_for;

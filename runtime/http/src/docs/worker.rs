@@ -8,16 +8,15 @@ use crate::{ConnectionLimits, Secret};
 use axum::extract::Request;
 use axum::middleware::{self, Next};
 use axum::response::IntoResponse;
-use leasehold_services::Kind;
+use leasehold_services::{Connection, Kind, Tap, TcpProxy};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::HashSet;
 use std::io;
 use std::net::SocketAddr;
 use std::process::Stdio;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::Notify;
 
@@ -52,21 +51,27 @@ async fn read_log(log: ChildStderr, stopping: Arc<Notify>) -> Vec<String> {
     all
 }
 
-/// Relays one request. Every tenth loses the request, the answer, or the answer's end.
-async fn relay(mut client: TcpStream, server: SocketAddr, number: usize) -> io::Result<()> {
-    if number.is_multiple_of(30) {
-        return Ok(());
+/// Holds back the answer of one connection. Of 30, one loses the answer and one the answer's end.
+struct Lossy {
+    number: usize,
+    answer: Mutex<Vec<u8>>,
+}
+
+impl Tap for Lossy {
+    fn response(&self, _: &Connection, bytes: &[u8]) -> io::Result<()> {
+        self.answer.lock().unwrap().extend(bytes);
+        Ok(())
     }
-    let (mut from_server, mut to_server) = TcpStream::connect(server).await?.into_split();
-    let mut answer = Vec::new();
-    tokio::select! {
-        hung_up = tokio::io::copy(&mut client, &mut to_server) => return hung_up.map(drop),
-        read = from_server.read_to_end(&mut answer) => read?,
-    };
-    match number % 30 {
-        10 => Ok(()),
-        20 => client.write_all(&answer[..answer.len().saturating_sub(3)]).await,
-        _ => client.write_all(&answer).await,
+
+    fn responses_ended(&self, connection: &Connection) -> io::Result<()> {
+        let answer = self.answer.lock().unwrap();
+        let length = match self.number % 30 {
+            10 => 0,
+            20 => answer.len().saturating_sub(3),
+            _ => answer.len(),
+        };
+        drop(connection.reply(&answer[..length]));
+        connection.cut()
     }
 }
 
@@ -82,14 +87,13 @@ async fn serve_unreliably(api: &Harness, answered: Arc<Notify>) -> SocketAddr {
         }
     }));
     let server = listen(router, ConnectionLimits::default()).await;
-    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = proxy.local_addr().unwrap();
-    tokio::spawn(async move {
-        for number in 1.. {
-            tokio::spawn(relay(proxy.accept().await.unwrap().0, server, number));
-        }
-    });
-    address
+    let mut number = 0_usize;
+    let taps = move || {
+        number += 1;
+        let loses_request = number.is_multiple_of(30);
+        (!loses_request).then(|| Lossy { number, answer: Mutex::default() })
+    };
+    TcpProxy::tapped(server.port(), taps).unwrap().detach()
 }
 
 /// Moves the clock by two leases, each step after a renewal of all `held`.

@@ -1,9 +1,9 @@
-//! A TCP proxy between a node and its store that truncates, drops and delays traffic.
+//! Truncates, drops and delays the traffic between a node and its store.
 
 use crate::Fallible;
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
+use leasehold_services::{Connection, Tap, TcpProxy};
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,9 +11,10 @@ use std::time::Duration;
 const HOLD_MAX: Duration = Duration::from_secs(20);
 
 /// The proxy's treatment of traffic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
     /// Nothing happens to it.
+    #[default]
     Pass,
     /// The next request of a connection is cut in two: the server gets the
     /// first half and then the end.
@@ -42,8 +43,6 @@ pub struct Done {
 struct Shared {
     state: Mutex<State>,
     changed: Condvar,
-    /// The port that new connections go to.
-    target: AtomicU16,
     torn: AtomicU64,
     swallowed: AtomicU64,
     late: AtomicU64,
@@ -51,22 +50,13 @@ struct Shared {
     held: AtomicU64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     mode: Mode,
     /// Connections made so far.
     made: u64,
     /// Those with a greater number are not held.
     held_up_to: u64,
-    /// Every connection that is open, both ends.
-    open: Vec<(u64, TcpStream, TcpStream)>,
-    closed: bool,
-}
-
-impl Default for State {
-    fn default() -> Self {
-        Self { mode: Mode::Pass, made: 0, held_up_to: 0, open: Vec::new(), closed: false }
-    }
 }
 
 impl Shared {
@@ -82,20 +72,16 @@ impl Shared {
     fn wait_while_held(&self) {
         self.held.fetch_add(1, Relaxed);
         let state = self.lock();
-        let held = |state: &mut State| state.mode == Mode::Hold && !state.closed;
+        let held = |state: &mut State| state.mode == Mode::Hold;
         // Whoever waited too long goes on as if it had been let go.
         drop(self.changed.wait_timeout_while(state, HOLD_MAX, held));
-    }
-
-    fn forget(&self, connection: u64) {
-        self.lock().open.retain(|(number, _, _)| *number != connection);
     }
 }
 
 /// A proxy to a port of this machine. It ends with this value.
 #[derive(Debug)]
 pub struct Proxy {
-    port: u16,
+    tcp: TcpProxy,
     shared: Arc<Shared>,
 }
 
@@ -106,30 +92,19 @@ impl Proxy {
     ///
     /// Fails on an operating system error.
     pub fn to(target: u16) -> Fallible<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let port = listener.local_addr()?.port();
-        let shared = Arc::new(Shared { target: target.into(), ..Shared::default() });
+        let shared = Arc::<Shared>::default();
         let accepting = Arc::clone(&shared);
-        std::thread::spawn(move || {
-            for client in listener.incoming() {
-                if accepting.lock().closed {
-                    return;
-                }
-                // A server that does not listen shows itself to the client as
-                // a connection that ends.
-                if let Ok(client) = client
-                    && let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, accepting.target.load(Relaxed)))
-                {
-                    drop(join(&accepting, client, server));
-                }
-            }
-        });
-        Ok(Self { port, shared })
+        let tcp = TcpProxy::tapped(target, move || {
+            let mut state = accepting.lock();
+            state.made += 1;
+            Some(Faults { shared: Arc::clone(&accepting), number: state.made, was_held: AtomicBool::new(false) })
+        })?;
+        Ok(Self { tcp, shared })
     }
 
     /// Returns the port that the proxy listens on.
     pub fn port(&self) -> u16 {
-        self.port
+        self.tcp.address().port()
     }
 
     /// Changes what becomes of what goes through.
@@ -141,14 +116,14 @@ impl Proxy {
         self.shared.changed.notify_all();
     }
 
-    /// Sends new connections to another port, like a changed DNS record. Open ones stay.
+    /// See [`TcpProxy::redirect`].
     pub fn redirect(&self, target: u16) {
-        self.shared.target.store(target, Relaxed);
+        self.tcp.redirect(target);
     }
 
     /// Ends every connection at once, on both sides.
     pub fn cut(&self) {
-        cut(&mut self.shared.lock());
+        self.tcp.cut();
     }
 
     /// Returns the counts of the faults injected so far.
@@ -160,103 +135,59 @@ impl Proxy {
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        let mut state = self.shared.lock();
-        state.closed = true;
-        cut(&mut state);
-        drop(state);
-        self.shared.changed.notify_all();
-        // Wakes the thread that accepts, which then finds that it is over.
-        drop(TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)));
+        // The cut comes first, so that no held request is delivered.
+        self.cut();
+        self.set(Mode::Pass);
     }
 }
 
-fn cut(state: &mut State) {
-    for (_, client, server) in state.open.drain(..) {
-        end(&client, &server);
-    }
-}
-
-/// Ends a connection that may have ended already.
-fn end(client: &TcpStream, server: &TcpStream) {
-    drop(client.shutdown(Shutdown::Both));
-    drop(server.shutdown(Shutdown::Both));
-}
-
-fn join(shared: &Arc<Shared>, client: TcpStream, server: TcpStream) -> std::io::Result<()> {
-    client.set_nodelay(true)?;
-    server.set_nodelay(true)?;
-    let mut state = shared.lock();
-    state.made += 1;
-    let number = state.made;
-    state.open.push((number, client.try_clone()?, server.try_clone()?));
-    drop(state);
-    let requests =
-        Pump { shared: Arc::clone(shared), number, client: client.try_clone()?, server: server.try_clone()? };
-    let answers = Pump { shared: Arc::clone(shared), number, client, server };
-    std::thread::spawn(move || requests.requests());
-    std::thread::spawn(move || answers.answers());
-    Ok(())
-}
-
-/// One direction of a connection.
-struct Pump {
+/// Applies the mode to one connection.
+struct Faults {
     shared: Arc<Shared>,
     number: u64,
-    client: TcpStream,
-    server: TcpStream,
+    /// True if its latest request has met a hold.
+    was_held: AtomicBool,
 }
 
-impl Pump {
-    fn requests(mut self) {
-        let mut buffer = vec![0; 64 << 10];
-        let mut held = false;
-        while let Ok(count @ 1..) = self.client.read(&mut buffer) {
-            let request = &buffer[..count];
-            held = false;
-            match self.shared.mode(self.number) {
-                Mode::Pass | Mode::Swallow => {}
-                Mode::Tear => {
-                    // Whatever the server makes of it, nobody hears of it.
-                    drop(self.server.write_all(&request[..count / 2]));
-                    self.shared.torn.fetch_add(1, Relaxed);
-                    end(&self.client, &self.server);
-                    break;
-                }
-                Mode::Hold => {
-                    self.shared.wait_while_held();
-                    held = true;
-                }
-            }
-            if self.server.write_all(request).is_err() {
-                break;
+impl Tap for Faults {
+    fn request(&self, connection: &Connection, bytes: &[u8]) -> io::Result<()> {
+        let mode = self.shared.mode(self.number);
+        self.was_held.store(mode == Mode::Hold, Relaxed);
+        match mode {
+            Mode::Pass | Mode::Swallow => {}
+            Mode::Hold => self.shared.wait_while_held(),
+            Mode::Tear => {
+                drop(connection.send(&bytes[..bytes.len() / 2]));
+                self.shared.torn.fetch_add(1, Relaxed);
+                return connection.cut();
             }
         }
-        if held {
-            self.shared.late.fetch_add(1, Relaxed);
-        }
-        // The server gets the end after everything that was sent.
-        drop(self.server.shutdown(Shutdown::Write));
+        connection.send(bytes)
     }
 
-    fn answers(mut self) {
-        let mut buffer = vec![0; 64 << 10];
-        while let Ok(count @ 1..) = self.server.read(&mut buffer) {
-            if self.shared.mode(self.number) == Mode::Swallow {
-                self.shared.swallowed.fetch_add(1, Relaxed);
-                break;
-            }
-            // A client that is gone takes no answers; the server is heard out
-            // all the same, so that it carries out what it has been sent.
-            drop(self.client.write_all(&buffer[..count]));
+    fn response(&self, connection: &Connection, bytes: &[u8]) -> io::Result<()> {
+        if self.shared.mode(self.number) == Mode::Swallow {
+            self.shared.swallowed.fetch_add(1, Relaxed);
+            return connection.cut();
         }
-        end(&self.client, &self.server);
-        self.shared.forget(self.number);
+        // Reading goes on after the client has left, so that the server carries out all that it has received.
+        drop(connection.reply(bytes));
+        Ok(())
+    }
+
+    fn requests_ended(&self, connection: &Connection) -> io::Result<()> {
+        if self.was_held.load(Relaxed) {
+            self.shared.late.fetch_add(1, Relaxed);
+        }
+        connection.end_requests()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::{Read, Write};
+    use std::net::{Ipv4Addr, TcpListener, TcpStream};
     use std::sync::mpsc::{Receiver, channel};
 
     const WAIT: Duration = Duration::from_secs(10);
@@ -302,6 +233,7 @@ mod tests {
         let mut client = client(&proxy);
         client.write_all(b"hello").unwrap();
         assert_eq!((told.recv_timeout(WAIT).unwrap(), answer(&mut client)), (b"hello".to_vec(), b"ok".to_vec()));
+        assert_eq!((proxy.tcp.request_bytes(), proxy.tcp.response_bytes()), (5, 2));
     }
 
     #[test]

@@ -29,21 +29,21 @@ async fn replay(rig: &Rig) -> ReplayExecution {
 #[tokio::test]
 async fn a_write_that_a_moving_partition_refuses_is_sent_again() {
     let rig = Rig::start().await;
-    let (url, tries) = listen(&rig, "/replay HTTP", MOVING).await;
+    let (url, tries) = listen(&rig, "/replay HTTP", MOVING);
     engine(&url).replay_execution(replay(&rig).await).await.unwrap();
     assert_eq!(*tries.borrow(), 2);
 
-    let impatient = engine(&listen(&rig, "/replay HTTP", MOVING).await.0).patience(Duration::ZERO);
+    let impatient = engine(&listen(&rig, "/replay HTTP", MOVING).0).patience(Duration::ZERO);
     assert_eq!(impatient.replay_execution(replay(&rig).await).await.unwrap_err().code(), "partition_unavailable");
 
-    let first = engine(&listen(&rig, "/replay HTTP", MOVING).await.0).patience(Duration::ZERO);
+    let first = engine(&listen(&rig, "/replay HTTP", MOVING).0).patience(Duration::ZERO);
     first.or(Client::new(&rig.url, None).unwrap()).replay_execution(replay(&rig).await).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_node_that_keeps_refusing_ends_the_call_with_its_refusal() {
     let rig = Rig::start().await;
-    let (args, (url, tries)) = (replay(&rig).await, listen(&rig, "/replay HTTP", PASS).await);
+    let (args, (url, tries)) = (replay(&rig).await, listen(&rig, "/replay HTTP", PASS));
     rig.engine.shutdown_prepare(PATIENCE).await.unwrap();
     // The node advises a pause of one second.
     let error = engine(&url).patience(Duration::from_millis(1900)).replay_execution(args).await.unwrap_err();
@@ -53,10 +53,10 @@ async fn a_node_that_keeps_refusing_ends_the_call_with_its_refusal() {
 #[tokio::test]
 async fn one_address_gets_a_second_connection_only_for_a_call_that_is_safe_to_repeat() {
     let rig = Rig::start().await;
-    let (url, tries) = listen(&rig, "/prepare HTTP", LOSE).await;
+    let (url, tries) = listen(&rig, "/prepare HTTP", LOSE);
     engine(&url).prepare().await.unwrap();
     assert_eq!(*tries.borrow(), 2);
-    let (url, tries) = listen(&rig, "/replay HTTP", LOSE).await;
+    let (url, tries) = listen(&rig, "/replay HTTP", LOSE);
     assert_eq!(engine(&url).replay_execution(replay(&rig).await).await.unwrap_err().code(), "outcome_unknown");
     assert_eq!(*tries.borrow(), 1);
 }
@@ -66,8 +66,8 @@ async fn a_worker_renews_at_its_next_address_when_the_first_falls_silent() {
     // One renewal goes alone, and two share a batch.
     for (count, route) in [(1, "/renew HTTP"), (2, "/v1/batch HTTP")] {
         let rig = Rig::start().await;
-        let (silent, _) = listen(&rig, route, "").await;
-        let (next, mut renewals) = listen(&rig, route, PASS).await;
+        let (silent, _) = listen(&rig, route, "");
+        let (next, mut renewals) = listen(&rig, route, PASS);
         let submitted = rig.client.submit_many((0..count).map(|_| rig.client.submit("work", ""))).await;
         let gate = CancellationToken::new();
         let opened = gate.clone();

@@ -58,7 +58,7 @@ async fn both_clients_find_the_same_execution_under_a_key_or_an_id() {
 #[tokio::test]
 async fn only_a_delay_costs_a_look_at_the_servers_clock() {
     let rig = Rig::start().await;
-    let (url, looks) = listen(&rig, "/v1/time", PASS).await;
+    let (url, looks) = listen(&rig, "/v1/time", PASS);
     let remote = RemoteClient::new(&url, None).unwrap();
     remote.submit("now", "").await.unwrap();
     assert_eq!(*looks.borrow(), 0);
@@ -78,13 +78,13 @@ async fn only_a_delay_costs_a_look_at_the_servers_clock() {
 async fn a_lost_answer_is_repeated_only_where_that_creates_nothing_twice() {
     for (key, answer) in [(None, Err("outcome_unknown")), (Some("order 7"), Ok(true))] {
         let (rig, direct) = start().await;
-        let remote = RemoteClient::new(&listen(&rig, "POST /v1/executions ", LOSE).await.0, None).unwrap();
+        let remote = RemoteClient::new(&listen(&rig, "POST /v1/executions ", LOSE).0, None).unwrap();
         let sent = key.into_iter().fold(remote.submit("mail", ""), Submission::idempotency_key).await;
         assert_eq!(sent.map(|submitted| submitted.duplicate).map_err(|error| error.code()), answer);
         assert_eq!(count(&direct).await, 1);
     }
     let (rig, direct) = start().await;
-    let remote = RemoteClient::new(&listen(&rig, "POST /v1/flows ", LOSE).await.0, None).unwrap();
+    let remote = RemoteClient::new(&listen(&rig, "POST /v1/flows ", LOSE).0, None).unwrap();
     assert!(remote.flow("f").node("a", remote.submit("mail", "").delay(HOUR)).await.unwrap().duplicate);
     assert_eq!(count(&direct).await, 1);
 }
@@ -92,10 +92,10 @@ async fn a_lost_answer_is_repeated_only_where_that_creates_nothing_twice() {
 #[tokio::test]
 async fn a_replacement_or_a_singleton_whose_answer_is_lost_is_sent_again_only_with_a_token() {
     let (rig, direct) = start().await;
-    let lossy = async || RemoteClient::new(&listen(&rig, "POST /v1/executions ", LOSE).await.0, None).unwrap();
-    assert!(lossy().await.submit("sync", "").replacing("7").await.unwrap().duplicate);
+    let lossy = || RemoteClient::new(&listen(&rig, "POST /v1/executions ", LOSE).0, None).unwrap();
+    assert!(lossy().submit("sync", "").replacing("7").await.unwrap().duplicate);
     for policy in [r#"{"on_duplicate":"replace"}"#, r#"{"dedup_window_ms":1}"#] {
-        let bare = lossy().await.submit("sync", "").idempotency_key(policy).policy_json(policy);
+        let bare = lossy().submit("sync", "").idempotency_key(policy).policy_json(policy);
         assert_eq!(bare.await.unwrap_err().code(), "outcome_unknown");
     }
     assert_eq!(count(&direct).await, 3);
@@ -133,7 +133,7 @@ async fn a_key_with_any_characters_is_the_same_in_a_submission_and_in_a_path() {
 #[tokio::test]
 async fn many_submissions_keep_their_order_and_fail_alone() {
     let rig = Rig::start().await;
-    let (url, requests) = listen(&rig, "/v1/executions/bulk", PASS).await;
+    let (url, requests) = listen(&rig, "/v1/executions/bulk", PASS);
     let remote = RemoteClient::new(&url, None).unwrap();
     let elsewhere = ExecutionId::from_parts(99, uuid::Uuid::from_u128(1));
     let sized = |kib: usize| remote.submit("mail", vec![0; kib << 10]);
@@ -238,7 +238,7 @@ async fn a_server_that_refuses_a_token_gets_none_for_a_while() {
     let head = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: application/json";
     let refusal = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).leak();
     let rig = Rig::start().await;
-    let (url, tokens) = listen(&rig, "submit_token", refusal).await;
+    let (url, tokens) = listen(&rig, "submit_token", refusal);
     let remote = RemoteClient::new(&url, None).unwrap();
     for key in ["a", "b"] {
         assert!(!remote.submit("sync", "").replacing(key).await.unwrap().duplicate);

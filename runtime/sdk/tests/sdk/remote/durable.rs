@@ -11,8 +11,7 @@ use tokio_util::sync::CancellationToken;
 #[tokio::test]
 async fn lost_answers_of_a_send_and_of_a_finish_repeat_no_message() {
     let rig = Rig::start().await;
-    let ((front, sends), (back, finishes)) =
-        (listen(&rig, "/messages", LOSE).await, listen(&rig, "finish", LOSE).await);
+    let ((front, sends), (back, finishes)) = (listen(&rig, "/messages", LOSE), listen(&rig, "finish", LOSE));
     let list = RemoteClient::new(&front, None).unwrap().durable(List::at("a/b c"));
     let mut watch = list.watch().await.unwrap();
     try_join_all((0..150).map(|item| list.tell(PUSH, item))).await.unwrap();
@@ -30,7 +29,7 @@ async fn lost_answers_of_a_send_and_of_a_finish_repeat_no_message() {
 #[tokio::test]
 async fn concurrent_submissions_of_a_key_keep_their_order_in_few_requests() {
     let rig = Rig::start().await;
-    let (url, requests) = listen(&rig, "POST /", PASS).await;
+    let (url, requests) = listen(&rig, "POST /", PASS);
     let client = RemoteClient::new(&url, None).unwrap();
     let submitted = try_join_all((0..40).map(|_| client.submit("deliver", "").ordered_by("acme").send())).await;
     let mailbox = rig.engine.describe_mailbox(DescribeMailbox::new("ordered", "acme")).await.unwrap();

@@ -1,6 +1,7 @@
 //! The compact exchange: its counts, and the rules that it shares with the older routes.
 
 use super::PATIENCE;
+use super::proxy::port;
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{SystemClock, SystemEntropy};
@@ -13,12 +14,10 @@ use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
 use leasehold_link::Pipes;
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::{FleetOptions, RemoteWorker};
+use leasehold_services::TcpProxy;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 const ROOT: &str = "hunter2";
@@ -94,36 +93,18 @@ fn poll(lane: &str, max_wait_ms: u64) -> Value {
     json!({"poll_tasks": {"worker_id": "w", "request": request}})
 }
 
-async fn count(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, bytes: Arc<AtomicUsize>) -> std::io::Result<()> {
-    let mut buffer = vec![0; 1 << 16];
-    while let read @ 1.. = from.read(&mut buffer).await? {
-        bytes.fetch_add(read, Relaxed);
-        to.write_all(&buffer[..read]).await?;
-    }
-    Ok(())
-}
-
 #[tokio::test]
 async fn beside_payload_and_result_a_task_costs_at_most_300_bytes_down_and_150_up() {
     let site = Site::start(MemoryStore::new()).await;
     let ids = site.create(vec![json!({"kind": "k", "payload": "x".repeat(1022)}); 512]).await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let worker = RemoteWorker::new(&format!("http://{}", listener.local_addr().unwrap()), Some(ROOT)).unwrap();
-    let (to, totals) = (site.client.url().replace("http://", ""), <[Arc<AtomicUsize>; 2]>::default());
-    let [down, up] = totals.clone();
-    tokio::spawn(async move {
-        loop {
-            let client = listener.accept().await.unwrap().0.into_split();
-            let server = TcpStream::connect(&to).await.unwrap().into_split();
-            tokio::spawn(count(client.0, server.1, up.clone()));
-            tokio::spawn(count(server.0, client.1, down.clone()));
-        }
-    });
+    let proxy = TcpProxy::to(port(site.client.url())).unwrap();
+    let worker = RemoteWorker::new(&format!("http://{}", proxy.address()), Some(ROOT)).unwrap();
     tokio::spawn(worker.slots(128).on("k", || async { "y".repeat(1024) }).run(CancellationToken::new()));
     for id in &ids {
         assert_eq!(site.engine.wait_outcome(*id, PATIENCE).await.unwrap().unwrap().1.unwrap().len(), 1024);
     }
-    let [down, up] = totals.map(|total| total.load(Relaxed) / ids.len() - 1024);
+    let down = proxy.response_bytes() / ids.len() - 1024;
+    let up = proxy.request_bytes() / ids.len() - 1024;
     assert!(down <= 300 && up <= 150, "{down} down and {up} up");
 }
 

@@ -4,9 +4,10 @@ use crate::remote::{PATIENCE, Rig};
 use leasehold_contract::{Reads, ResumeExecution};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_sdk::{Cancel, Child, Frames, HandlerError, Payload, RemoteError, RemoteWorker, Steps, Wait, Waits};
+use leasehold_services::{Connection, Tap, TcpProxy};
+use std::io;
+use std::sync::OnceLock;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -26,62 +27,88 @@ const OUTLAST: &str = "outlast";
 const OLDER_ROUTES: [&str; 3] = ["/complete HTTP", "/claim HTTP", "/v1/batch HTTP"];
 
 /// Answers the first request for `route` itself, and counts all of them.
-async fn proxy(rig: &Rig, route: &'static str, answer: &'static str) -> (RemoteWorker, watch::Receiver<u32>) {
-    let (url, counted) = listen(rig, route, answer).await;
+fn proxy(rig: &Rig, route: &'static str, answer: &'static str) -> (RemoteWorker, watch::Receiver<u32>) {
+    let (url, counted) = listen(rig, route, answer);
     (RemoteWorker::new(&url, None).unwrap(), counted)
 }
 
-pub async fn listen(rig: &Rig, route: &'static str, answer: &'static str) -> (String, watch::Receiver<u32>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let (to, (count, counted)) = (rig.url.replace("http://", ""), watch::channel(0));
-    tokio::spawn(async move {
-        loop {
-            let client = listener.accept().await.unwrap().0;
-            tokio::spawn(relay(client, TcpStream::connect(&to).await.unwrap(), route, answer, count.clone()));
-        }
-    });
-    (url, counted)
+pub fn listen(rig: &Rig, route: &'static str, answer: &'static str) -> (String, watch::Receiver<u32>) {
+    let (count, counted) = watch::channel(0);
+    let taps = move || Some(Watch { route, answer, count: count.clone(), broken: OnceLock::new() });
+    (format!("http://{}", TcpProxy::tapped(port(&rig.url), taps).unwrap().detach()), counted)
 }
 
-async fn relay(
-    mut client: TcpStream,
-    mut server: TcpStream,
-    route: &str,
-    answer: &str,
+pub fn port(url: &str) -> u16 {
+    url.rsplit(':').next().unwrap().parse().unwrap()
+}
+
+/// Watches one connection for a route.
+struct Watch {
+    route: &'static str,
+    answer: &'static str,
     count: watch::Sender<u32>,
-) -> std::io::Result<()> {
-    let mut losing = false;
-    loop {
-        let (mut up, mut down) = (Vec::with_capacity(8192), Vec::with_capacity(8192));
-        let read = tokio::select! {
-            read = client.read_buf(&mut up) => read?,
-            read = server.read_buf(&mut down) => read?,
-        };
-        if read == 0 && up.is_empty() && answer == OUTLAST {
-            return server.read_to_end(&mut down).await.map(drop);
-        }
-        if read == 0 || losing && !down.is_empty() {
+    broken: OnceLock<Broken>,
+}
+
+#[derive(PartialEq)]
+enum Broken {
+    /// The next response closes the connection.
+    Losing,
+    /// Nothing more passes, and only the client closes the connection.
+    Silent,
+}
+
+impl Watch {
+    /// Counts a request for the route. Returns true for the first one of all connections.
+    fn count(&self) -> bool {
+        let mut is_first = false;
+        self.count.send_modify(|count| {
+            is_first = *count == 0;
+            *count += 1;
+        });
+        is_first
+    }
+
+    fn is_silent(&self) -> bool {
+        self.broken.get() == Some(&Broken::Silent)
+    }
+}
+
+impl Tap for Watch {
+    fn request(&self, connection: &Connection, bytes: &[u8]) -> io::Result<()> {
+        if self.is_silent() {
             return Ok(());
         }
-        if OLDER_ROUTES.contains(&route) && up.starts_with(b"POST /v1/exchange ") {
-            client.write_all(b"HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await?;
-            return client.read_to_end(&mut up).await.map(drop);
+        let answer = if OLDER_ROUTES.contains(&self.route) && bytes.starts_with(b"POST /v1/exchange ") {
+            "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
+        } else if String::from_utf8_lossy(bytes).contains(self.route) && self.count() {
+            self.answer
+        } else {
+            PASS
+        };
+        if ![PASS, OUTLAST].contains(&answer) {
+            self.broken.get_or_init(|| if answer == LOSE { Broken::Losing } else { Broken::Silent });
         }
-        if String::from_utf8_lossy(&up).contains(route) {
-            count.send_modify(|count| *count += 1);
-            losing = *count.borrow() == 1 && answer == LOSE;
-            if *count.borrow() == 1 && answer == WITHHOLD {
-                server.write_all(&up).await?;
-                return client.read_to_end(&mut up).await.map(drop);
-            }
-            if *count.borrow() == 1 && ![PASS, OUTLAST].contains(&answer) && !losing {
-                client.write_all(answer.as_bytes()).await?;
-                return client.read_to_end(&mut up).await.map(drop);
-            }
+        match answer {
+            PASS | OUTLAST | LOSE | WITHHOLD => connection.send(bytes),
+            own => connection.reply(own.as_bytes()),
         }
-        server.write_all(&up).await?;
-        client.write_all(&down).await?;
+    }
+
+    fn response(&self, connection: &Connection, bytes: &[u8]) -> io::Result<()> {
+        match self.broken.get() {
+            None => connection.reply(bytes),
+            Some(Broken::Losing) => connection.cut(),
+            Some(Broken::Silent) => Ok(()),
+        }
+    }
+
+    fn requests_ended(&self, connection: &Connection) -> io::Result<()> {
+        if self.answer == OUTLAST { Ok(()) } else { connection.cut() }
+    }
+
+    fn responses_ended(&self, connection: &Connection) -> io::Result<()> {
+        if self.is_silent() { Ok(()) } else { connection.cut() }
     }
 }
 
@@ -92,7 +119,7 @@ async fn a_proxys_own_refusal_does_not_turn_finished_work_into_a_failure() {
         "HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
     ] {
         let rig = Rig::start().await;
-        let (worker, completes) = proxy(&rig, "/complete HTTP", answer).await;
+        let (worker, completes) = proxy(&rig, "/complete HTTP", answer);
         tokio::spawn(worker.on("work", || async { "done" }).run(CancellationToken::new()));
         let id = rig.client.submit("work", "").await.unwrap().execution_id;
         assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
@@ -104,7 +131,7 @@ async fn a_proxys_own_refusal_does_not_turn_finished_work_into_a_failure() {
 #[tokio::test]
 async fn a_renewal_without_an_answer_does_not_hide_that_the_lease_is_over() {
     let rig = Rig::start().await;
-    let (worker, _renewals) = proxy(&rig, "/renew HTTP", "").await;
+    let (worker, _renewals) = proxy(&rig, "/renew HTTP", "");
     let (tokens, mut started) = tokio::sync::mpsc::unbounded_channel();
     let handler = move |leasehold_sdk::Cancel(token)| {
         tokens.send(token).unwrap();
@@ -119,9 +146,9 @@ async fn a_renewal_without_an_answer_does_not_hide_that_the_lease_is_over() {
 async fn outlast_the_lease(route: &'static str) {
     let mut rig = Rig::start().await;
     // The engine counts the renewal whose answer the worker never gets.
-    rig.url = listen(&rig, "/renew HTTP", WITHHOLD).await.0;
+    rig.url = listen(&rig, "/renew HTTP", WITHHOLD).0;
     let outage = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    let (worker, calls) = proxy(&rig, route, outage).await;
+    let (worker, calls) = proxy(&rig, route, outage);
     let handler = move |Cancel(token), frames: Frames, mut waits: Waits| {
         let is_first = *calls.borrow() == 0;
         async move {
@@ -165,7 +192,7 @@ async fn drain(rig: &Rig, worker: RemoteWorker, count: u32) {
 #[tokio::test]
 async fn a_busy_worker_sends_less_than_one_request_for_five_executions() {
     let rig = Rig::start().await;
-    let (worker, requests) = proxy(&rig, " HTTP/1.1", PASS).await;
+    let (worker, requests) = proxy(&rig, " HTTP/1.1", PASS);
     drain(&rig, worker, 640).await;
     assert!((10..128).contains(&*requests.borrow()), "{requests:?}");
 }
@@ -179,7 +206,7 @@ async fn the_calls_of_a_batch_that_is_refused_or_lost_still_arrive() {
     ] {
         for route in ["/v1/batch HTTP", "\"completions\""] {
             let rig = Rig::start().await;
-            let (worker, batches) = proxy(&rig, route, answer).await;
+            let (worker, batches) = proxy(&rig, route, answer);
             drain(&rig, worker, 80).await;
             assert!(*batches.borrow() > 0);
         }
@@ -190,7 +217,7 @@ async fn the_calls_of_a_batch_that_is_refused_or_lost_still_arrive() {
 async fn a_worker_takes_the_older_routes_where_the_exchange_has_never_answered() {
     let rig = Rig::start().await;
     let no_backend = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    let (worker, exchanges) = proxy(&rig, "/exchange HTTP", no_backend).await;
+    let (worker, exchanges) = proxy(&rig, "/exchange HTTP", no_backend);
     drain(&rig, worker, 4).await;
     assert_eq!(*exchanges.borrow(), 1);
 }
@@ -198,18 +225,18 @@ async fn a_worker_takes_the_older_routes_where_the_exchange_has_never_answered()
 #[tokio::test]
 async fn a_refused_token_ends_the_worker_and_an_outage_does_not() {
     let rig = Rig::start().await;
-    let (worker, _) = proxy(&rig, "/claim HTTP", "HTTP/1.1 401 No\r\ncontent-length: 0\r\n\r\n").await;
+    let (worker, _) = proxy(&rig, "/claim HTTP", "HTTP/1.1 401 No\r\ncontent-length: 0\r\n\r\n");
     let error = worker.run(CancellationToken::new()).await.unwrap_err();
     assert!(matches!(error, RemoteError::Refused { status: 401, .. }), "{error}");
     let outage = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    drain(&rig, proxy(&rig, "/claim HTTP", outage).await.0, 4).await;
+    drain(&rig, proxy(&rig, "/claim HTTP", outage).0, 4).await;
 }
 
 #[tokio::test]
 async fn a_result_that_a_firewall_refuses_fails_the_attempt() {
     let rig = Rig::start().await;
     let refusal = "HTTP/1.1 403 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    let (worker, _) = proxy(&rig, "/complete HTTP", refusal).await;
+    let (worker, _) = proxy(&rig, "/complete HTTP", refusal);
     tokio::spawn(worker.on("work", || async { "done" }).run(CancellationToken::new()));
     let id = rig.client.submit("work", "").await.unwrap().execution_id;
     rig.client.wait(id, PATIENCE).await.unwrap();
@@ -220,7 +247,7 @@ async fn a_result_that_a_firewall_refuses_fails_the_attempt() {
 #[tokio::test]
 async fn a_resumed_handler_gets_its_suspension_with_the_task() {
     let rig = Rig::start().await;
-    let (worker, reads) = proxy(&rig, "/suspension HTTP", PASS).await;
+    let (worker, reads) = proxy(&rig, "/suspension HTTP", PASS);
     let mut events = rig.client.subscribe().unwrap();
     let handler = |mut waits: crate::remote::Waits| async move {
         Ok::<_, HandlerError>(format!("{:?}", waits.wait("step", crate::remote::Wait::operator()).await?.how))
@@ -240,7 +267,7 @@ async fn a_resumed_handler_gets_its_suspension_with_the_task() {
 async fn renewals_that_are_pending_together_share_a_request_and_keep_their_own_answers() {
     use leasehold_contract::{Leases, RenewLease, Work};
     let rig = Rig::start().await;
-    let (url, requests) = listen(&rig, " HTTP/1.1", PASS).await;
+    let (url, requests) = listen(&rig, " HTTP/1.1", PASS);
     let engine = leasehold_client::HttpEngine::new(leasehold_client::Client::new(&url, None).unwrap()).batching();
     rig.client.submit("work", "").await.unwrap();
     let options = leasehold_sdk::FleetOptions::new(
@@ -263,7 +290,7 @@ async fn a_worker_lists_itself_and_works_where_the_server_has_no_registry() {
     use leasehold_contract::{ListWorkers, Workers};
     let rig = Rig::start().await;
     let older = "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}";
-    let (worker, mut registrations) = proxy(&rig, "/v1/workers HTTP", older).await;
+    let (worker, mut registrations) = proxy(&rig, "/v1/workers HTTP", older);
     tokio::spawn(worker.on("work", || async {}).run(CancellationToken::new()));
     registrations.changed().await.unwrap();
     let id = rig.client.submit("work", "").await.unwrap().execution_id;
@@ -287,7 +314,7 @@ async fn a_worker_lists_itself_and_works_where_the_server_has_no_registry() {
 async fn a_frame_whose_answer_is_lost_is_appended_once() {
     use leasehold_sdk::{FollowItem, Frames};
     let rig = Rig::start().await;
-    let (worker, appends) = proxy(&rig, "/frames HTTP", LOSE).await;
+    let (worker, appends) = proxy(&rig, "/frames HTTP", LOSE);
     let handler = |frames: Frames| async move {
         tokio::try_join!(frames.send("a"), frames.send(vec![0; 65_536]))?;
         Ok::<_, HandlerError>("done")
@@ -309,7 +336,7 @@ async fn a_stopping_worker_lets_its_poll_end_and_gives_the_task_back() {
     let older = "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}";
     for (route, answer, kind) in [("/exchange HTTP", OUTLAST, Fresh), ("/give-back HTTP", older, Resumed)] {
         let rig = Rig::start().await;
-        let (stop, worker) = (CancellationToken::new(), proxy(&rig, route, answer).await.0);
+        let (stop, worker) = (CancellationToken::new(), proxy(&rig, route, answer).0);
         let worker = tokio::spawn(worker.on("work", || async { "too early" }).run(stop.clone()));
         while rig.engine.dispatcher().get().free_slots().is_empty() {
             tokio::task::yield_now().await;
@@ -342,7 +369,7 @@ async fn long_journal(steps: Steps) -> Result<(), HandlerError> {
 async fn a_worker_reads_no_entry_that_its_cache_has() {
     for (cache, reads) in [(1 << 20, 0), (0, 10)] {
         let rig = Rig::start().await;
-        let (worker, lists) = proxy(&rig, "/steps?", PASS).await;
+        let (worker, lists) = proxy(&rig, "/steps?", PASS);
         let worker = worker.journal_cache(cache).on("long", long_journal).on("child", || async {});
         tokio::spawn(worker.run(CancellationToken::new()));
         let id = rig.client.submit("long", "").await.unwrap().execution_id;
@@ -354,7 +381,7 @@ async fn a_worker_reads_no_entry_that_its_cache_has() {
 #[tokio::test]
 async fn a_write_whose_answer_is_lost_is_stored_once() {
     let rig = Rig::start().await;
-    let (worker, writes) = proxy(&rig, "\"kind\":\"spawn\"", LOSE).await;
+    let (worker, writes) = proxy(&rig, "\"kind\":\"spawn\"", LOSE);
     let handler = |steps: Steps| async move {
         steps.spawn("child", Child::json("child", &()).lane("unserved")).await?;
         Ok::<_, HandlerError>(())

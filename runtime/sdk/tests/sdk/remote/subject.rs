@@ -15,7 +15,7 @@ async fn a_long_subject_is_shortened_and_a_refused_one_is_left_out() {
     let refusal = "HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
     for (answer, due) in [(PASS, Some("refund")), (refusal, None)] {
         let rig = Rig::start().await;
-        let ((url, _), mut events) = (listen(&rig, "/suspend HTTP", answer).await, rig.client.subscribe().unwrap());
+        let ((url, _), mut events) = (listen(&rig, "/suspend HTTP", answer), rig.client.subscribe().unwrap());
         tokio::spawn(RemoteWorker::new(&url, None).unwrap().on("refund", refund).run(CancellationToken::new()));
         rig.suspended(&mut events, rig.client.submit("refund", "").await.unwrap().execution_id).await;
         let approvals = rig.client.approvals(ListApprovals::default()).await.unwrap();

@@ -10,18 +10,18 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::policy::Backoff;
 use leasehold_sdk::transact::Database;
 use leasehold_sdk::{Data, HandlerError, Json, Payload, RemoteWorker, Steps};
-use leasehold_services::{Postgres, PostgresConfig};
+use leasehold_services::{Connection, Postgres, PostgresConfig, Tap, TcpProxy};
 use rustix::process::{Pid, Signal, kill_process};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions, PgSslMode};
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{PgPool, Pool, SqlitePool};
-use std::io::Write;
+use std::io::{self, Write};
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::field::Field;
@@ -205,33 +205,44 @@ enum Commit {
     Late,
 }
 
-/// Relays one connection. `fences` counts the connections that have raised a fence.
-async fn relay(mut client: TcpStream, port: u16, fate: Commit, fences: watch::Sender<u32>) -> std::io::Result<()> {
-    let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
-    server.set_nodelay(true).and(client.set_nodelay(true))?;
-    loop {
-        let (mut up, mut down) = (Vec::with_capacity(8192), Vec::with_capacity(8192));
-        let read = tokio::select! {
-            read = client.read_buf(&mut up) => read?,
-            read = server.read_buf(&mut down) => read?,
-        };
-        let sent = String::from_utf8_lossy(&up);
-        if sent.contains("INSERT INTO leasehold_fences") {
-            fences.send_modify(|count| *count += 1);
-        }
-        let is_cut = sent.contains("COMMIT") && *fences.borrow() == 1;
-        if read == 0 || is_cut && fate == Commit::Dropped {
+/// Breaks a connection at the first `COMMIT`.
+struct BrokenCommit {
+    fate: Commit,
+    /// Counts the connections that have raised a fence.
+    fences: watch::Sender<u32>,
+    runtime: Handle,
+    is_sent: AtomicBool,
+}
+
+impl Tap for BrokenCommit {
+    fn request(&self, connection: &Connection, bytes: &[u8]) -> io::Result<()> {
+        if self.is_sent.load(Ordering::SeqCst) {
             return Ok(());
         }
-        if is_cut && fate == Commit::Late {
-            client.shutdown().await?;
-            fences.subscribe().wait_for(|count| *count > 1).await.map(drop).unwrap();
+        let text = String::from_utf8_lossy(bytes);
+        if text.contains("INSERT INTO leasehold_fences") {
+            self.fences.send_modify(|count| *count += 1);
         }
-        server.write_all(&up).await?;
-        if is_cut {
-            return server.read_buf(&mut down).await.map(drop);
+        if text.contains("COMMIT") && *self.fences.borrow() == 1 {
+            match self.fate {
+                Commit::Dropped => return connection.cut(),
+                Commit::Unanswered => {}
+                Commit::Late => {
+                    connection.end_responses()?;
+                    self.runtime.block_on(self.fences.subscribe().wait_for(|count| *count > 1)).unwrap();
+                }
+            }
+            self.is_sent.store(true, Ordering::SeqCst);
         }
-        client.write_all(&down).await?;
+        connection.send(bytes)
+    }
+
+    fn response(&self, connection: &Connection, bytes: &[u8]) -> io::Result<()> {
+        if self.is_sent.load(Ordering::SeqCst) { connection.cut() } else { connection.reply(bytes) }
+    }
+
+    fn requests_ended(&self, connection: &Connection) -> io::Result<()> {
+        if self.is_sent.load(Ordering::SeqCst) { Ok(()) } else { connection.cut() }
     }
 }
 
@@ -240,15 +251,14 @@ async fn on_postgres_a_commit_without_an_answer_fails_its_step_only_if_it_has_no
     let (rig, server) = (Rig::start().await, Postgres::start(&PostgresConfig::default()).unwrap());
     let direct = prepared(PgPool::connect(&server.url()).await.unwrap()).await;
     for (fate, bookings) in [(Commit::Dropped, 0), (Commit::Unanswered, 2), (Commit::Late, 2)] {
-        let (listener, port) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), server.port());
-        let options = server.url().parse::<PgConnectOptions>().unwrap().ssl_mode(PgSslMode::Disable);
-        let pool = PgPool::connect_lazy_with(options.port(listener.local_addr().unwrap().port()));
         let fences = watch::Sender::new(0);
-        tokio::spawn(async move {
-            loop {
-                tokio::spawn(relay(listener.accept().await.unwrap().0, port, fate, fences.clone()));
-            }
-        });
+        let runtime = Handle::current();
+        let taps = move || {
+            Some(BrokenCommit { fate, fences: fences.clone(), runtime: runtime.clone(), is_sent: false.into() })
+        };
+        let proxy = TcpProxy::tapped(server.port(), taps).unwrap().detach();
+        let options = server.url().parse::<PgConnectOptions>().unwrap().ssl_mode(PgSslMode::Disable);
+        let pool = PgPool::connect_lazy_with(options.port(proxy.port()));
         let (trip, agent) = (format!("{fate:?}"), Agent { name: "only", pool, retries: 0, begun: Arc::default() });
         tokio::spawn(worker(&rig.url, &trip, agent).run(CancellationToken::new()));
         let outcome = rig.client.wait(submit(&rig, &trip).await, PATIENCE).await.unwrap();
