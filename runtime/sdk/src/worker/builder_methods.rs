@@ -18,7 +18,8 @@ macro_rules! builder_methods {
             self
         }
 
-        /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit. The default is 0.
+        /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit.
+        /// The default is 0.
         ///
         /// A waiting task is renewed, and goes back when the worker stops or pauses.
         /// One with a quota or a time limit never waits. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
@@ -35,8 +36,9 @@ macro_rules! builder_methods {
             self
         }
 
-        /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared that kind.
-        /// Ten minutes suit most deployments. By default a plain task of an unknown kind fails its attempt at once.
+        /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared
+        /// that kind. Ten minutes suit most deployments.
+        /// By default a plain task of an unknown kind fails its attempt at once.
         #[must_use]
         pub fn wait_for_handlers(mut self, patience: std::time::Duration) -> Self {
             self.handlers.patience = patience;
@@ -95,7 +97,8 @@ macro_rules! builder_methods {
 
         /// Declares all schedules of an owner, at the start and each minute. Each is named `owner:name`.
         ///
-        /// A schedule that the owner declared earlier and that is missing here is retired. A second call adds to the set.
+        /// A schedule that the owner declared earlier and that is missing here is retired.
+        /// A second call adds to the set.
         #[must_use]
         pub fn schedules(
             mut self,
