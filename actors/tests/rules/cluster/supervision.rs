@@ -61,16 +61,17 @@ async fn whichever_call_of_a_receiver_panics_the_cluster_serves_again() {
         cluster.store = cluster.store.with_joint_reads();
         cluster.join(|_| {}).await;
         cluster.join(|_| {}).await;
-        let mut callers = Callers::of(&cluster.nodes[0]);
-        let labelled = callers.submit().await;
-        let plan = &cluster.nodes[1].plan;
+        let labelled = Callers::of(&cluster.nodes[0]).submit().await;
+        let plan = cluster.nodes[1].plan.clone();
         plan.panic_after(calls);
+        // A new member makes the steward read the store.
+        cluster.join(|member| member.weight = 0.0).await;
         cluster.wish_drained(0).await;
         cluster.nodes[0].pass(SETTLE_MS / 1000).await;
-        callers.drain(labelled).await;
+        Callers::of(&cluster.nodes[0]).drain(labelled).await;
         plan.calm();
         cluster.nodes[0].pass(2 * LEASE_MS / 1000).await;
-        assert_eq!(cluster.served(), [0, 4], "call {calls}");
+        assert_eq!(cluster.served(), [0, 4, 0], "call {calls}");
         let failed = cluster.nodes[0].failed_by("an injected panic").await;
         let has_panicked = plan.injected().contains_key("store_panic");
         assert_eq!(has_panicked, !failed.is_empty(), "call {calls}");
