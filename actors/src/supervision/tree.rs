@@ -5,7 +5,7 @@ use crate::shared::meters::lock;
 use leasehold_backend::Clock;
 use leasehold_contract::Supervised;
 use leasehold_core::partition::Partition;
-use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_core::time::Rfc3339;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ struct Failures {
     count: u64,
     /// The monotonic times of the latest.
     times: VecDeque<Duration>,
-    last: Option<String>,
+    last: Option<(Rfc3339, String)>,
 }
 
 #[derive(Default)]
@@ -60,25 +60,24 @@ impl Tree {
         text.extend(cause.chars().take(CAUSE_CHARS));
         let mut failures = lock(&self.rows[role as usize].failures);
         failures.count += 1;
-        failures.last = Some(text);
+        failures.last = Some((Rfc3339(self.clock.now()), text));
         if failures.times.len() == RECENT_MAX {
             failures.times.pop_front();
         }
         failures.times.push_back(self.clock.monotonic());
     }
 
-    pub fn describe(&self, role: Role, now: TimestampMs) -> Supervised {
+    pub fn describe(&self, role: Role) -> Supervised {
         let row = &self.rows[role as usize];
         let failures = lock(&row.failures);
         let monotonic = self.clock.monotonic();
-        let mut ages = failures.times.iter().map(|at| monotonic.saturating_sub(*at));
+        let ages = failures.times.iter().map(|at| monotonic.saturating_sub(*at));
         let mut view = Supervised::default();
         role.path().clone_into(&mut view.kind);
         view.running = row.running.load(Ordering::Relaxed);
         view.restarts = failures.count;
-        view.recent = ages.clone().filter(|age| *age <= RECENT).count() as u64;
-        view.failed_at = ages.next_back().map(|age| Rfc3339(now.minus(age.as_millis() as u64)));
-        view.last_failure.clone_from(&failures.last);
+        view.recent = ages.filter(|age| *age <= RECENT).count() as u64;
+        (view.failed_at, view.last_failure) = failures.last.clone().unzip();
         view
     }
 }

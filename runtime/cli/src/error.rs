@@ -109,7 +109,11 @@ impl CliError {
                     EngineError::Validation { kind, detail } => format!("{}: {detail}", kind.code()),
                     _ => message.clone(),
                 };
-                json!({"error": name, "code": error.code(), "message": message})
+                let mut envelope = json!({"error": name, "code": error.code(), "message": message});
+                if let Some((cause, field)) = error.refusal_cause().zip(error.refused_field()) {
+                    envelope["fault"] = json!({"cause": cause.as_str(), "field": field});
+                }
+                envelope
             }
             other => json!({"error": other.to_string()}),
         }

@@ -81,3 +81,34 @@ impl Thinned {
         (self.applies && self.last_lease.replace(*lease_id) != Some(*lease_id)).then(|| opening(fact))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_core::ids::{ExecutionId, LeaseEpoch, WorkerInstanceId};
+    use uuid::Uuid;
+
+    /// Returns true if the lapse of a lease gets an opening.
+    fn opens(thinned: &mut Thinned, attempt: u32, lease: u128) -> bool {
+        let lapse = Fact::Lease {
+            what: LeaseFact::Expired,
+            lease_id: Uuid::from_u128(lease).into(),
+            lease_epoch: LeaseEpoch(1),
+            attempt_index: AttemptIndex(attempt),
+            attempt_id: Uuid::nil().into(),
+            worker_instance_id: WorkerInstanceId::new("worker"),
+        };
+        let execution_id = ExecutionId::from_parts(0, Uuid::nil());
+        thinned.restore(&Event { execution_id, at: TimestampMs(5), facts: vec![lapse] }).len() == 2
+    }
+
+    #[test]
+    fn only_a_first_attempt_without_a_journal_gets_its_openings_back() {
+        assert!(!opens(&mut Thinned::default(), 0, 1));
+        let mut brief = Thinned { applies: true, ..Thinned::default() };
+        let opened = [(0, 1), (0, 1), (0, 2), (1, 3)].map(|(attempt, lease)| opens(&mut brief, attempt, lease));
+        assert_eq!(opened, [true, false, true, false]);
+        let mut journalled = Thinned { applies: true, journal_from: Some(TimestampMs(1)), ..Thinned::default() };
+        assert_eq!([1, 2].map(|lease| opens(&mut journalled, 0, lease)), [true, false]);
+    }
+}

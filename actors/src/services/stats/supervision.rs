@@ -37,7 +37,7 @@ fn add(sum: &mut Supervised, other: Supervised) {
 pub(crate) fn here(engine: &EngineHandle) -> Vec<Supervised> {
     let env = &engine.env;
     let describe = |&role| {
-        let mut row = env.tree.describe(role, env.time.now());
+        let mut row = env.tree.describe(role);
         if role == Role::Fleet {
             row.running = engine.fleets().len() as u64;
         }

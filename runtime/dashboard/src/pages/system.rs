@@ -156,6 +156,7 @@ fn supervised(cx: &Cx, tree: &SupervisionTree) -> Markup {
                 }
                 td.num { (count(row.running)) }
                 td.num.toned[row.recent > 0].bad[row.recent > 0] { (count(row.restarts)) }
+                td.extra.num { (count(row.recent)) }
             }
         }
     };
@@ -163,7 +164,7 @@ fn supervised(cx: &Cx, tree: &SupervisionTree) -> Markup {
         @if !tree.missing_nodes.is_empty() {
             (notice(Tone::Late, html! { "The counts of " (tree.missing_nodes.join(", ")) " are missing." }))
         }
-        (table("Supervision", &["Beneath the node", ">Running", ">Restarts"], rows))
+        (table("Supervision", &["Beneath the node", ">Running", ">Restarts", "~>In 10 min"], rows))
         (shell("leasehold supervision"))
     }
 }

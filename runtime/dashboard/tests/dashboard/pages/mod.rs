@@ -71,6 +71,7 @@ async fn the_system_page_names_the_node_and_the_retention_but_not_to_a_confined_
     site.engine.set_retention(rule).await.unwrap();
     let page = site.role("viewer").await.get("/system").await;
     page.says("Nodes 1 it runs alone").says("This node Serving").says("Store Memory");
+    page.says("Beneath the node").says("retention 1 0 0");
     page.says(&format!("In the lane {MARKUP} The newest 5,000"));
     assert_eq!(site.confined("admin", "shop").await.get("/system").await.status, StatusCode::FORBIDDEN);
 }

@@ -3,7 +3,7 @@
 use crate::engine::rig::{Rig, limited, plain, retries};
 use crate::engine::stage::{held, stage};
 use leasehold_actors::partition::PartitionMsg;
-use leasehold_contract::{Leases, Reads, RevokeLease};
+use leasehold_contract::{DescribeSupervision, Leases, Reads, RevokeLease, Stats};
 use leasehold_core::event::Fact;
 use leasehold_core::state::{AttemptType, PublicState};
 use leasehold_memory::{CommitFault, HeartbeatFault};
@@ -221,6 +221,9 @@ async fn too_many_panics_stop_the_claiming_until_it_is_resumed() {
     rig.pass(Duration::from_secs(30)).await;
     assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Waiting));
     assert_eq!(rig.engine.fleets()[0].status().health, FleetHealth::Unhealthy);
+    let tree = rig.engine.describe_supervision(DescribeSupervision::default()).await.unwrap();
+    let fleets = tree.items.into_iter().find(|row| row.kind == "fleet").unwrap();
+    assert!(fleets.running == 1 && fleets.last_failure.unwrap().contains("too many handlers panicked"));
     worker.resume();
     assert!(rig.outcome(id).await.is_success());
     assert_eq!(worker.status().health, FleetHealth::Claiming);
