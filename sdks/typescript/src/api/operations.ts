@@ -54,6 +54,7 @@ export const routes = {
   describe_flow: ["GET", "/v1/flows/{flow_id}", true],
   describe_lane: ["GET", "/v1/lanes/{lane_id}", true],
   describe_mailbox: ["GET", "/v1/actors/{name}/mailbox", true],
+  describe_supervision: ["GET", "/v1/supervision", true],
   drain_sibling_cancel_group: ["POST", "/v1/flows/{flow_id}/members/{execution_id}/drain-siblings", true],
   evaluate_flow_eligibility: ["GET", "/v1/executions/{execution_id}/flow-eligibility", true],
   expire_execution: ["POST", "/v1/executions/{execution_id}/expire", true, []],

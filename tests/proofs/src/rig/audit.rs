@@ -200,7 +200,7 @@ impl fmt::Display for Audit {
             writeln!(f, "  {name:<10} {acknowledged:>12} {lost:>6} {as_planned:>17} {ended_once:>11} {claims:>8}")?;
         }
         writeln!(f, "  acknowledged changes: {:?}", self.changes)?;
-        let checker::Report { executions, events, violations } = &self.checked;
+        let checker::Report { executions, events, violations, .. } = &self.checked;
         write!(f, "  store checker: {executions} executions, {events} events, {} violations", violations.len())
     }
 }

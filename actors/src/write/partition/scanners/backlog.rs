@@ -216,9 +216,9 @@ impl Backlog {
 
 #[cfg(test)]
 mod tests {
+    use super::super::ready::group_of;
     use super::*;
     use crate::tests::fixture::created;
-    use crate::write::partition::super::ready::group_of;
     use leasehold_core::decision::Change;
     use leasehold_core::ids::ExecutionId;
 
