@@ -2,8 +2,9 @@
 
 use super::contents::{Contents, Pages, answer};
 use super::{Assumptions, Report, Rule};
-use leasehold_backend::Backend;
+use leasehold_backend::{Backend, LoggedEvent};
 use leasehold_core::event::Fact;
+use leasehold_core::ids::{ExecutionId, LeaseEpoch};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::FlowKey;
 use leasehold_core::record::{BlobKey, BlobKind, Execution, KeptKind, Record, WaitKey};
@@ -37,16 +38,28 @@ fn may_have_poisoned(execution: &Execution) -> bool {
     execution.is_message() && (has_failed && !execution.is_rejected() || execution.replay_count > 0)
 }
 
+/// Returns true if the next fact about an id can only be the first of an execution, so that the id was used again.
+fn begins_anew(id: ExecutionId, later: &[LoggedEvent]) -> bool {
+    let mut facts = later.iter().filter(|logged| logged.event.execution_id == id).flat_map(|one| &one.event.facts);
+    matches!(facts.next(), Some(Fact::Lease { lease_epoch: LeaseEpoch(1), .. } | Fact::Completed { .. }))
+}
+
 /// Checks a partition, and takes the events of rightly removed executions out of `contents`.
 pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: Assumptions, report: &mut Report) {
     let home = Partition::flow(contents.partition);
     let loaded = answer(backend.load(home, &[Horizon::record_key()], &[]).await, "load", report);
     let Some(horizon) = loaded.records.iter().flatten().find_map(Record::named::<Horizon>) else { return };
     let mut ends = BTreeMap::new();
-    for logged in &contents.events {
+    for (index, logged) in contents.events.iter().enumerate() {
         let (id, at) = (logged.event.execution_id, logged.event.at);
         let heir = contents.executions.get(&id.uuid()).map(|stored| stored.execution.spec.created_at);
-        let gone = heir.is_none_or(|created_at| at < created_at && !assumptions.clock_stepped_back);
+        let gone = heir.is_none_or(|created_at| {
+            if assumptions.clock_stepped_back {
+                begins_anew(id, &contents.events[index + 1..])
+            } else {
+                at < created_at
+            }
+        });
         for fact in logged.event.facts.iter().filter(|_| gone && at <= horizon.up_to) {
             if let Fact::Completed { flow_id, .. } = fact {
                 ends.insert(id, (logged.id, *flow_id));
@@ -81,6 +94,8 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
                 Some(reminder @ Reminder { of: Reminded::Execution(id), .. }) => {
                     // A sweep also leaves one for an execution that unwinds, trims its journal or pauses a mailbox.
                     let owner = contents.executions.get(&id.uuid());
+                    // One that outlives its execution is the last step of that removal, and goes when it is due.
+                    report.half_removed += usize::from(owner.is_none());
                     owner.is_some_and(|owner| {
                         may_have_poisoned(&owner.execution) || matches!(owner.execution.journal(), Ok(Some(_)))
                     }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
