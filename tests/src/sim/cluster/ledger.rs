@@ -62,8 +62,8 @@ pub(super) struct Ledger {
     deciders: BTreeMap<(Partition, u64), Option<NodeId>>,
     /// The partitions whose last offer only balances.
     balancing: BTreeSet<Partition>,
-    /// The partitions that have moved for balance since the last change of members.
-    balanced: BTreeSet<Partition>,
+    /// The partitions that have moved for balance since the last change of members, each with its receiver.
+    balanced: BTreeMap<Partition, NodeId>,
     /// The time at which every node has seen that change.
     seen_at: Duration,
 }
@@ -144,7 +144,11 @@ impl Cluster {
                 if step == MoveStep::Taken {
                     let routes = ends[0].as_ref().and_then(|giver| giver.engine.get()).map(|at| at.router().routes());
                     for partition in partitions {
-                        self.moved(partition, routes.is_some_and(|routes| routes.get(partition).is_some()));
+                        self.moved(
+                            partition,
+                            [giver, receiver],
+                            routes.is_some_and(|routes| routes.get(partition).is_some()),
+                        );
                     }
                 }
                 self.spring(step, &ends);
@@ -152,14 +156,15 @@ impl Cluster {
         }
     }
 
-    fn moved(&self, partition: Partition, is_still_served: bool) {
+    fn moved(&self, partition: Partition, [giver, receiver]: [NodeId; 2], is_still_served: bool) {
         if is_still_served {
             self.violate(Invariant::OneDecider, &format!("{partition} is taken while its giver serves it"));
         }
         // In a storm, faults of the store end lives at any time.
         let (is_stormy, mut ledger) = (lock(&self.weather).is_stormy, lock(&self.ledger));
         let counts = !is_stormy && self.now() >= ledger.seen_at && ledger.balancing.contains(&partition);
-        let is_second = counts && !ledger.balanced.insert(partition);
+        // A step of the store's clock ends lives too. A receiver with a new identity is another member.
+        let is_second = counts && ledger.balanced.insert(partition, receiver) == Some(giver);
         drop(ledger);
         if is_second {
             self.violate(Invariant::MovesOnce, &format!("{partition} moves again among the same members"));
