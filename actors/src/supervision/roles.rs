@@ -61,3 +61,13 @@ roles! {
     /// Serves a feed, or finishes what a caller has begun.
     Request "task/request"
 }
+
+impl Role {
+    /// Returns true if commands, claims or timers wait for its reads. Those go before the reads of callers.
+    pub const fn is_urgent(self) -> bool {
+        let is_upkeep =
+            matches!(self, Self::Bulk | Self::Ageing | Self::LaneOrders | Self::WorkerSweep | Self::Retention);
+        let serves_callers = matches!(self, Self::Census | Self::Findings | Self::Request | Self::KeyedActor);
+        !is_upkeep && !serves_callers
+    }
+}

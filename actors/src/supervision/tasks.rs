@@ -4,7 +4,7 @@ use super::roles::Role;
 use super::tree::{Presence, Tree};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use leasehold_backend::{StoreError, StoreResult};
+use leasehold_backend::{StoreError, StoreResult, urgency};
 use leasehold_core::partition::Partition;
 use leasehold_fleet::panic_message;
 use ractor::ActorCell;
@@ -97,7 +97,7 @@ impl Scope {
             let outcome = tokio::select! {
                 biased;
                 () = ended.cancelled() => return,
-                outcome = scope.catch(role, work) => outcome,
+                outcome = urgency::marked(role.is_urgent(), scope.catch(role, work)) => outcome,
             };
             if let Err(cause) = outcome {
                 (scope.0.on_panic)(format!("{}: {cause}", role.path()));

@@ -34,6 +34,8 @@ mod silence;
 pub mod sql;
 #[doc(hidden)]
 pub mod upgrade;
+#[doc(hidden)]
+pub mod urgency;
 
 pub use audit::{AUDIT_PAGE, AuditPage, AuditPlace, Flaw, FlawKind};
 pub use batch::{Batch, Commits, Expected, Part, PartOutcome, replaces_execution};

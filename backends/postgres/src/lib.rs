@@ -205,7 +205,7 @@ impl PostgresBackend {
 
     async fn read_text(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         Counters::add(&self.counters.reads, 1);
-        self.pools.readers.repeatable(text, binds).await
+        self.pools.readers.read(text, binds).await
     }
 
     /// Runs a statement about ownership that does the same a second time.

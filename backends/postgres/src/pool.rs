@@ -5,42 +5,52 @@ use crate::dialer::Dialer;
 use crate::errors::{self, Failed, Session};
 use crate::row::Row;
 use crate::wire::Wire;
-use leasehold_backend::{StoreError, StoreResult};
+use leasehold_backend::{StoreError, StoreResult, urgency};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Behind a pooler a spare connection is closed after this long. In session mode it keeps another client out.
 const SPARE_FOR: Duration = Duration::from_secs(10);
+
+/// The rows of a statement, or `None` if its connection had ended while it was idle.
+type Attempt = StoreResult<Option<Vec<Row>>>;
 
 /// Connections that are made when they are needed.
 pub(crate) struct Pool {
     name: &'static str,
     dialer: Arc<Dialer>,
     pub(crate) size: usize,
-    permits: Semaphore,
+    permits: Arc<Semaphore>,
+    /// A read that is not urgent needs one of these too. They are one fewer, so the engine never queues behind callers.
+    ordinary: Arc<Semaphore>,
     idle: Mutex<Vec<Wire>>,
 }
 
 /// A connection in somebody's hands.
-pub(crate) struct Held<'p> {
+pub(crate) struct Held {
     wire: Wire,
     was_idle: bool,
-    _permit: SemaphorePermit<'p>,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Pool {
     pub(crate) fn new(name: &'static str, size: u32, dialer: Arc<Dialer>) -> Self {
         let size = size.max(1) as usize;
-        Self { name, dialer, size, permits: Semaphore::new(size), idle: Mutex::default() }
+        let ordinary = Arc::new(Semaphore::new((size - 1).max(1)));
+        Self { name, dialer, size, ordinary, permits: Arc::new(Semaphore::new(size)), idle: Mutex::default() }
     }
 
     pub(crate) fn is_closed(&self) -> bool {
         self.permits.is_closed()
     }
 
-    async fn permit(&self) -> StoreResult<SemaphorePermit<'_>> {
-        match tokio::time::timeout(self.dialer.timeouts.acquire, self.permits.acquire()).await {
+    async fn permit(&self) -> StoreResult<OwnedSemaphorePermit> {
+        self.acquire(&self.permits).await
+    }
+
+    async fn acquire(&self, permits: &Arc<Semaphore>) -> StoreResult<OwnedSemaphorePermit> {
+        match tokio::time::timeout(self.dialer.timeouts.acquire, permits.clone().acquire_owned()).await {
             Ok(Ok(permit)) => Ok(permit),
             Ok(Err(_)) => Err(StoreError::permanent("the store is closed")),
             Err(_) => Err(StoreError::busy(format!("every connection for {} is in use", self.name))),
@@ -65,11 +75,11 @@ impl Pool {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(wire);
     }
 
-    async fn held(&self) -> StoreResult<Held<'_>> {
+    async fn held(&self) -> StoreResult<Held> {
         self.held_by(self.permit().await?).await
     }
 
-    async fn held_by<'p>(&self, permit: SemaphorePermit<'p>) -> StoreResult<Held<'p>> {
+    async fn held_by(&self, permit: OwnedSemaphorePermit) -> StoreResult<Held> {
         let idle = self.taken();
         let was_idle = idle.is_some();
         let wire = match idle {
@@ -110,7 +120,7 @@ impl Pool {
         pool.write_by(permit, text, binds).await
     }
 
-    async fn write_by(&self, permit: SemaphorePermit<'_>, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
+    async fn write_by(&self, permit: OwnedSemaphorePermit, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         let mut held = self.held_by(permit).await?;
         match held.wire.run_alone(text, binds).await {
             Ok(rows) => {
@@ -129,21 +139,51 @@ impl Pool {
     /// to be gone or stale, a fresh one is tried.
     pub(crate) async fn repeatable(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         loop {
-            let mut held = self.held().await?;
-            match held.wire.run_alone(Arc::clone(text), binds()).await {
-                Ok(rows) => {
-                    self.put_back(held.wire);
-                    return Ok(rows);
+            if let Some(rows) = self.attempt(self.permit().await?, Arc::clone(text), binds()).await? {
+                return Ok(rows);
+            }
+        }
+    }
+
+    /// Acts as [`Self::repeatable`], but once it has its turn, the login and the statement outlast their caller.
+    ///
+    /// After a stall, each caller gets its turn just before it gives up. If it took its connection along, the next one
+    /// would have to log in first, and would fare the same.
+    pub(crate) async fn read(self: &Arc<Self>, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
+        loop {
+            if let Some(rows) = self.attempt_in_task(Arc::clone(text), binds()).await? {
+                return Ok(rows);
+            }
+        }
+    }
+
+    async fn attempt_in_task(self: &Arc<Self>, text: Arc<str>, binds: Binds) -> Attempt {
+        let ordinary = if urgency::is_urgent() { None } else { Some(self.acquire(&self.ordinary).await?) };
+        let permit = self.permit().await?;
+        let pool = Arc::clone(self);
+        let task = tokio::spawn(async move {
+            let _ordinary = ordinary;
+            pool.attempt(permit, text, binds).await
+        });
+        task.await.unwrap_or_else(|error| Err(StoreError::busy(error.to_string())))
+    }
+
+    async fn attempt(&self, permit: OwnedSemaphorePermit, text: Arc<str>, binds: Binds) -> Attempt {
+        let mut held = self.held_by(permit).await?;
+        match held.wire.run_alone(text, binds).await {
+            Ok(rows) => {
+                self.put_back(held.wire);
+                Ok(Some(rows))
+            }
+            Err(failed) => {
+                let is_sound = failed.session() == Session::Sound;
+                self.keep_if_sound(held.wire, &failed);
+                if is_sound || !held.was_idle {
+                    return Err(errors::of_read(&failed));
                 }
-                Err(failed) => {
-                    let is_sound = failed.session() == Session::Sound;
-                    self.keep_if_sound(held.wire, &failed);
-                    if is_sound || !held.was_idle {
-                        return Err(errors::of_read(&failed));
-                    }
-                    // The others are as old as this one.
-                    self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
-                }
+                // The others are as old as this one.
+                self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
+                Ok(None)
             }
         }
     }
@@ -176,6 +216,7 @@ impl Pool {
     /// Ends all connections. Those in somebody's hands end with their call.
     pub(crate) async fn close(&self) {
         self.permits.close();
+        self.ordinary.close();
         let idle = std::mem::take(&mut *self.idle.lock().unwrap_or_else(PoisonError::into_inner));
         for wire in idle {
             wire.close().await;
@@ -186,7 +227,7 @@ impl Pool {
 /// A transaction of several statements.
 pub(crate) struct Transaction<'p> {
     pool: &'p Pool,
-    held: Held<'p>,
+    held: Held,
 }
 
 impl Transaction<'_> {

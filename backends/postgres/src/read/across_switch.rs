@@ -26,7 +26,7 @@ impl PostgresBackend {
             let has_heads = self.has_heads();
             let template = || laid_out(&template(has_heads), has_heads);
             let text = self.texts.made_of(name, number << 1 | u32::from(has_heads), template);
-            let rows = self.pools.readers.repeatable(&text, &binds).await;
+            let rows = self.pools.readers.read(&text, &binds).await;
             // A failover may also lose the switch, and the tables with it.
             if !matches!(rows, Err(StoreError::Corrupt(_) | StoreError::Permanent { .. })) {
                 return rows;

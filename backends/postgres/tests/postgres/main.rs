@@ -10,6 +10,7 @@ mod joint;
 mod opening;
 mod packs;
 mod pooler;
+mod readers;
 mod records;
 mod suite;
 mod support;
