@@ -8,7 +8,7 @@ use super::peer::Peer;
 use super::protocol::{Claim, Claimed, ClaimedBefore, Leased};
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
-use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, give_back};
+use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, claims_wait, give_back};
 use crate::write::dispatcher::{Fetch, Needs, WorkerKey};
 use futures::future::join_all;
 use leasehold_contract::{Assignment, CREDITS_MAX, EngineError, EngineResult};
@@ -71,6 +71,7 @@ async fn fetch(
     // A worker that names its request repeats it itself.
     let minted = claim.worker.request_id.is_none().then(|| RequestId::from_uuid(engine.env.entropy.uuid()));
     claim.worker.request_id = claim.worker.request_id.or(minted);
+    let sent = engine.env.clock.monotonic();
     let (tasks, needs) = match peer.ask(&claim).await {
         Ok(claimed) => claimed.into_parts(),
         Err(error) => {
@@ -82,6 +83,10 @@ async fn fetch(
         }
     };
     let count = tasks.len() as u32;
+    if count > 0 {
+        // A node that only forwards has no commits of its own to go by.
+        engine.env.pace.note(engine.env.clock.monotonic().saturating_sub(sent));
+    }
     if count > 0
         && let Err(undelivered) = sink.try_send(tasks)
     {
@@ -109,6 +114,8 @@ async fn seek(engine: EngineHandle, claim: Claim) {
 
 /// Claims at one peer after another, until one has work. It serves callers that cannot wait for news.
 pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<Assignment> {
+    let clock = &engine.env.clock;
+    let until = clock.monotonic() + claims_wait(&engine.env, IMMEDIATE_CLAIMS_WAIT, claim.worker.lease_ttl_ms);
     for peer in engine.env.cluster.iter().flat_map(|cluster| cluster.peers()) {
         let (sink, tasks) = mpsc::channel(1);
         let mut inbox = PollInbox::new(engine.router.clone(), engine.node.dispatcher.get(), WorkerKey::NONE, tasks);
@@ -118,7 +125,7 @@ pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<
         tokio::select! {
             biased;
             () = inbox.claimed() => {}
-            () = engine.env.clock.sleep(IMMEDIATE_CLAIMS_WAIT) => {}
+            () = clock.sleep_until(until.max(clock.monotonic() + IMMEDIATE_CLAIMS_WAIT)) => {}
         }
         let tasks = inbox.take();
         if !tasks.is_empty() {
@@ -143,9 +150,10 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
     router.read_lanes(&claim.worker.lanes).ended(clock).await;
     let (sink, tasks) = mpsc::channel(claim.credits as usize);
     let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), WorkerKey::NONE, tasks);
+    let lease_ttl_ms = claim.worker.lease_ttl_ms;
     dispatcher.claim_for_guest(claim.worker, sink, claim.credits, &claim.floors.unwrap_or_default());
     inbox.first().await;
-    member.within(CLAIMS_WAIT, inbox.claimed()).await;
+    member.within(claims_wait(member.env(), CLAIMS_WAIT, lease_ttl_ms), inbox.claimed()).await;
     Ok(Claimed::new(inbox.take(), dispatcher.needs()))
 }
 

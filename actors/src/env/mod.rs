@@ -7,6 +7,7 @@ pub(crate) mod joint;
 mod loads;
 #[cfg(any(test, feature = "chaos"))]
 pub mod observer;
+mod pace;
 pub(crate) mod read_order;
 mod reads;
 pub(crate) mod store_error;
@@ -214,6 +215,8 @@ pub struct Env {
     pub(crate) outbound: tokio::sync::watch::Sender<()>,
     /// The cause while the store fails.
     pub(crate) store_health: StoreHealth,
+    /// The present speed of the store.
+    pub(crate) pace: pace::Pace,
     /// Sums up failures for the log.
     pub(crate) failure_log: FailureLog,
 
@@ -269,6 +272,7 @@ impl Env {
             loads: loads::JointLoads::default(),
             search: SearchState::default(),
             store_health: StoreHealth::new(clock.clone()),
+            pace: pace::Pace::default(),
             failure_log: FailureLog::default(),
             meters: Meters::new(options.partitions.num_flow_partitions, (clock.monotonic(), time.now())),
             backend,

@@ -124,6 +124,7 @@ impl Committer {
             match answer {
                 Ok(outcomes) => {
                     self.seq += 1;
+                    self.env.pace.note(took);
                     let cause = outcomes.iter().find_map(|outcome| match outcome {
                         PartOutcome::Failed(error @ StoreError::Busy { .. }) => Some(error.clone()),
                         _ => None,

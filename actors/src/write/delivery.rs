@@ -4,6 +4,7 @@
 //! to the queue, as if they had not been claimed. A repeat of the caller may find the same leases meanwhile.
 //! Their partition decides between the two, so a task is either given back or handed out.
 
+use crate::env::Env;
 use crate::supervision::Role;
 use crate::write::dispatcher::{DispatcherHandle, WorkerKey};
 use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
@@ -20,11 +21,25 @@ use tokio::sync::{mpsc, oneshot};
 /// Bytes of payloads, tags, suspensions and steps in the answer to one poll.
 const POLL_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum time that received tasks wait for claims still in flight.
+/// The time that a poll waits for its claims in flight, on a fast store.
 pub(crate) const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
 /// The same for a poll that does not wait for work. All of its claims are still in flight at that point.
 pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
+
+/// The commits that a claim may take: its quota's and its own, each behind one that is under way, and two for loads.
+const CLAIM_COMMITS: u32 = 6;
+
+/// The longest wait on a slow store. A poll may wait twice, and released workers allow it 30 s beyond `max_wait`.
+const CLAIMS_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Returns the time to wait for claims in flight: at least `least`, and on a slow store up to a third of their lease.
+///
+/// A claim that comes later is given back. That costs another commit, so a slow store would get ever more to do.
+pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Duration {
+    let most = Duration::from_millis(lease_ttl_ms / 3).min(CLAIMS_WAIT_MAX);
+    (env.pace.commit_time() * CLAIM_COMMITS).min(most).max(least)
+}
 
 /// Counts the leading tasks that fit into the answer to one poll.
 pub(crate) fn count_fitting(tasks: &[Assignment]) -> usize {
@@ -173,8 +188,9 @@ impl Router {
     }
 }
 
-/// Returns the command that gives back a task that nobody took.
+/// Counts a task that nobody took, and returns the command that gives it back.
 pub(crate) fn undelivered(router: &Router, claimed: &ClaimedExecution) -> Command {
+    router.env().meters.totals().undelivered += 1;
     let (execution_id, fence) = (claimed.execution_id, claimed.fence());
     if router.env().format.in_force() >= Format::FOUR {
         return SettleDelivery { execution_id, fence, is_delivered: false }.into_command();

@@ -5,7 +5,7 @@ use crate::cluster::protocol::Claim;
 use crate::engine::EngineHandle;
 use crate::services::actors::task_of;
 use crate::services::executions::reads::in_record;
-use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, count_fitting, redeliver};
+use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, claims_wait, count_fitting, redeliver};
 use crate::write::dispatcher::WorkerSpec;
 use crate::write::partition;
 use crate::write::task_steps::of_task;
@@ -37,7 +37,7 @@ impl Work for EngineHandle {
         args.validate()?;
         self.router.admit_claims()?;
         self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
-        let PollTasks { credits, max_wait, .. } = args;
+        let PollTasks { credits, max_wait, lease_ttl_ms, .. } = args;
         let spec = worker_spec(args, Holder::Remote);
         let clock = self.env.clock.as_ref();
         let reads = self.router.read_lanes(&spec.lanes);
@@ -70,10 +70,11 @@ impl Work for EngineHandle {
             () = inbox.first() => {}
             () = given_up => {}
         }
+        let least = if max_wait.is_zero() { IMMEDIATE_CLAIMS_WAIT } else { CLAIMS_WAIT };
         tokio::select! {
             biased;
             () = inbox.claimed() => {}
-            () = clock.sleep(if max_wait.is_zero() { IMMEDIATE_CLAIMS_WAIT } else { CLAIMS_WAIT }) => {}
+            () = clock.sleep(claims_wait(&self.env, least, lease_ttl_ms)) => {}
         }
         match (inbox.take(), guest) {
             // The news of work that was answered before this poll may still be on its way.

@@ -40,6 +40,7 @@ metrics! {
     Executions "executions" Gauge [lane state] "Stored executions"
     WorkerSlots "worker_slots" Gauge [lane state] "Slots that are free for the lane, or busy with its work"
     LeasesExpired "leases_expired" Counter [lane] "Leases that lapsed"
+    Undelivered "undelivered_claims" Counter [] "Claims whose poll had ended before they were stored, or had no room for them"
     FencedCalls "fenced_calls" Counter [reason] "Calls refused because their lease was gone"
     Suspended "suspended" Gauge [reason] "Suspended executions"
     SuspensionTimeouts "suspension_timeouts" Counter [reason] "Suspensions that reached their deadline"

@@ -37,6 +37,7 @@ type ByLane = BTreeMap<Option<LaneId>, Throughput>;
 pub(crate) struct Totals {
     pub takeovers: u64,
     pub heartbeats: Histogram,
+    pub undelivered: u64,
     /// The monotonic time of the last scrape, and the busy time of the runtime until then.
     pub busy: (Duration, Duration),
     /// The rows of all commits.
@@ -214,6 +215,7 @@ impl Totals {
             }
         }
         sheet.histogram(Metric::CommitRows, &[], &self.commit_rows);
+        sheet.count(Metric::Undelivered, &[], self.undelivered);
         sheet.histogram(Metric::HeartbeatTime, &[], &self.heartbeats);
         sheet.histogram(Metric::TimerLag, &[], &self.timer_lag);
         sheet.histogram(Metric::ScheduleLag, &[], &self.schedule_lag);

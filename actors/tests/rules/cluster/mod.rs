@@ -13,6 +13,7 @@ mod placement;
 mod readiness;
 mod schedules;
 mod scripted;
+mod slow;
 mod supervision;
 mod work;
 

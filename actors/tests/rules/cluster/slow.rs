@@ -1,0 +1,77 @@
+//! Polls on a store whose commits take longer than a poll waits for work.
+
+use super::Cluster;
+use leasehold_contract::{CreateExecution, CreateQuotaPolicy, Executions, PollTasks, Quotas, Work};
+use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
+use leasehold_memory::CommitFault;
+
+const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
+
+impl Cluster {
+    fn slow_down(&self, commit_ms: u64) {
+        for node in &self.nodes {
+            node.plan.calm();
+            (0..1000).for_each(|_| node.plan.next_commit(CommitFault::DelayBefore(commit_ms)));
+        }
+    }
+
+    /// Returns the number of tasks and the time of the poll.
+    async fn timed_poll(&self, door: usize, max_wait_ms: u64) -> (usize, u64) {
+        let poll = PollTasks { lease_ttl_ms: 600_000, ..self.nodes[door].poll(4, max_wait_ms) };
+        let (tasks, ms) = self.time(self.engine(door).poll_tasks(poll)).await;
+        (tasks.unwrap().len(), ms)
+    }
+
+    async fn undelivered(&self) -> u64 {
+        let mut sum = 0;
+        for node in &self.nodes {
+            let text = node.engine.metrics().await;
+            let count = text.lines().find_map(|line| line.strip_prefix("leasehold_undelivered_claims_total"));
+            sum += count.unwrap().rsplit(' ').next().unwrap().parse::<u64>().unwrap();
+        }
+        sum
+    }
+}
+
+#[tokio::test]
+async fn once_a_node_has_seen_slow_commits_its_polls_waste_no_claim() {
+    for (owners, door, has_quota) in [(1, 0, false), (1, 0, true), (2, 0, true), (2, 2, false)] {
+        let mut cluster = Cluster::of(owners).await;
+        if door == owners {
+            cluster.join(|member| member.weight = 0.0).await;
+        }
+        let node = &cluster.nodes[0];
+        let policy = CreateQuotaPolicy { max_concurrent: 100, ..CreateQuotaPolicy::new(QUOTA) };
+        node.engine.create_quota_policy(policy).await.unwrap();
+        for number in 0..48 {
+            let policy_json = has_quota.then(|| format!(r#"{{"quota_policy_id":"{QUOTA}"}}"#).into());
+            let id = ExecutionId::from_parts(number % 6, cluster.entropy.uuid());
+            node.engine.create_execution(CreateExecution { policy_json, ..node.create_args(id) }).await.unwrap();
+        }
+        cluster.slow_down(2200);
+        cluster.timed_poll(door, 0).await;
+        cluster.pass(12_000).await;
+        let wasted = cluster.undelivered().await;
+        assert!(wasted > 0, "the first poll cannot know");
+        for max_wait_ms in [2000, 0, 0, 2000] {
+            assert!(cluster.timed_poll(door, max_wait_ms).await.0 > 0, "{owners} {door} {has_quota}");
+        }
+        cluster.pass(5000).await;
+        assert_eq!(cluster.undelivered().await, wasted, "{owners} {door} {has_quota}");
+    }
+}
+
+#[tokio::test]
+async fn the_wait_for_a_claim_is_bounded_and_shrinks_with_the_store() {
+    for (quick_commits, wait_ms) in [(0, 10_000), (20, 1000)] {
+        let cluster = Cluster::of(1).await;
+        cluster.slow_down(5000);
+        cluster.time(cluster.create(0, 0)).await;
+        cluster.nodes[0].plan.calm();
+        for _ in 0..quick_commits {
+            cluster.create(0, 0).await;
+        }
+        cluster.slow_down(60_000);
+        assert_eq!(cluster.timed_poll(0, 0).await, (0, wait_ms));
+    }
+}
