@@ -47,7 +47,9 @@ for (const [width, viewport] of Object.entries({ wide: DESK, narrow: PHONE })) {
     const page = await open(t, "/", viewport);
     await picture(page, `home-${width}`);
     await page.locator(".md-search__button:visible, .md-header__button[for=__search]:visible").click();
-    const [field, first, found] = [page.getByRole("combobox"), page.getByRole("option").first(), {}];
+    const field = page.getByRole("combobox");
+    const first = page.getByRole("option").first();
+    const found = {};
     for (const words of Object.keys(SEARCHES)) {
       // The results of the last search must not count for this one.
       await field.clear();
