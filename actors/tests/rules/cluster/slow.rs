@@ -15,11 +15,10 @@ impl Cluster {
         }
     }
 
-    /// Returns the number of tasks and the time of the poll.
-    async fn timed_poll(&self, door: usize, max_wait_ms: u64) -> (usize, u64) {
+    /// Polls, and returns the number of tasks.
+    async fn count_polled(&self, door: usize, max_wait_ms: u64) -> usize {
         let poll = PollTasks { lease_ttl_ms: 600_000, ..self.nodes[door].poll(4, max_wait_ms) };
-        let (tasks, ms) = self.time(self.engine(door).poll_tasks(poll)).await;
-        (tasks.unwrap().len(), ms)
+        self.time(self.engine(door).poll_tasks(poll)).await.0.unwrap().len()
     }
 
     async fn undelivered(&self) -> u64 {
@@ -49,12 +48,12 @@ async fn once_a_node_has_seen_slow_commits_its_polls_waste_no_claim() {
             node.engine.create_execution(CreateExecution { policy_json, ..node.create_args(id) }).await.unwrap();
         }
         cluster.slow_down(2200);
-        cluster.timed_poll(door, 0).await;
+        cluster.count_polled(door, 0).await;
         cluster.pass(12_000).await;
         let wasted = cluster.undelivered().await;
         assert!(wasted > 0, "the first poll cannot know");
         for max_wait_ms in [2000, 0, 0, 2000] {
-            assert!(cluster.timed_poll(door, max_wait_ms).await.0 > 0, "{owners} {door} {has_quota}");
+            assert!(cluster.count_polled(door, max_wait_ms).await > 0, "{owners} {door} {has_quota}");
         }
         cluster.pass(5000).await;
         assert_eq!(cluster.undelivered().await, wasted, "{owners} {door} {has_quota}");
@@ -63,7 +62,7 @@ async fn once_a_node_has_seen_slow_commits_its_polls_waste_no_claim() {
 
 #[tokio::test]
 async fn the_wait_for_a_claim_is_bounded_and_shrinks_with_the_store() {
-    for (quick_commits, wait_ms) in [(0, 10_000), (20, 1000)] {
+    for (quick_commits, lease_ttl_ms, wait_ms) in [(0, 600_000, 10_000), (0, 9000, 3000), (20, 600_000, 1000)] {
         let cluster = Cluster::of(1).await;
         cluster.slow_down(5000);
         cluster.time(cluster.create(0, 0)).await;
@@ -72,6 +71,8 @@ async fn the_wait_for_a_claim_is_bounded_and_shrinks_with_the_store() {
             cluster.create(0, 0).await;
         }
         cluster.slow_down(60_000);
-        assert_eq!(cluster.timed_poll(0, 0).await, (0, wait_ms));
+        let poll = PollTasks { lease_ttl_ms, ..cluster.nodes[0].poll(4, 0) };
+        let (tasks, ms) = cluster.time(cluster.engine(0).poll_tasks(poll)).await;
+        assert_eq!((tasks.unwrap().len(), ms), (0, wait_ms));
     }
 }
