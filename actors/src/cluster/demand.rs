@@ -13,7 +13,7 @@ use crate::write::dispatcher::{Fetch, Needs, WorkerKey};
 use futures::future::join_all;
 use leasehold_contract::{Assignment, CREDITS_MAX, EngineError, EngineResult};
 use leasehold_core::format::Format;
-use leasehold_core::ids::RequestId;
+use leasehold_core::ids::{PollId, RequestId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,9 +68,12 @@ async fn fetch(
     mut claim: Claim,
     sink: mpsc::Sender<Vec<Assignment>>,
 ) -> EngineResult<(u32, Needs)> {
-    // A worker that names its request repeats it itself.
-    let minted = claim.worker.request_id.is_none().then(|| RequestId::from_uuid(engine.env.entropy.uuid()));
-    claim.worker.request_id = claim.worker.request_id.or(minted);
+    let minted = match claim.worker.request_id {
+        None => Some(RequestId::from_uuid(engine.env.entropy.uuid())),
+        // A worker with any other form of id repeats its request itself.
+        Some(given) => PollId::of(given).map(|poll| poll.claim(engine.env.entropy.next_u64())),
+    };
+    claim.worker.request_id = minted.or(claim.worker.request_id);
     let sent = engine.env.clock.monotonic();
     let (tasks, needs) = match peer.ask(&claim).await {
         Ok(claimed) => claimed.into_parts(),

@@ -10,16 +10,20 @@ use crate::write::dispatcher::WorkerSpec;
 use crate::write::partition;
 use crate::write::task_steps::of_task;
 use bytes::Bytes;
-use leasehold_contract::{Assignment, EngineResult, PollTasks, Reads, Task, TaskTerms, Work};
+use futures::future::join_all;
+use leasehold_contract::{Assignment, EngineResult, Leases, PollTasks, Reads, RenewLease, Task, TaskTerms, Work};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
-use leasehold_core::ids::{ExecutionId, RequestId, WorkerInstanceId};
+use leasehold_core::ids::{ExecutionId, PollId, RequestId, WorkerInstanceId};
 use leasehold_core::record::{BlobKey, BlobKind, Execution, Holder};
 use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+
+/// The time that a marked repeat has to find its leases. A stalled partition must not keep a worker from the others.
+const LOOKUP_MAX: Duration = Duration::from_secs(5);
 
 /// Describes the sender of a poll to the dispatcher.
 pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {
@@ -134,6 +138,12 @@ impl EngineHandle {
         worker: &WorkerSpec,
         most: usize,
     ) -> EngineResult<Vec<Assignment>> {
+        if !request_id.may_be_repeat() {
+            return Ok(Vec::new());
+        }
+        if PollId::of(request_id).is_some() {
+            return Ok(Box::pin(self.recover(request_id, worker, most)).await);
+        }
         let mut ids = Vec::new();
         if self.env.cluster.is_some() {
             ids = Box::pin(demand::leased_anywhere(self, request_id)).await.executions;
@@ -146,6 +156,30 @@ impl EngineHandle {
             }
         }
         redeliver(&self.router, self.tasks_of(ids, request_id, worker, most).await?).await
+    }
+
+    /// Returns the tasks of an unanswered poll. A task that cannot be recovered now is left to lapse.
+    async fn recover(&self, request_id: RequestId, worker: &WorkerSpec, most: usize) -> Vec<Assignment> {
+        let ids = tokio::select! {
+            biased;
+            leased = demand::leased_anywhere(self, request_id) => leased.executions,
+            () = self.env.clock.sleep(LOOKUP_MAX) => Vec::new(),
+        };
+        let found = async { redeliver(&self.router, self.tasks_of(ids, request_id, worker, most).await?).await };
+        let tasks = found.await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "the tasks of an unanswered poll were not recovered");
+            Vec::new()
+        });
+        join_all(tasks.into_iter().map(|task| self.renewed(task))).await.into_iter().flatten().collect()
+    }
+
+    /// Renews the lease of a recovered task, because a worker counts a whole lease from the task's arrival.
+    async fn renewed(&self, mut assignment: Assignment) -> EngineResult<Assignment> {
+        let claimed = &mut assignment.task.claimed;
+        let ClaimedExecution { execution_id, attempt_index, lease_ttl_ms, .. } = *claimed;
+        let args = RenewLease { execution_id, attempt_index, fence: claimed.fence().into(), lease_ttl_ms };
+        claimed.lease_expires_at = self.renew_lease(args).await?.expires_at;
+        Ok(assignment)
     }
 
     /// Reads the tasks that a request still holds among these executions, as far as they fit into one answer.
@@ -188,7 +222,7 @@ fn held_by(execution: &Execution, request_id: RequestId, worker: &WorkerInstance
     let lease = execution
         .lease
         .as_ref()
-        .filter(|lease| lease.request_id == Some(request_id) && lease.worker_instance_id == *worker)?;
+        .filter(|lease| request_id.covers(lease.request_id) && lease.worker_instance_id == *worker)?;
     Some(ClaimedExecution {
         execution_id: execution.id,
         lease_id: lease.lease_id,

@@ -10,7 +10,7 @@ use leasehold_contract::{
     MarkDeadOutcome, MarkWorkerDead, PollTasks, RegisterOutcome, RegisterWorker, Task, TaskDeclined, WorkerPage,
 };
 use leasehold_core::capability::CapabilitySet;
-use leasehold_core::ids::{LaneId, RequestId, WorkerInstanceId};
+use leasehold_core::ids::{LaneId, PollId, RequestId, WorkerInstanceId};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -20,8 +20,13 @@ impl Checked {
     /// Returns an id that no other namespace can send. A repeat gets the tasks of its id, whatever their lanes.
     fn own_request(&self, given: Option<RequestId>) -> Option<RequestId> {
         let (Some(own), Some(given)) = (self.caller.confinement(), given) else { return given };
-        let digest = Sha256::new().chain_update(given.as_uuid()).chain_update(own.as_str()).finalize();
-        Some(Uuid::from_bytes(std::array::from_fn(|index| digest[index])).into())
+        let confined = |id: RequestId| {
+            let digest = Sha256::new().chain_update(id.as_uuid()).chain_update(own.as_str()).finalize();
+            Uuid::from_bytes(std::array::from_fn(|index| digest[index]))
+        };
+        let Some(poll) = PollId::of(given) else { return Some(confined(given).into()) };
+        let poll = PollId(confined(poll.repeat()).as_u64_pair().0);
+        Some(if given.may_be_repeat() { poll.repeat() } else { poll.first() })
     }
 
     fn remember(&self, Task { claimed, .. }: &Task) {

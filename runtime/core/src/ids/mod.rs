@@ -7,12 +7,14 @@
 mod execution_id;
 mod limit_name;
 mod name;
+mod poll;
 mod random;
 mod runs;
 pub(crate) mod text;
 
 pub use execution_id::{ExecutionId, ExecutionIdError};
 pub use name::{LANE_BYTES_MAX, LaneId, LaneIdError, NAME_BYTES_MAX, NameError, Namespace, WorkerId, WorkerInstanceId};
+pub use poll::PollId;
 pub use random::{
     AttemptId, BudgetId, BulkId, EdgeId, FlowId, IdError, LeaseId, NodeId, QuotaPolicyId, RequestId, SignalId,
     SuspensionId, WaitpointId,

@@ -205,7 +205,7 @@ impl LeaseTable {
     /// Executions claimed by a request, so that a repeat finds them.
     pub fn of_request(&self, request_id: RequestId) -> Vec<Uuid> {
         let mut found: Vec<_> =
-            self.entries.iter().filter(|(_, entry)| entry.request_id == Some(request_id)).map(|(id, _)| *id).collect();
+            self.entries.iter().filter(|(_, entry)| request_id.covers(entry.request_id)).map(|(id, _)| *id).collect();
         found.sort_unstable();
         found
     }

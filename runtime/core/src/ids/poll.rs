@@ -1,0 +1,76 @@
+//! Request ids of polls that are looked up only when they are repeated.
+//!
+//! ```text
+//! 706f6c6c-xxxx-xxxx-xxxx-xxxx00000001
+//! "poll"   64 random bits     part
+//! ```
+//!
+//! A worker sends the part 1 first, and the part 0 in a repeat. A repeat finds the leases of all parts.
+//! Each claim at another node has a part of its own, so that it can be given back alone.
+
+use super::RequestId;
+use uuid::Uuid;
+
+const PREFIX: u128 = 0x706f_6c6c;
+const REPEAT: u32 = 0;
+const FIRST: u32 = 1;
+
+/// The bits that all request ids of one poll share.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PollId(pub u64);
+
+impl PollId {
+    /// Returns the poll of a request id, or `None` for an id of another form.
+    pub fn of(request: RequestId) -> Option<Self> {
+        let bits = request.as_uuid().as_u128();
+        (bits >> 96 == PREFIX).then_some(Self((bits >> 32) as u64))
+    }
+
+    /// Returns the id under which the poll is sent first.
+    pub fn first(self) -> RequestId {
+        self.part(FIRST)
+    }
+
+    /// Returns the id under which it is repeated.
+    pub fn repeat(self) -> RequestId {
+        self.part(REPEAT)
+    }
+
+    /// Returns the id of one claim at another node.
+    pub fn claim(self, random: u64) -> RequestId {
+        self.part((random as u32).max(FIRST + 1))
+    }
+
+    fn part(self, part: u32) -> RequestId {
+        Uuid::from_u128(PREFIX << 96 | u128::from(self.0) << 32 | u128::from(part)).into()
+    }
+}
+
+#[doc(hidden)]
+impl RequestId {
+    /// Returns false if the id shows that its request was never sent before.
+    pub fn may_be_repeat(self) -> bool {
+        PollId::of(self).is_none_or(|poll| self == poll.repeat())
+    }
+
+    /// Returns true if a lookup of this id finds a lease that was claimed under `held`.
+    pub fn covers(self, held: Option<Self>) -> bool {
+        held == Some(self) || held.and_then(PollId::of).is_some_and(|poll| self == poll.repeat())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_repeat_covers_the_other_ids_of_its_poll() {
+        let poll = PollId(7);
+        assert_eq!(poll.first().to_string(), "706f6c6c-0000-0000-0000-000700000001");
+        let held = [poll.repeat(), poll.first(), poll.claim(0), PollId(8).first(), Uuid::from_u128(7 << 32).into()];
+        assert_eq!(held.map(|id| poll.repeat().covers(Some(id))), [true, true, true, false, false]);
+        assert_eq!(held.map(|id| poll.claim(0).covers(Some(id))), [false, false, true, false, false]);
+        assert_eq!(held.map(RequestId::may_be_repeat), [true, false, false, false, true]);
+    }
+}
