@@ -118,8 +118,8 @@ impl EngineHandle {
     /// Names the operation in a failure of the store.
     pub(crate) fn store_failed(&self, op: &'static str) -> impl FnOnce(StoreError) -> EngineError {
         move |error| {
-            // A read that the store refuses for its arguments says nothing about its health.
-            if !matches!(error, StoreError::Permanent { .. }) {
+            // A read that is refused for its arguments, or as surplus, says nothing about the store's health.
+            if !matches!(error, StoreError::Permanent { .. }) && !error.is_surplus() {
                 self.env.store_health.note(&error);
             }
             crate::env::store_error::engine_error(op, self.tag(), error)

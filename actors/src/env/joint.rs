@@ -71,8 +71,12 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
             let scope = node.clone();
             let serve = async move {
                 let result = scope.guard(Role::Read, call).await;
-                // An answer may be too large for the store's timeout.
-                *size = if result.is_ok() { (*size * 2).min(PARTITIONS_MAX) } else { size.div_ceil(2) };
+                *size = match &result {
+                    Ok(_) => (*size * 2).min(PARTITIONS_MAX),
+                    Err(error) if error.is_unsent() => *size,
+                    // The answer may be too large for the store's timeout.
+                    Err(_) => waiters.len().div_ceil(2),
+                };
                 match result {
                     Ok(values) => {
                         waiters.into_iter().zip(values).for_each(|(one, value)| drop(one.port.send(Ok(value))));
@@ -80,7 +84,7 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
                     Err(error) => waiters.into_iter().for_each(|one| drop(one.port.send(Err(error.clone())))),
                 }
             };
-            node.finish(Box::pin(serve)).await;
+            node.spawn(Role::Read, serve);
         }
     }
 

@@ -9,7 +9,6 @@ mod loads;
 pub mod observer;
 mod pace;
 pub(crate) mod read_order;
-mod reads;
 pub(crate) mod store_error;
 pub(crate) mod store_health;
 pub mod time;

@@ -12,6 +12,9 @@ pub(crate) fn may_pass(error: &StoreError) -> bool {
 /// When to ask a full store again.
 const FULL_RETRY_MS: u64 = 1000;
 
+/// The pause of a caller whose read was surplus.
+const SURPLUS_RETRY_MS: u64 = 1000;
+
 /// Returns the error for a create while the store is full.
 pub(crate) const fn full() -> EngineError {
     EngineError::ResourceExhausted { pool: "store", max: 0, retry_after_ms: Some(FULL_RETRY_MS) }
@@ -23,6 +26,9 @@ pub(crate) const fn full() -> EngineError {
 /// the caller is told to come back later.
 pub(crate) fn engine_error(op: &'static str, backend: BackendTag, error: StoreError) -> EngineError {
     match error {
+        StoreError::Busy { .. } if error.is_surplus() => {
+            EngineError::ResourceExhausted { pool: "reads", max: 0, retry_after_ms: Some(SURPLUS_RETRY_MS) }
+        }
         StoreError::Busy { .. } => ContentionKind::RetryExhausted.into(),
         StoreError::Unknown { .. } => EngineError::OutcomeUnknown { op },
         StoreError::Full { .. } => full(),
@@ -43,6 +49,7 @@ mod tests {
         let corrupt = EngineError::corruption("execution", "priority", "x");
         for (error, code, class) in [
             (StoreError::busy("locked"), "retry_exhausted", ErrorClass::Retryable),
+            (StoreError::surplus(), "resource_exhausted", ErrorClass::Retryable),
             (StoreError::unknown("reset"), "outcome_unknown", ErrorClass::Retryable),
             (StoreError::full("disk"), "resource_exhausted", ErrorClass::Retryable),
             (StoreError::permanent("full"), "transport", ErrorClass::Terminal),

@@ -54,7 +54,7 @@ roles! {
     Fleet "fleet"
     /// Registers the node, takes partitions, or buries the node.
     Ownership "task/ownership"
-    /// A load, a joint read, or a call that has outlived its partition.
+    /// A load or a joint call.
     Read "task/read"
     /// Listens to a peer, claims there, or moves partitions.
     Peer "task/peer"

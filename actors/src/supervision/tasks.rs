@@ -127,31 +127,4 @@ impl Scope {
     pub async fn guard<T>(&self, role: Role, calls: BoxFuture<'_, StoreResult<T>>) -> StoreResult<T> {
         self.catch(role, calls).await.unwrap_or_else(|cause| Err(StoreError::busy(format!("a call panicked: {cause}"))))
     }
-
-    /// Runs a call to the store in the calling task. If that task ends first, the call goes on in this scope.
-    ///
-    /// A call that is cut off costs its connection.
-    pub async fn finish<T: 'static>(&self, call: BoxFuture<'static, T>) -> T {
-        let mut begun = Begun { scope: self, call: None };
-        let outcome = begun.call.insert(call).await;
-        begun.call = None;
-        outcome
-    }
-}
-
-/// A call that has no outcome yet.
-struct Begun<'a, T: 'static> {
-    scope: &'a Scope,
-    call: Option<BoxFuture<'static, T>>,
-}
-
-impl<T> Drop for Begun<'_, T> {
-    fn drop(&mut self) {
-        if let Some(call) = self.call.take()
-            && !std::thread::panicking()
-            && tokio::runtime::Handle::try_current().is_ok()
-        {
-            self.scope.spawn(Role::Read, call.map(drop));
-        }
-    }
 }

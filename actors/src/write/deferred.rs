@@ -93,7 +93,7 @@ pub(crate) async fn fire_due(
     let (mut after, mut again, mut failure) = (None, false, None);
     let mut asked = FIRST_TIMERS;
     let first_later = loop {
-        let page = match env.scan_kept(home, KeptKind::Timer.into(), after, asked).await {
+        let page = match env.backend.scan_kept(home, KeptKind::Timer.into(), after.as_ref(), asked).await {
             Ok(page) => page,
             Err(error) => {
                 (again, failure) = (true, Some(engine_error("load", env.backend.tag(), error)));

@@ -16,7 +16,7 @@ use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Timer;
 use leasehold_core::record::limits::{Effect, Gate, LimitId};
-use leasehold_memory::{CallFault, MemoryBackend, MemoryStore};
+use leasehold_memory::{MemoryBackend, MemoryStore};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -242,7 +242,7 @@ async fn plain_work_needs_no_child_and_its_attempts_show_beneath_the_partition()
 }
 
 #[tokio::test]
-async fn a_scan_ends_with_its_partition_and_its_call_still_returns() {
+async fn a_scan_ends_with_its_partition_and_its_call_keeps_the_connection() {
     let node = Fixture::with(|options| {
         small(options);
         options.heartbeat_every = Duration::from_secs(10);
@@ -250,21 +250,17 @@ async fn a_scan_ends_with_its_partition_and_its_call_still_returns() {
     .await;
     node.pass(1).await;
     let partition = node.engine.router().routes().get(FLOWS).unwrap();
-    node.plan.next_read(CallFault::Delay(10));
+    node.backend.wire().stall(Duration::from_millis(10));
     partition.send(PartitionMsg::Reload).unwrap();
     settle().await;
-    let running = async || {
-        let tree = node.tree().await;
-        ["partition/scanner/recovery", "task/read"].map(|kind| tree[kind].running)
-    };
-    assert_eq!(running().await, [1, 0]);
+    let running = async || node.tree().await["partition/scanner/recovery"].running;
+    assert_eq!(running().await, 1);
     partition.send(PartitionMsg::Panic).unwrap();
     settle().await;
-    assert_eq!(running().await, [0, 1]);
-    let requests = node.backend.requests();
+    assert_eq!(running().await, 1, "only its successor reads");
     node.clock.advance(10);
     settle().await;
-    assert_eq!((running().await, node.backend.requests()), ([0, 0], requests + 1));
+    assert_eq!((running().await, node.backend.wire().traffic().logins), (0, 0));
 }
 
 #[tokio::test]

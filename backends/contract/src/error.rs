@@ -70,6 +70,39 @@ impl StoreError {
     }
 }
 
+/// Ends the message of a call that never left the node.
+const UNSENT: &str = " (not sent)";
+
+/// Begins the message of a read that the gate has refused.
+const SURPLUS: &str = "more reads arrive than the store answers";
+
+/// The causes of [`StoreError::Busy`]. They are part of its message, because a released variant gains no field.
+#[doc(hidden)]
+impl StoreError {
+    /// Marks a busy error as that of a call which never left the node.
+    pub fn unsent(self) -> Self {
+        match &self {
+            Self::Busy { message } if !self.is_unsent() => Self::busy(format!("{message}{UNSENT}")),
+            _ => self,
+        }
+    }
+
+    /// Returns true if the call never left the node, so that its size cannot be the cause.
+    pub fn is_unsent(&self) -> bool {
+        matches!(self, Self::Busy { message } if message.ends_with(UNSENT))
+    }
+
+    /// Returns the refusal of a read that the store has no capacity for.
+    pub fn surplus() -> Self {
+        Self::busy(SURPLUS).unsent()
+    }
+
+    /// Returns true for [`Self::surplus`], which is no failure of the store.
+    pub fn is_surplus(&self) -> bool {
+        matches!(self, Self::Busy { message } if message.starts_with(SURPLUS))
+    }
+}
+
 impl From<EngineError> for StoreError {
     fn from(error: EngineError) -> Self {
         Self::Corrupt(error)

@@ -28,6 +28,7 @@ mod kept;
 #[doc(hidden)]
 pub mod log;
 mod membership;
+mod read_gate;
 mod scan;
 mod silence;
 #[doc(hidden)]
@@ -47,6 +48,8 @@ pub use inspect::{Capacity, ClockReading, Holdings, Obstacle};
 pub use joint::{HeadLimits, HeadPages, JointReads, Wanted};
 pub use kept::{kept_bounds, kept_name, kept_record, kept_row};
 pub use membership::{Member, Membership, Owner, Roster, Setting};
+#[doc(hidden)]
+pub use read_gate::ReadGate;
 pub use scan::{
     DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, KeyPage, Loaded, LoggedEvent, NodeRow, ReadyGroup,
     StoreIdentity, Taken, key_cursor, newest_place, split_key_cursor,

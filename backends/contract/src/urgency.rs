@@ -11,6 +11,11 @@ pub fn marked<F: Future>(is_urgent: bool, work: F) -> impl Future<Output = F::Ou
     IS_URGENT.scope(is_urgent, work)
 }
 
+/// Runs work whose reads go before those of callers, and are never refused as surplus.
+pub fn urgent<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    marked(true, work)
+}
+
 /// Returns true inside work that is marked as urgent.
 pub fn is_urgent() -> bool {
     IS_URGENT.try_with(|is_urgent| *is_urgent).unwrap_or(false)

@@ -4,6 +4,8 @@ use crate::data::{Data, MemoryStore};
 use crate::inbox::{self, InboxRows};
 use crate::partition::PartitionData;
 use crate::plan::FaultPlan;
+use crate::size::Measured;
+use crate::wire::Wire;
 use leasehold_backend::{
     Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Membership, NodeRow, Ownership,
     PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans, StoreError, StoreIdentity, StoreResult, Taken, kept_bounds,
@@ -17,8 +19,8 @@ use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
@@ -29,6 +31,7 @@ pub struct MemoryBackend {
     pub(crate) store: MemoryStore,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) faults: FaultPlan,
+    pub(crate) wire: OnceLock<Arc<Wire>>,
     pub(crate) crashed: AtomicBool,
     pub(crate) frozen: AtomicBool,
     /// Wakes the held calls in their order, which a seed repeats.
@@ -53,6 +56,7 @@ impl MemoryBackend {
             store,
             clock,
             faults,
+            wire: OnceLock::new(),
             crashed: AtomicBool::new(false),
             frozen: AtomicBool::new(false),
             thawed: Notify::new(),
@@ -114,13 +118,18 @@ impl MemoryBackend {
         &self.faults
     }
 
+    /// Returns the node's connections. From the first call of this on, they limit the calls that run at once.
+    pub fn wire(&self) -> &Wire {
+        self.wire.get_or_init(|| Arc::new(Wire::new(self.clock.clone())))
+    }
+
     /// The store behind it.
     pub const fn store(&self) -> &MemoryStore {
         &self.store
     }
 
     /// Reads from one partition; one that was never written is empty.
-    pub(crate) async fn read_partition<T: Default>(
+    pub(crate) async fn read_partition<T: Default + Measured>(
         &self,
         partition: Partition,
         f: impl FnOnce(&PartitionData) -> StoreResult<T> + Send,
@@ -232,7 +241,7 @@ impl Ownership for MemoryBackend {
     }
 
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
-        self.ownership(|data| Ok(data.nodes.rows())).await
+        self.read_ownership(|data| Ok(data.nodes.rows())).await
     }
 
     async fn take_partitions(
@@ -270,7 +279,7 @@ impl Commits for MemoryBackend {
     }
 
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
-        self.ownership(|data| {
+        self.read_ownership(|data| {
             let landed = |part: &Part| {
                 let partition = data.partitions.get(&part.expected.partition);
                 partition.is_some_and(|partition| partition.landed(&part.expected))

@@ -3,6 +3,8 @@
 use crate::backend::MemoryBackend;
 use crate::data::Data;
 use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, HeartbeatFault, PartFault};
+use crate::size::{Measured, Size};
+use crate::wire::Pool;
 use leasehold_backend::{Batch, Part, PartOutcome, StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
@@ -55,17 +57,42 @@ impl MemoryBackend {
         self.visit(f).await
     }
 
+    /// Makes a call over the wire, if the node has one.
+    async fn send<T>(
+        &self,
+        pool: Pool,
+        request: Size,
+        measure: fn(&T) -> Size,
+        call: impl Future<Output = StoreResult<T>>,
+    ) -> StoreResult<T> {
+        let Some(wire) = self.wire.get() else { return call.await };
+        let answer = Box::pin(wire.carry(pool, request, measure, call)).await;
+        self.unless_crashed().await;
+        answer
+    }
+
+    /// Makes a call whose size does not matter.
+    async fn send_small<T>(&self, pool: Pool, call: impl Future<Output = StoreResult<T>>) -> StoreResult<T> {
+        self.send(pool, Size::default(), |_| Size::default(), call).await
+    }
+
     /// A load or scan.
-    pub(crate) async fn read<T>(&self, f: impl FnOnce(&mut Data) -> StoreResult<T> + Send) -> StoreResult<T> {
+    pub(crate) async fn read<T: Measured>(&self, f: impl FnOnce(&mut Data) -> StoreResult<T> + Send) -> StoreResult<T> {
         self.unless_crashed().await;
         self.reads.fetch_add(1, Ordering::Relaxed);
-        self.call(self.faults.on_read(), f).await
+        self.send(Pool::Reads, Size::default(), T::size, self.call(self.faults.on_read(), f)).await
     }
 
     /// A call about nodes or ownership.
     pub(crate) async fn ownership<T>(&self, f: impl FnOnce(&mut Data) -> StoreResult<T> + Send) -> StoreResult<T> {
         self.unless_crashed().await;
-        self.call(self.faults.on_ownership(), f).await
+        self.send_small(Pool::Ownership, self.call(self.faults.on_ownership(), f)).await
+    }
+
+    /// A call about nodes or ownership that shares the connections of reads.
+    pub(crate) async fn read_ownership<T>(&self, f: impl FnOnce(&mut Data) -> StoreResult<T> + Send) -> StoreResult<T> {
+        self.unless_crashed().await;
+        self.send_small(Pool::Reads, self.call(self.faults.on_ownership(), f)).await
     }
 
     /// Renews a lease. If that succeeds, returns what `read` makes of the store and its time.
@@ -87,15 +114,18 @@ impl MemoryBackend {
             None => {}
         }
         // The time is that of the arrival, not that of the sending.
-        Ok(self
-            .visit(|data| {
-                let now = self.clock.now();
-                data.nodes.heartbeat(node, now, ttl_ms).then(|| read(data, now))
-            })
-            .await)
+        let renew = self.visit(|data| {
+            let now = self.clock.now();
+            Ok(data.nodes.heartbeat(node, now, ttl_ms).then(|| read(data, now)))
+        });
+        self.send_small(Pool::Heartbeats, renew).await
     }
 
     pub(crate) async fn apply(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+        self.send(Pool::Commits, batch.size(), |_| Size::default(), self.apply_on_arrival(batch)).await
+    }
+
+    async fn apply_on_arrival(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
         self.unless_crashed().await;
         let Some(fault) = self.faults.on_commit(batch) else {
             return self.visit(|data| data.commit(batch)).await;

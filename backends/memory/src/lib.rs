@@ -23,6 +23,10 @@
 //! chance, or not at all. A commit that is late stays in the store, as a
 //! packet stays in the network, when the node that sent it is gone; it is
 //! applied when it arrives, if its heads still match.
+//!
+//! # Capacity
+//!
+//! Calls take no time, and any number run at once, until [`MemoryBackend::wire`] gives them connections and [`Costs`].
 
 mod audit;
 mod backend;
@@ -38,8 +42,11 @@ mod membership;
 mod nodes;
 mod partition;
 mod plan;
+mod size;
+mod wire;
 
 pub use backend::MemoryBackend;
 pub use data::{LateCommits, MemoryStore};
 pub use fault::{CallFault, CommitFault, Crash, CrashPoint, Damage, HeartbeatFault, LateAfter, PartFault, Rates};
 pub use plan::FaultPlan;
+pub use wire::{Costs, READERS, Traffic, Wire};

@@ -33,11 +33,11 @@ impl Membership for MemoryBackend {
     }
 
     async fn roster(&self) -> StoreResult<Roster> {
-        self.ownership(|data| Ok(roster(data, self.clock.now()))).await
+        self.read_ownership(|data| Ok(roster(data, self.clock.now()))).await
     }
 
     async fn owners(&self) -> StoreResult<Vec<Owner>> {
-        self.ownership(|data| Ok(data.partitions.iter().filter_map(owner).collect())).await
+        self.read_ownership(|data| Ok(data.partitions.iter().filter_map(owner).collect())).await
     }
 
     async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>> {
@@ -64,6 +64,6 @@ impl Membership for MemoryBackend {
     }
 
     async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>> {
-        self.ownership(|data| Ok(data.settings.get(&setting).cloned())).await
+        self.read_ownership(|data| Ok(data.settings.get(&setting).cloned())).await
     }
 }

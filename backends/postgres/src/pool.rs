@@ -5,7 +5,7 @@ use crate::dialer::Dialer;
 use crate::errors::{self, Failed, Session};
 use crate::row::Row;
 use crate::wire::Wire;
-use leasehold_backend::{StoreError, StoreResult, urgency};
+use leasehold_backend::{ReadGate, StoreError, StoreResult, SystemClock};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -22,8 +22,7 @@ pub(crate) struct Pool {
     dialer: Arc<Dialer>,
     pub(crate) size: usize,
     permits: Arc<Semaphore>,
-    /// A read that is not urgent needs one of these too. They are one fewer, so the engine never queues behind callers.
-    ordinary: Arc<Semaphore>,
+    gate: ReadGate,
     idle: Mutex<Vec<Wire>>,
 }
 
@@ -37,8 +36,8 @@ pub(crate) struct Held {
 impl Pool {
     pub(crate) fn new(name: &'static str, size: u32, dialer: Arc<Dialer>) -> Self {
         let size = size.max(1) as usize;
-        let ordinary = Arc::new(Semaphore::new((size - 1).max(1)));
-        Self { name, dialer, size, ordinary, permits: Arc::new(Semaphore::new(size)), idle: Mutex::default() }
+        let gate = ReadGate::of_pool(size, dialer.timeouts.acquire, Arc::new(SystemClock::default()));
+        Self { name, dialer, size, gate, permits: Arc::new(Semaphore::new(size)), idle: Mutex::default() }
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -46,14 +45,10 @@ impl Pool {
     }
 
     async fn permit(&self) -> StoreResult<OwnedSemaphorePermit> {
-        self.acquire(&self.permits).await
-    }
-
-    async fn acquire(&self, permits: &Arc<Semaphore>) -> StoreResult<OwnedSemaphorePermit> {
-        match tokio::time::timeout(self.dialer.timeouts.acquire, permits.clone().acquire_owned()).await {
+        match tokio::time::timeout(self.dialer.timeouts.acquire, self.permits.clone().acquire_owned()).await {
             Ok(Ok(permit)) => Ok(permit),
             Ok(Err(_)) => Err(StoreError::permanent("the store is closed")),
-            Err(_) => Err(StoreError::busy(format!("every connection for {} is in use", self.name))),
+            Err(_) => Err(StoreError::busy(format!("every connection for {} is in use", self.name)).unsent()),
         }
     }
 
@@ -85,7 +80,7 @@ impl Pool {
         let wire = match idle {
             Some(wire) => wire,
             // Unboxed, the state of a handshake would be part of every call's future, which is copied.
-            None => Box::pin(self.dialer.reconnect()).await?,
+            None => Box::pin(self.dialer.reconnect()).await.map_err(StoreError::unsent)?,
         };
         Ok(Held { wire, was_idle, _permit: permit })
     }
@@ -145,27 +140,17 @@ impl Pool {
         }
     }
 
-    /// Acts as [`Self::repeatable`], but once it has its turn, the login and the statement outlast their caller.
-    ///
-    /// After a stall, each caller gets its turn just before it gives up. If it took its connection along, the next one
-    /// would have to log in first, and would fare the same.
+    /// Acts as [`Self::repeatable`], behind the gate for reads.
     pub(crate) async fn read(self: &Arc<Self>, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         loop {
-            if let Some(rows) = self.attempt_in_task(Arc::clone(text), binds()).await? {
+            let pool = Arc::clone(self);
+            let text = Arc::clone(text);
+            let binds = binds();
+            let attempt = Box::pin(async move { pool.attempt(pool.permit().await?, text, binds).await });
+            if let Some(rows) = self.gate.pass(attempt).await?? {
                 return Ok(rows);
             }
         }
-    }
-
-    async fn attempt_in_task(self: &Arc<Self>, text: Arc<str>, binds: Binds) -> Attempt {
-        let ordinary = if urgency::is_urgent() { None } else { Some(self.acquire(&self.ordinary).await?) };
-        let permit = self.permit().await?;
-        let pool = Arc::clone(self);
-        let task = tokio::spawn(async move {
-            let _ordinary = ordinary;
-            pool.attempt(permit, text, binds).await
-        });
-        task.await.unwrap_or_else(|error| Err(StoreError::busy(error.to_string())))
     }
 
     async fn attempt(&self, permit: OwnedSemaphorePermit, text: Arc<str>, binds: Binds) -> Attempt {
@@ -216,7 +201,6 @@ impl Pool {
     /// Ends all connections. Those in somebody's hands end with their call.
     pub(crate) async fn close(&self) {
         self.permits.close();
-        self.ordinary.close();
         let idle = std::mem::take(&mut *self.idle.lock().unwrap_or_else(PoisonError::into_inner));
         for wire in idle {
             wire.close().await;

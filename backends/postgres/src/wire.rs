@@ -3,7 +3,7 @@
 //! Whoever uses a connection takes it out of its pool and gives it back only
 //! after a complete answer. A caller that goes away in the middle drops it,
 //! which closes it: the server rolls back what was not committed, and what was
-//! sent as one statement may still take effect. So the pool runs reads in tasks.
+//! sent as one statement may still take effect. So a read outlasts its caller.
 //!
 //! Directly at the server a statement is its own transaction: one trip once
 //! it is prepared on the connection. Behind a pooler in transaction mode

@@ -68,7 +68,7 @@ pub use stats::{RecordedTransaction, RecordedValue, Stats};
 
 use backup::Backups;
 use binds::Binds;
-use leasehold_backend::{Clock, Lifecycle, StoreError, StoreIdentity, StoreResult};
+use leasehold_backend::{Clock, Lifecycle, ReadGate, StoreError, StoreIdentity, StoreResult, SystemClock};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::PartitionConfig;
@@ -95,6 +95,7 @@ pub struct SqliteBackend {
     quiet: Quiet,
     writer: Arc<Mutex<Writer>>,
     readers: SqlitePool,
+    gate: ReadGate,
     backups: Backups,
     wal: Arc<Wal>,
     served: Arc<Served>,
@@ -138,10 +139,12 @@ impl SqliteBackend {
     ) -> Self {
         let wal = Arc::new(Wal::of(&opened.path, opened.lock.database(), &opened.served, opened.copying, options));
         let writer = Arc::new(Mutex::new(opened.writer));
+        let patience = opened.readers.options().get_acquire_timeout();
         Self {
             quiet: Quiet::start(&wal, &writer),
             writer,
             readers: opened.readers,
+            gate: ReadGate::of_pool(options.readers as usize, patience, Arc::new(SystemClock::default())),
             backups: Backups::new(&opened.path, opened.for_backups, opened.files),
             wal,
             served: opened.served,
@@ -247,7 +250,9 @@ impl SqliteBackend {
         Counters::add(&self.counters.reads, 1);
         let args = binds.finish().map_err(errors::of_read)?;
         let query = sqlx::query_with(AssertSqlSafe(sql), args);
-        let rows = (&self.readers).fetch_all(query).await.map_err(|error| match self.served.check() {
+        let readers = self.readers.clone();
+        let read = async move { readers.fetch_all(query).await };
+        let rows = self.gate.pass(read).await?.map_err(|error| match self.served.check() {
             Err(changed) if !self.readers.is_closed() => changed.into(),
             _ => errors::of_read(error),
         })?;

@@ -235,8 +235,7 @@ impl InboxState {
         self.stage = Stage::Reading;
         let (env, myself, after) = (self.env.clone(), self.myself.clone(), self.after);
         self.tasks.spawn(Role::Intake, async move {
-            let read = env.read(|store| async move { store.inbox(after, PAGE).await });
-            let page = env.tasks.guard(Role::Intake, Box::pin(read)).await;
+            let page = env.tasks.guard(Role::Intake, env.backend.inbox(after, PAGE)).await;
             if myself.cast(InboxMsg::Page(page)).is_err() {
                 tracing::debug!("a page of the inbox came after its actor had gone");
             }

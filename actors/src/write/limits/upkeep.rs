@@ -36,7 +36,7 @@ impl Upkeep<'_> {
         after: Option<RecordKey>,
         limit: usize,
     ) -> EngineResult<Vec<Arc<T>>> {
-        let page = self.env.scan_kept(self.home, range, after, limit).await;
+        let page = self.env.backend.scan_kept(self.home, range, after.as_ref(), limit).await;
         let page = page.map_err(|error| engine_error("load", self.env.backend.tag(), error))?;
         Ok(page.iter().filter_map(Record::named).collect())
     }
@@ -76,8 +76,7 @@ impl Upkeep<'_> {
     }
 
     async fn load(&self, limit: LimitId) -> EngineResult<(Option<Arc<Budget>>, Option<Arc<Quota>>)> {
-        let home = self.home;
-        let loaded = self.env.read(|store| async move { store.load(home, &[limit.key()], &[]).await }).await;
+        let loaded = self.env.backend.load(self.home, &[limit.key()], &[]).await;
         let record =
             loaded.map_err(|error| engine_error("load", self.env.backend.tag(), error))?.records.pop().flatten();
         Ok((record.as_ref().and_then(Record::named), record.as_ref().and_then(Record::named)))

@@ -1,9 +1,10 @@
 //! Groups calls into pipelines and maps the replies back to the calls.
 
 use super::cut::Cut;
-use super::topology::{Primary, Topology};
+use super::topology::{Lane, Primary, Topology};
 use super::{Answer, COMMANDS_MAX, Call, How, error_of};
 use crate::errors::{self, Remedy};
+use leasehold_backend::{StoreError, StoreResult};
 use redis::{Pipeline, Value};
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ pub(super) struct Group {
     pub(super) primary: Arc<Primary>,
     /// Which calls, and how many commands of each.
     members: Vec<(usize, usize)>,
-    pipeline: Pipeline,
+    pipeline: Arc<Pipeline>,
 }
 
 /// The replies to one pipeline.
@@ -56,37 +57,63 @@ pub(super) fn group(
             .filter(|place| groups[*place].pipeline.len() + commands.len() <= COMMANDS_MAX);
         let place = place.unwrap_or_else(|| {
             let primary = Arc::clone(primary);
-            groups.push(Group { primary, members: Vec::new(), pipeline: Pipeline::with_capacity(open.len() + 1) });
+            groups.push(Group {
+                primary,
+                members: Vec::new(),
+                pipeline: Pipeline::with_capacity(open.len() + 1).into(),
+            });
             groups.len() - 1
         });
         let group = &mut groups[place];
         group.members.push((at, commands.len()));
         for command in commands {
-            group.pipeline.add_command(command);
+            Arc::make_mut(&mut group.pipeline).add_command(command);
         }
     }
     if let Some(wait) = &how.wait {
         for group in &mut groups {
-            group.pipeline.add_command(wait.command.clone());
+            Arc::make_mut(&mut group.pipeline).add_command(wait.command.clone());
         }
     }
     groups
 }
 
 impl Group {
-    /// Sends it.
-    pub(super) async fn send(&self, how: &How) -> Result<Sent, Cut> {
-        let mut answers = self.primary.send_pipeline(how.lane, &self.pipeline).await?.into_iter();
+    /// Sends the pipeline. The outer error is the refusal of the gate for reads.
+    pub(super) async fn send(&self, how: &How) -> StoreResult<Result<Sent, Cut>> {
+        let primary = Arc::clone(&self.primary);
+        let pipeline = Arc::clone(&self.pipeline);
+        let lane = how.lane;
+        let send = Box::pin(async move { primary.send_pipeline(lane, &pipeline).await });
+        let answers = if lane == Lane::Reads { self.primary.gate.pass(send).await? } else { send.await };
+        Ok(answers.map(|answers| self.split(answers, how)))
+    }
+
+    fn split(&self, answers: Vec<Value>, how: &How) -> Sent {
+        let mut answers = answers.into_iter();
         let values = self.members.iter().map(|(_, commands)| answers.by_ref().take(*commands).collect()).collect();
         let shortfall = how.wait.as_ref().zip(answers.next()).and_then(|(wait, answer)| wait.shortfall(&answer));
-        Ok(Sent { values, shortfall })
+        Sent { values, shortfall }
     }
 
     /// Sorts the answers of one pipeline.
-    pub(super) fn settle(&self, result: Result<Sent, Cut>, repeat: bool, answers: &mut [Option<Answer>]) -> Again {
+    pub(super) fn settle(
+        &self,
+        result: StoreResult<Result<Sent, Cut>>,
+        repeat: bool,
+        answers: &mut [Option<Answer>],
+    ) -> Again {
         let mut again = Again::default();
         match result {
-            Err(cut) => {
+            Err(error) => {
+                for &(at, _) in &self.members {
+                    answers[at] = Some(Answer::Unreached(match &error {
+                        StoreError::Busy { message } => message.clone(),
+                        other => other.to_string(),
+                    }));
+                }
+            }
+            Ok(Err(cut)) => {
                 again.refresh = true;
                 let lost = matches!(cut, Cut::Lost(_));
                 for &(at, _) in &self.members {
@@ -99,7 +126,7 @@ impl Group {
                     again.calls.extend(self.members.iter().map(|(at, _)| *at));
                 }
             }
-            Ok(sent) => {
+            Ok(Ok(sent)) => {
                 for (&(at, _), values) in self.members.iter().zip(sent.values) {
                     let remedy = values.iter().find_map(error_of).and_then(errors::remedy);
                     if let Some(remedy) = remedy {

@@ -117,7 +117,8 @@ impl Answer {
                 Some(error) => Err(errors::of_server(error)),
                 None => Ok(values),
             },
-            Self::Unreached(text) | Self::Unknown(text) => Err(StoreError::busy(text)),
+            Self::Unreached(text) => Err(StoreError::busy(text).unsent()),
+            Self::Unknown(text) => Err(StoreError::busy(text)),
         }
     }
 

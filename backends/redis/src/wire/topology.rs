@@ -5,6 +5,7 @@ use super::link::{Link, Role, Timeouts};
 use super::runs::Runs;
 use crate::address::{Address, Endpoint};
 use crate::stats::Counters;
+use leasehold_backend::{ReadGate, SystemClock, urgency};
 use leasehold_core::partition::crc16;
 use redis::{Cmd, Pipeline, Value};
 use std::sync::Arc;
@@ -12,6 +13,10 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// Number of hash slots in a Cluster.
 const SLOTS: u16 = 16384;
+
+/// The pipelines of reads that travel to one primary at once, and those of callers among them.
+const READS_MAX: usize = 1024;
+const CALLER_READS_MAX: usize = 128;
 
 /// The slot of a hash tag.
 pub(crate) fn slot_of(tag: &str) -> u16 {
@@ -22,6 +27,9 @@ pub(crate) fn slot_of(tag: &str) -> u16 {
 pub(crate) struct Primary {
     pub(crate) address: String,
     pub(super) endpoint: Endpoint,
+    /// Each primary has its own, so that a silent one holds up no other.
+    pub(super) gate: ReadGate,
+    /// The first one carries the urgent reads, which must not stand behind large answers for callers.
     reads: Vec<Link>,
     next_read: AtomicUsize,
     /// Commits wait on their connection for the disk or for replicas, which
@@ -53,6 +61,7 @@ impl Primary {
         Self {
             address: endpoint.address(),
             endpoint: endpoint.clone(),
+            gate: ReadGate::new(READS_MAX, CALLER_READS_MAX, timeouts.reads.response, Arc::new(SystemClock::default())),
             reads: (0..readers.max(1)).map(|_| link(timeouts.reads)).collect(),
             next_read: AtomicUsize::new(0),
             writes: link(timeouts.writes),
@@ -63,7 +72,8 @@ impl Primary {
 
     fn link(&self, lane: Lane) -> &Link {
         match lane {
-            Lane::Reads => &self.reads[self.next_read.fetch_add(1, Relaxed) % self.reads.len()],
+            Lane::Reads if urgency::is_urgent() || self.reads.len() == 1 => &self.reads[0],
+            Lane::Reads => &self.reads[1 + self.next_read.fetch_add(1, Relaxed) % (self.reads.len() - 1)],
             Lane::Writes => &self.writes,
             Lane::Ownership => &self.ownership,
             Lane::Heartbeats => &self.heartbeats,

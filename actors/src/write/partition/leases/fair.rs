@@ -26,7 +26,7 @@ pub(crate) async fn read_presents(env: &Env, dispatcher: &DispatcherHandle, part
         }
         let mut after = None;
         for _ in 0..PRIORITIES_MAX {
-            let page = env.read_order.queues.pass(env.scan_ready(partition, Arc::new(group.clone()), after, 1)).await;
+            let page = env.read_order.queues.pass(env.backend.scan_ready(partition, group, after, 1)).await;
             let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "a fair queue was not read"));
             let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
             if let Some(round) = first.round().filter(|_| !first.is_aged()) {

@@ -137,7 +137,7 @@ impl Head {
         }
         let alone = async {
             if let Some(taker) = self.taker {
-                let taken = env.tasks.finish(take(env, taker, vec![self.partition])).await?;
+                let taken = take(env, taker, vec![self.partition]).await?;
                 self.took(taken[0])?;
             }
             self.complete(env).await
@@ -189,21 +189,22 @@ impl Head {
         let partition = self.partition;
         let mut lists = Vec::new();
         for (list, (kind, ..)) in self.kept.iter_mut().zip(KEPT) {
-            lists.push(
-                list.complete(move |last, asked| env.scan_kept(partition, kind.into(), last.map(Record::key), asked)),
-            );
+            lists.push(list.complete(move |last, asked| {
+                let after = last.map(Record::key);
+                async move { env.backend.scan_kept(partition, kind.into(), after.as_ref(), asked).await }
+            }));
         }
         lists.extend([
             self.active.complete(move |last, asked| {
                 let after = last.map(|one| one.id.uuid());
-                env.read(move |store| async move { store.scan_active(partition, after, asked).await })
+                env.backend.scan_active(partition, after, asked)
             }),
             self.groups.complete(move |last, asked| {
                 let after = last.cloned();
-                env.read(move |store| async move { store.ready_groups(partition, after.as_ref(), asked).await })
+                async move { env.backend.ready_groups(partition, after.as_ref(), asked).await }
             }),
             self.due.complete(move |last, asked| {
-                env.scan_due(partition, last.map(|one| (one.due_at, one.execution)), asked)
+                env.backend.scan_due(partition, last.map(|one| (one.due_at, one.execution)), asked)
             }),
         ]);
         join_all(lists).await.into_iter().collect()

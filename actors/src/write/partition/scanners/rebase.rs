@@ -123,7 +123,7 @@ impl State {
         let (partition, round) = (self.partition, self.scanners.rebasing.round);
         let tasks = self.tasks.clone();
         self.tasks.spawn(Role::Scan, async move {
-            let scan = env.read_order.heads.pass(env.scan_due(partition, after, PAGE));
+            let scan = env.read_order.heads.pass(env.backend.scan_due(partition, after, PAGE));
             let result = tasks.guard(Role::Scan, Box::pin(scan)).await;
             if let Err(error) = &result {
                 env.store_health.note(error);

@@ -51,7 +51,7 @@ async fn first_scan(
             result => return result,
         }
     }
-    env.read_order.queues.pass(env.scan_ready(partition, group.clone(), None, asked)).await
+    env.read_order.queues.pass(env.backend.scan_ready(partition, group, None, asked)).await
 }
 
 impl State {
@@ -89,7 +89,7 @@ impl State {
         if let Some((after, asked)) = self.scanners.timers.begin_scan() {
             let (env, tasks, myself) = (self.env.clone(), self.tasks.clone(), self.myself.clone());
             self.tasks.spawn(Role::Scan, async move {
-                let result = paced(&env, &tasks, env.scan_due(partition, after, asked).boxed()).await;
+                let result = paced(&env, &tasks, env.backend.scan_due(partition, after, asked)).await;
                 drop(myself.cast(PartitionMsg::DueScanned { asked, result, life }));
             });
         }
@@ -102,7 +102,7 @@ impl State {
                 let scan = if gated {
                     first_scan(&env, partition, &group, asked).boxed()
                 } else {
-                    env.scan_ready(partition, group.clone(), after, asked).boxed()
+                    env.backend.scan_ready(partition, &group, after, asked)
                 };
                 let result = paced(&env, &tasks, scan).await;
                 drop(myself.cast(PartitionMsg::ReadyScanned { group, asked, result, life }));
