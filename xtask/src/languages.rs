@@ -1,6 +1,6 @@
 //! Installs and starts the programs of Python and Node.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{Write, stdout};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -42,6 +42,11 @@ impl Tools {
         path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
         let path = env::join_paths(path).during("PATH")?;
         Ok(Self { root: workspace.root().to_owned(), venv, server: programs.join("leasehold"), path })
+    }
+
+    /// Returns the `PATH` under which Python and Node have their SDKs.
+    pub fn path(&self) -> &OsStr {
+        &self.path
     }
 
     /// Returns a command in a folder of the repository. No word of the line may hold a space.

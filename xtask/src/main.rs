@@ -68,6 +68,8 @@ usage: cargo xtask <command>
                              kill -9 of a node under load, and the account afterwards
   faults --rounds N [--only NAME] [--seed S] [--json]
                              stores that die, hang, fill up and forget under a node with a load
+  faults --overload [--only NAME] [--jobs N] [--program PATH]
+                             long outages, slow stores and too many callers, with default settings
   cluster [--nodes N] [--backend postgres|redis|valkey-cluster] [--minutes M] [--rounds N] [--debug]
                              node processes that are killed, frozen and restarted under a load
   proxies [--backend postgres|redis] [--rounds N] [--debug]

@@ -3,6 +3,7 @@
 use leasehold_services::{Kind, Services};
 
 use crate::failure::{During, Failure, Outcome};
+use crate::languages::Tools;
 use crate::workspace::{Workspace, execute, profile};
 use crate::{services, upgrade};
 
@@ -29,5 +30,12 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     }
     upgrade::add_older_program(workspace, name, profile, &mut args)?;
     execute(&mut workspace.build(profile, TARGETS))?;
-    workspace.run_binary(profile, "proofs", &args)
+    let mut proofs = workspace.binary(profile, "proofs", &args)?;
+    if args.iter().any(|word| word == "--overload") {
+        let tools = Tools::locate(workspace, workspace.target().join(profile))?;
+        tools.install_python()?;
+        tools.install_typescript()?;
+        proofs.env("PATH", tools.path());
+    }
+    execute(&mut proofs)
 }

@@ -35,7 +35,17 @@ const ALL: [Phase; 3] = [
     Phase { foreground: &["build-programs"], background: &["install"], niceness: 0 },
     // A build locks its folder, so the stages beside it must not call cargo.
     Phase {
-        foreground: &["kill", "further-kills", "orders", "wallets", "killed-postgres", "cluster", "sdks", "browser"],
+        foreground: &[
+            "kill",
+            "further-kills",
+            "orders",
+            "wallets",
+            "killed-postgres",
+            "stalled-postgres",
+            "cluster",
+            "sdks",
+            "browser",
+        ],
         background: &["sources", "build-all"],
         niceness: 15,
     },
@@ -98,6 +108,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "orders" => run("proofs orders --backend sqlite --orders 48 --kills 3"),
         "wallets" => run("proofs wallets --backend sqlite --wallets 20 --transfers 200 --faults 4 --partitions 16"),
         "killed-postgres" => run("proofs faults --rounds 1 --seed 0 --only store-killed-on-postgres"),
+        "stalled-postgres" => run("proofs faults --overload --only reads-over-a-stall"),
         "cluster" => run("proofs cluster --backend postgres,redis,valkey-cluster --minutes 0 --partitions 16 \
                           --lease-ms 3000 --rate 10"),
         "sdks" => sdks::run(workspace, &built),

@@ -29,6 +29,7 @@ pub fn run(proof: &Proof) -> Fallible {
         Proof::Kills(args) => block_on(kills::run(args)),
         Proof::Faults(args) => faults::run(args),
         Proof::QuotaWorker { url } => block_on(faults::limited::work(url)),
+        Proof::OverloadWorker(args) => block_on(faults::overload::worker::run(args)),
         Proof::Cluster(args) => block_on(cluster::run(args)),
         Proof::Upgrade(args) => block_on(upgrade::run(args)),
         Proof::Proxies(args) => block_on(proxies::run(args)),

@@ -20,6 +20,9 @@ pub enum Proof {
         /// The node.
         url: String,
     },
+    /// One worker process of `faults --overload`.
+    #[command(hide = true)]
+    OverloadWorker(OverloadWorker),
     /// Kills, freezes and restarts node processes under load, and accounts for every execution.
     Cluster(Cluster),
     /// Replaces an older program node by node under load, rolls back, goes on, and switches the format.
@@ -63,18 +66,52 @@ pub struct Kills {
 
 #[derive(Debug, Args)]
 pub struct Faults {
-    /// Rounds of each case. Without this option the cases are listed.
+    /// Rounds of each case. Without this option or the next, the cases are listed.
     #[arg(long)]
     pub rounds: Option<NonZeroU64>,
-    /// Runs the cases whose name contains this text. A hyphen also matches a space.
+    /// Runs the cases of long outages and slow stores instead, once each.
+    #[arg(long, conflicts_with_all = ["rounds", "seed"])]
+    pub overload: bool,
+    /// The number of those cases that run side by side.
+    #[arg(long, default_value = "7", conflicts_with = "rounds")]
+    pub jobs: NonZeroUsize,
+    /// Runs the cases whose name contains one of these texts. A hyphen also matches a space.
+    #[arg(long, value_delimiter = ',')]
+    pub only: Vec<String>,
+    /// The `leasehold` program; by default the one beside this program.
     #[arg(long)]
-    pub only: Option<String>,
+    pub program: Option<PathBuf>,
+    /// Busy processes beside the run. Bounds of time grow by the slowdown that they cause.
+    #[arg(long, default_value_t = 0)]
+    pub busy: u8,
     /// The seed of the plans; a random one by default.
     #[arg(long)]
     pub seed: Option<u64>,
     /// JSON instead of a table.
     #[arg(long)]
     pub json: bool,
+}
+
+impl Faults {
+    pub fn chooses(&self, case: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|part| Self::names(part, case))
+    }
+
+    /// Returns true if a text of `--only` is part of a case's name.
+    pub fn names(part: &str, case: &str) -> bool {
+        case.replace('-', " ").contains(&part.replace('-', " "))
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct OverloadWorker {
+    /// The node.
+    pub url: String,
+    pub name: String,
+    pub slots: u32,
+    /// The folder of the files that let handlers end.
+    pub gates: PathBuf,
+    pub lanes: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -93,6 +130,9 @@ pub struct Cluster {
     /// Submissions a second.
     #[arg(long, default_value = "100")]
     pub rate: NonZeroU32,
+    /// Busy processes beside the run. Bounds of time grow by the slowdown that they cause.
+    #[arg(long, default_value_t = 0)]
+    pub busy: u8,
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {
@@ -119,6 +159,9 @@ pub struct Upgrade {
     /// The seed of those calls.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
+    /// Busy processes beside the run. Bounds of time grow by the slowdown that they cause.
+    #[arg(long, default_value_t = 0)]
+    pub busy: u8,
 }
 
 #[derive(Debug, Args)]

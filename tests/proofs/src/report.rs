@@ -90,7 +90,7 @@ impl Report {
 /// As many digits as a reader needs.
 fn number(value: f64) -> String {
     match value.abs() {
-        large if large >= 100.0 => format!("{value:.0}"),
+        large if large >= 100.0 || large.fract() == 0.0 => format!("{value:.0}"),
         middle if middle >= 10.0 => format!("{value:.1}"),
         _ => format!("{value:.3}"),
     }

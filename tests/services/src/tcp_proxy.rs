@@ -47,6 +47,11 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Returns a second handle to the sockets, for a tap that delivers from a thread of its own.
+    pub fn try_clone(&self) -> io::Result<Self> {
+        Ok(Self { client: self.client.try_clone()?, server: self.server.try_clone()? })
+    }
+
     /// Writes to the server.
     pub fn send(&self, bytes: &[u8]) -> io::Result<()> {
         (&self.server).write_all(bytes)

@@ -12,7 +12,7 @@ use crate::rig::load::Load;
 use crate::rig::nodes::{self, BRISK, Nodes, Seat};
 use crate::rig::options::Server;
 use crate::rig::site::Site;
-use crate::rig::time;
+use crate::rig::{busy, time};
 use leasehold_backend::{Entropy, SystemEntropy};
 use probes::{Gap, Probes};
 use rustix::process::Signal;
@@ -54,7 +54,7 @@ impl Fault {
             }
             Self::ShortFreeze => freeze(seat, lease / 3).await,
             // Only a takeover keeps the bound.
-            Self::LongFreeze => freeze(seat, lease + TAKEOVER_MAX + Duration::from_millis(500)).await,
+            Self::LongFreeze => freeze(seat, lease + time::stretched(TAKEOVER_MAX) + Duration::from_millis(500)).await,
             Self::Terminate => seat.restart().await,
         }
     }
@@ -70,6 +70,7 @@ async fn freeze(seat: &Seat, length: Duration) -> Fallible {
 pub(super) async fn run(args: &Cluster) -> Fallible {
     let start = |server: &Server| Ok((*server, Site::start(*server, args.shape.nodes)?));
     let sites: Vec<_> = args.backend.iter().map(start).collect::<Fallible<_>>()?;
+    let _busy = busy::start(args.busy)?;
     let ends = futures::future::join_all(sites.iter().map(|(server, site)| rounds(args, *server, site))).await;
     let failures: Vec<_> = ends.into_iter().filter_map(|end| Some(end.err()?.to_string())).collect();
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n").into()) }
@@ -111,7 +112,7 @@ async fn round(args: &Cluster, title: &str, nodes: &mut Nodes) -> Fallible {
         }
     }
     drop(probes);
-    let (length, bound) = (time::since(began).as_secs(), lease + TAKEOVER_MAX);
+    let (length, bound) = (time::since(began).as_secs(), lease + time::stretched(TAKEOVER_MAX));
     let (audit, calls) = load.finish(nodes).await?;
     let Gap { length: longest, partition } = worst;
     let unserved = format!("{partition} for {:.2} s, of at most {:.2} s", longest.as_secs_f64(), bound.as_secs_f64());

@@ -11,6 +11,8 @@
 //!
 //! The plan of a round comes from a seed; what the processes do meanwhile
 //! depends on the machine, so that a seed repeats the plan and not the run.
+//!
+//! The cases of [`overload`] have no rounds, and measure progress instead.
 
 mod account;
 mod crowded;
@@ -24,6 +26,7 @@ mod killed;
 pub(crate) mod limited;
 mod mount;
 mod moved;
+pub(crate) mod overload;
 mod play;
 mod pooled;
 mod proxy;
@@ -38,6 +41,7 @@ mod spec;
 
 use crate::Fallible;
 use crate::options::Faults;
+use crate::rig::busy;
 use account::Account;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use report::Row;
@@ -95,19 +99,22 @@ fn cases() -> impl Iterator<Item = &'static Case> {
 
 #[expect(clippy::print_stderr, reason = "whoever waits wants to know for what; the report goes to standard output")]
 pub(crate) fn run(asked: &Faults) -> Fallible {
-    let Some(rounds) = asked.rounds else {
-        let names: Vec<_> = cases().map(Case::name).collect();
-        return Err(format!("--rounds N is required, and --only NAME chooses among:\n  {}", names.join("\n  ")).into());
-    };
+    let names: Vec<_> = if asked.overload { overload::names().collect() } else { cases().map(Case::name).collect() };
+    let list = names.join("\n  ");
+    if let Some(part) = asked.only.iter().find(|part| !names.iter().any(|name| Faults::names(part, name))) {
+        return Err(format!("no fault is called {part:?}; there are:\n  {list}").into());
+    }
+    if asked.rounds.is_none() && !asked.overload {
+        let others = overload::names().collect::<Vec<_>>().join("\n  ");
+        return Err(format!("give --rounds N for:\n  {list}\nor --overload for:\n  {others}").into());
+    }
+    spec::choose_program(asked.program.as_deref());
+    let _busy = busy::start(asked.busy)?;
+    let Some(rounds) = asked.rounds else { return overload::run(asked) };
     let seed = asked.seed.unwrap_or_else(|| SystemEntropy::default().next_u64() >> 32);
     eprintln!("seed {seed}");
-    let wanted = |case: &&Case| {
-        asked.only.as_ref().is_none_or(|only| case.name().replace('-', " ").contains(&only.replace('-', " ")))
-    };
-    let rows: Vec<Row> = cases().filter(wanted).map(|case| play(case, rounds.get(), seed)).collect();
-    if rows.is_empty() {
-        return Err(format!("no fault is called {:?}", asked.only.as_deref().unwrap_or_default()).into());
-    }
+    let chosen = cases().filter(|case| asked.chooses(&case.name()));
+    let rows: Vec<Row> = chosen.map(|case| play(case, rounds.get(), seed)).collect();
     report::print(&rows, asked.json)?;
     match rows.iter().map(|row| row.account.problems.len()).sum::<usize>() {
         0 => Ok(()),
@@ -171,9 +178,9 @@ mod tests {
 
     #[test]
     fn what_is_asked_for_is_understood() {
-        let Faults { rounds, only, seed, json } = asked("--rounds 3 --only cut --seed 9 --json").unwrap();
-        assert_eq!((rounds.unwrap().get(), only.as_deref(), seed, json), (3, Some("cut"), Some(9), true));
-        for wrong in ["", "--rounds", "--rounds x", "--rounds 0", "--rounds 1 more"] {
+        let Faults { rounds, only, seed, json, .. } = asked("--rounds 3 --only cut --seed 9 --json").unwrap();
+        assert_eq!((rounds.unwrap().get(), only, seed, json), (3, vec!["cut".to_owned()], Some(9), true));
+        for wrong in ["", "--rounds", "--rounds x", "--rounds 0", "--rounds 1 more", "--overload --only stall,x"] {
             assert!(asked(wrong).is_none_or(|asked| run(&asked).is_err()), "{wrong}");
         }
     }

@@ -130,6 +130,7 @@ impl Play {
         mut seen: impl FnMut(&mut Self) -> Fallible<bool>,
     ) -> Fallible {
         let began = time::now();
+        let limit = time::stretched(limit);
         while !seen(self)? {
             if time::since(began) > limit {
                 return Err(format!("not within {limit:?}: {what}").into());

@@ -3,9 +3,8 @@
 use super::account::Account;
 use super::mount::run;
 use super::play::Play;
-use super::{Case, Scene, nothing};
+use super::{Case, Scene, nothing, spec};
 use crate::Fallible;
-use crate::rig::nodes;
 use crate::rig::site::Store;
 use rand::Rng;
 use std::fs;
@@ -47,7 +46,7 @@ fn begin(seed: u64) -> Fallible<(Play, PathBuf)> {
 
 /// Makes a backup and ends the node.
 fn save(play: &mut Play, path: &Path) -> Fallible {
-    let mut backup = Command::new(nodes::program(None)?);
+    let mut backup = Command::new(spec::program()?);
     run(backup.env_clear().args(["backup", "--url", &play.nodes[0].url()]).arg(copy_of(path)))?;
     play.end_node(0)
 }

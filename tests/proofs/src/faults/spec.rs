@@ -4,6 +4,8 @@ use crate::Fallible;
 use crate::rig::nodes::{self, Seat};
 use crate::rig::site::Store;
 use leasehold_core::partition::PartitionConfig;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// Duration of a node's lease. It sends three heartbeats in that time.
@@ -23,10 +25,24 @@ pub const NOTICED_MS: i64 = 2_500;
 pub const PARTITIONS: PartitionConfig =
     PartitionConfig { num_flow_partitions: 16, num_budget_partitions: 2, num_quota_partitions: 2 };
 
+static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+
+/// Chooses the `leasehold` program of all cases.
+pub fn choose_program(named: Option<&Path>) {
+    if let Some(path) = named {
+        PROGRAM.get_or_init(|| path.to_owned());
+    }
+}
+
+/// Returns the chosen program, or else the one beside this program.
+pub fn program() -> Fallible<PathBuf> {
+    nodes::program(PROGRAM.get().map(PathBuf::as_path))
+}
+
 /// Describes a node without a cluster.
 pub fn seat(store: &Store, lease: Duration) -> Fallible<Seat> {
     let mut settings = store.settings();
     settings.extend(nodes::lease_settings(lease));
     settings.push(("NODE__COMMAND_DEADLINE_MS", "10000".to_owned()));
-    Ok(Seat::new(&nodes::program(None)?, PARTITIONS, settings))
+    Ok(Seat::new(&program()?, PARTITIONS, settings))
 }

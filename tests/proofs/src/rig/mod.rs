@@ -10,6 +10,7 @@
 //! the outcome is known. In the end all work finishes, the nodes stop, and the audit compares ledger and store.
 
 pub mod audit;
+pub(crate) mod busy;
 mod clients;
 pub mod contents;
 pub(crate) mod ledger;

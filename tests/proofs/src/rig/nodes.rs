@@ -62,6 +62,17 @@ impl Seat {
         format!("http://127.0.0.1:{}", self.port)
     }
 
+    pub(crate) const fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Returns the most memory that its process has had resident, in MiB.
+    pub fn peak_mib(&self) -> Fallible<f64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.running()?.pid()))?;
+        let kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);
+        Ok(kib.ok_or("the status of a process has no peak")?.parse::<f64>()? / 1024.0)
+    }
+
     /// Returns an engine that knows only this address.
     pub fn engine(&self) -> Fallible<HttpEngine> {
         Ok(HttpEngine::new(Client::new(&self.url(), None)?).deadline(DEADLINE))

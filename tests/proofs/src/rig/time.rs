@@ -3,7 +3,7 @@
 use crate::Fallible;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_core::time::TimestampMs;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
 static CLOCK: LazyLock<SystemClock> = LazyLock::new(SystemClock::default);
@@ -12,6 +12,18 @@ static CLOCK: LazyLock<SystemClock> = LazyLock::new(SystemClock::default);
 const PATIENCE: Duration = Duration::from_secs(90);
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+static SLOWDOWN: OnceLock<f64> = OnceLock::new();
+
+/// Records by how much busy processes slow this run down.
+pub(super) fn stretch_by(slowdown: f64) {
+    SLOWDOWN.get_or_init(|| slowdown);
+}
+
+/// Returns a bound for work of the processor, multiplied by the slowdown of this run.
+pub(crate) fn stretched(bound: Duration) -> Duration {
+    SLOWDOWN.get().map_or(bound, |slowdown| bound.mul_f64(*slowdown))
+}
 
 /// Returns the monotonic time.
 pub fn now() -> Duration {
@@ -54,8 +66,8 @@ impl Patience {
 
     /// Pauses before the next look. Fails with the awaited thing once the time is over.
     pub async fn wait_for(&self, what: &str) -> Fallible {
-        if since(self.began) > PATIENCE {
-            return Err(format!("waited {} s for {what}", PATIENCE.as_secs()).into());
+        if since(self.began) > stretched(PATIENCE) {
+            return Err(format!("waited {} s for {what}", since(self.began).as_secs()).into());
         }
         pause(self.pause).await;
         Ok(())

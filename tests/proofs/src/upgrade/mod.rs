@@ -15,7 +15,7 @@ use crate::rig::lock;
 use crate::rig::nodes::{self, BRISK, Nodes};
 use crate::rig::owners::{Owners, Trails};
 use crate::rig::site::Site;
-use crate::rig::time;
+use crate::rig::{busy, time};
 use leasehold_backend::Backend;
 use programs::Comparison;
 use rustix::process::Signal;
@@ -28,6 +28,7 @@ const READ_EVERY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(args: &Upgrade) -> Fallible {
     let (old, new) = (nodes::program(Some(&args.older))?, nodes::program(args.shape.program.as_deref())?);
+    let _busy = busy::start(args.busy)?;
     for server in &args.backend {
         let site = Site::start(*server, args.shape.nodes)?;
         let mut nodes = Nodes::start(&site.store("upgrade"), &args.shape, &old, BRISK).await?;
