@@ -104,7 +104,7 @@ impl Servers {
                     (map(call.name, Cause::Refused(response.status, own.as_ref()), error), true)
                 }
                 Ok(Answer::Whole(response)) => match read(call, response, &**map) {
-                    Err(error) if is_a_move(&error) => {
+                    Err(error) if is_a_move(&error) || call.repeatable && is_surplus(&error) => {
                         rounds.come_back_after(error.retry_after_ms());
                         (error, false)
                     }
@@ -195,6 +195,11 @@ fn is_a_move(error: &EngineError) -> bool {
         error.root(),
         EngineError::PartitionUnavailable { .. } | EngineError::ResourceExhausted { pool: "draining", .. }
     )
+}
+
+/// Returns true if a node has refused a read for which its store has no capacity.
+fn is_surplus(error: &EngineError) -> bool {
+    matches!(error.root(), EngineError::ResourceExhausted { pool: "reads", .. })
 }
 
 fn read(call: &Call, Response { status, bytes }: Response, map: &Map) -> EngineResult<Option<Answer>> {

@@ -4,7 +4,8 @@ use crate::lease::Lease;
 use crate::outcome::HandlerOutcome;
 use crate::pausing::SuspendError;
 use crate::pool::Pool;
-use crate::{Fault, Host, settle};
+use crate::repeat::{Until, repeat};
+use crate::{Fault, Host};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{
@@ -50,12 +51,32 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// Repeats a call to the engine during an outage, until the lease has lapsed.
     /// If the handler fails after that, its execution is given back and uses no retry.
     pub async fn repeat<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> EngineResult<T> {
+        self.repeat_until(Until::Lapsed, call).await
+    }
+
+    pub(crate) async fn repeat_until<T, F: Future<Output = EngineResult<T>>>(
+        &self,
+        until: Until,
+        call: impl FnMut() -> F,
+    ) -> EngineResult<T> {
         let _calling = Calling::begin(&self.lease);
-        let answer = settle::repeat(&self.pool, &self.lease, call).await;
+        let answer = repeat(&self.pool, &self.lease, until, call).await;
         if answer.as_ref().is_err_and(|error| self.host.fault(error) == Fault::Outage) {
             self.lease.is_cut_off.store(true, Ordering::Release);
         }
         answer
+    }
+
+    /// Notes that the user's code has returned. The time that its outcome then takes to be stored does not count.
+    #[doc(hidden)]
+    pub fn note_return(&self) {
+        self.lease.note_return(&*self.pool.host);
+    }
+
+    /// Returns true if the lease has run out, but the engine may still accept its finished work.
+    #[doc(hidden)]
+    pub fn is_lease_presumed_lost(&self) -> bool {
+        self.lease.is_presumed_lost()
     }
 
     /// Returns true while a call of this context is in flight. A park would cut its caller off.
@@ -169,7 +190,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// # Errors
     ///
     /// [`SuspendError`]; nothing is suspended then, unless the engine could
-    /// not say so before the lease lapsed.
+    /// not say so before the fleet stopped.
     pub async fn suspend(&self, args: SuspendArgs) -> Result<SuspendOutcome, SuspendError> {
         self.suspend_as(args, false).await
     }
@@ -197,7 +218,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
                 }
             }
         };
-        let outcome = self.repeat(send).await;
+        let outcome = self.repeat_until(Until::Refused, send).await;
         if matches!(outcome, Ok(SuspendOutcome::Suspended { .. })) {
             asking.suspended();
             self.lease.lose();

@@ -8,6 +8,7 @@ use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::CancellationToken;
 
 /// Renewals that may fail in a row before a lease counts as unhealthy.
@@ -19,6 +20,16 @@ const RECLAIMS_DEFAULT: u32 = 10;
 fn is_suspect(assignment: &Assignment) -> bool {
     let most = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
     assignment.lease_reclaim_count >= most.div_ceil(2).max(1)
+}
+
+/// The moment at which a handler has returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Returned {
+    InTime,
+    /// After this time limit, as far as the worker's clock shows.
+    Overdue(TimestampMs),
+    /// After its lease had run out. It may have obeyed its token, and left half its work undone.
+    Lapsed,
 }
 
 /// A lease while its handler runs. Its renewals count [steady time](Host::steady_now).
@@ -64,6 +75,11 @@ pub(crate) struct Lease {
     renewing: AtomicBool,
     failures: AtomicU32,
     lost: AtomicBool,
+    /// Only the worker's clock has ended it. The engine may still accept its finished work.
+    presumed_lost: AtomicBool,
+    /// The steady time of the claim.
+    begun: TimestampMs,
+    returned: Mutex<Option<Returned>>,
 }
 
 impl Lease {
@@ -96,6 +112,9 @@ impl Lease {
             renewing: AtomicBool::new(false),
             failures: AtomicU32::new(0),
             lost: AtomicBool::new(false),
+            presumed_lost: AtomicBool::new(false),
+            begun,
+            returned: Mutex::default(),
             claimed,
         }
     }
@@ -156,8 +175,47 @@ impl Lease {
 
     /// It is lost; the handler is told.
     pub(crate) fn lose(&self) {
+        self.presumed_lost.store(false, Ordering::Release);
         self.lost.store(true, Ordering::Release);
         self.token.cancel();
+    }
+
+    /// Cancels the handler of a lease that has run out without an answer of the engine.
+    pub(crate) fn presume_lost(&self) {
+        if !self.is_lost() {
+            self.presumed_lost.store(true, Ordering::Release);
+            self.lost.store(true, Ordering::Release);
+            self.token.cancel();
+        }
+    }
+
+    /// Returns true if it is lost, but the engine has not confirmed that.
+    pub(crate) fn is_presumed_lost(&self) -> bool {
+        self.presumed_lost.load(Ordering::Acquire)
+    }
+
+    /// Notes that the handler has returned. The first call of a run counts.
+    pub(crate) fn note_return(&self, host: &dyn Host) -> Returned {
+        *self.returned().get_or_insert_with(|| {
+            if self.is_presumed_lost() {
+                return Returned::Lapsed;
+            }
+            let claimed_at = self.claimed.lease_expires_at.minus(self.claimed.lease_ttl_ms);
+            let limit =
+                self.terms.iter().flat_map(|terms| [terms.attempt_timeout_at, terms.deadline_at]).flatten().min();
+            let passed = limit.filter(|limit| claimed_at.plus(host.steady_now().since(self.begun)) > *limit);
+            passed.map_or(Returned::InTime, Returned::Overdue)
+        })
+    }
+
+    /// Begins another run under this lease. Returns false if the lease has run out.
+    pub(crate) fn run_again(&self) -> bool {
+        *self.returned() = None;
+        !self.is_presumed_lost()
+    }
+
+    fn returned(&self) -> MutexGuard<'_, Option<Returned>> {
+        self.returned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes what an error of the engine says of it.
@@ -167,7 +225,7 @@ impl Lease {
         {
             self.ended.store(true, Ordering::Release);
         }
-        if means_lost(error) && !self.is_lost() {
+        if means_lost(error) && (!self.is_lost() || self.is_presumed_lost()) {
             tracing::debug!(execution = %self.claimed.execution_id, %error, "a lease is lost");
             self.lose();
         }

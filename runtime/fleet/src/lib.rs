@@ -39,7 +39,8 @@
 //!
 //! After a cancel or an expiry the fleet gives the lease back once the handler has ended. Undos wait for that.
 //!
-//! A completion with an unknown outcome is retried until the lease expires. The engine recognises the duplicate.
+//! An outcome or a write of steps is repeated until the engine answers it, however long an outage lasts.
+//! A handler that still runs when its lease runs out may stop halfway, so its task is given back instead.
 
 mod catalogue;
 mod context;
@@ -58,6 +59,7 @@ mod presence;
 mod registry;
 mod renew;
 mod renewals;
+mod repeat;
 mod run;
 mod settle;
 mod steps;

@@ -1,7 +1,9 @@
 //! Lets a handler read the state of its actor, and end messages together with their changes.
 
 use crate::context::HandlerContext;
-use crate::{Host, run};
+use crate::lease::Returned;
+use crate::repeat::Until;
+use crate::{Host, run, settle};
 use leasehold_contract::{ActorTask, EngineResult, FinishMessages, FinishOutcome, MessagesFinished};
 
 impl<H: Host + ?Sized> HandlerContext<H> {
@@ -19,9 +21,13 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     ///
     /// The refusals of [`FinishMessages`].
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
+        if self.lease.note_return(&*self.pool.host) == Returned::Lapsed {
+            match self.leave().await {}
+        }
         self.pool.ended(&self.lease);
         run::advance(&self.pool);
-        let answer = self.repeat(|| self.host.engine().finish_messages(args.clone())).await?;
+        settle::check_in_time(&self.pool, &self.lease).await?;
+        let answer = self.repeat_until(Until::Refused, || self.host.engine().finish_messages(args.clone())).await?;
         if answer.outcome == FinishOutcome::Finished {
             self.lease.pausing.parked();
             self.lease.lose();
@@ -29,8 +35,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         Ok(answer)
     }
 
-    /// Takes a slot again after a stale finish. Returns false if all run other handlers.
+    /// Takes a slot again after a stale finish. Returns false if all run other handlers, or the lease has run out.
     pub fn retake_slot(&self) -> bool {
-        self.pool.lock().retake(&self.lease)
+        self.lease.run_again() && self.pool.lock().retake(&self.lease)
     }
 }

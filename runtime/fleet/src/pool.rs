@@ -382,7 +382,7 @@ impl Pool {
         let mut due = Vec::new();
         for lease in state.leases.values() {
             if lease.has_lapsed(now) {
-                lease.lose();
+                lease.presume_lost();
             }
             if lease.begin_renewal(by) {
                 due.push(lease.clone());

@@ -9,19 +9,22 @@ use std::time::Duration;
 /// The least time that a renewal waits for its answer, in ms.
 const DEADLINE_MS_MIN: u64 = 2000;
 
-pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
-    let args = RenewLease {
+pub(crate) fn renewal(lease: &Lease, ttl_ms: u64) -> RenewLease {
+    RenewLease {
         execution_id: lease.claimed.execution_id,
         attempt_index: lease.claimed.attempt_index,
         fence: lease.claimed.fence().into(),
         lease_ttl_ms: ttl_ms,
-    };
+    }
+}
+
+pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     let sent = pool.host.steady_now();
     // A connection that has gone silent must leave time for another try.
     let elapsed_ms = (ttl_ms / 3).max(DEADLINE_MS_MIN);
     let answer = tokio::select! {
         biased;
-        answer = pool.host.engine().renew_lease(args) => answer,
+        answer = pool.host.engine().renew_lease(renewal(&lease, ttl_ms)) => answer,
         () = pool.sleep(Duration::from_millis(elapsed_ms)) => {
             Err(EngineError::Timeout { op: "renew_lease", elapsed_ms })
         }

@@ -2,7 +2,7 @@
 //!
 //! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 
-use crate::lease::Lease;
+use crate::lease::{Lease, Returned};
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::Pool;
@@ -83,6 +83,7 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
             pool.panicked();
         }
         let ended = match ended {
+            _ if lease.note_return(&*pool.host) == Returned::Lapsed => Ended::Abandoned,
             // The engine may still accept the report, and would blame the handler for the outage.
             Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_)
                 if lease.is_cut_off.load(Ordering::Acquire) =>
@@ -116,7 +117,9 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
         match settle::settle(&pool, &lease, outcome).await {
             Settled::Ended if lease.has_ended() => break settle::give_back(&pool, &lease, true).await,
             Settled::Ended => break,
-            Settled::Satisfied if pool.abandon.is_cancelled() => break settle::give_back(&pool, &lease, true).await,
+            Settled::Satisfied if pool.abandon.is_cancelled() || !lease.run_again() => {
+                break settle::give_back(&pool, &lease, true).await;
+            }
             Settled::Satisfied => {
                 task.claimed.kind = HandleKind::Resumed;
                 // The one that came with the claim is no longer the last.

@@ -1,24 +1,22 @@
 //! Reports a handler's outcome to the engine.
 //!
-//! After a retryable error, the command is retried until the lease expires, and once more after that. The
-//! engine recognises duplicates and applies the command at most once. An invalid result or a refused
-//! suspension fails the attempt permanently.
+//! An invalid result or a refused suspension fails the attempt permanently.
 
 use crate::Fault;
-use crate::lease::{Lease, means_lost};
+use crate::lease::{Lease, Returned, means_lost};
 use crate::outcome::{CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 use crate::pool::Pool;
+use crate::renew::renewal;
+use crate::repeat::{Until, repeat};
 use leasehold_contract::{
     CancelExecution, CommandSource, CompleteExecution, EngineError, EngineResult, FailExecution, GiveBack,
     SuspendOutcome,
 };
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The pause before the first repeat. It doubles each time.
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The time between two renewals that wait for the engine to end an overdue attempt.
+const OVERDUE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The result of reporting an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,32 +27,21 @@ pub(crate) enum Settled {
     Satisfied,
 }
 
-/// Repeats a call until the engine has answered or the lease is gone.
-pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
-    pool: &Pool,
-    lease: &Lease,
-    mut call: impl FnMut() -> F,
-) -> EngineResult<T> {
-    let mut pause = PAUSE_MIN;
-    let is_gone = || lease.is_lost() && !lease.has_ended();
-    let mut last = is_gone();
+/// Fails if the handler has returned after its time limit. After an outage the engine could not see that.
+///
+/// The engine's clock decides. The lease is renewed until the engine ends the attempt, or shows that time is left.
+pub(crate) async fn check_in_time(pool: &Pool, lease: &Lease) -> EngineResult<()> {
+    let Returned::Overdue(limit) = lease.note_return(&*pool.host) else { return Ok(()) };
+    let ttl_ms = lease.claimed.lease_ttl_ms;
     loop {
-        let error = match call().await {
-            Ok(answer) => return Ok(answer),
-            Err(error) => error,
-        };
-        lease.learn(&error);
-        if pool.host.fault(&error) != Fault::Outage || last || pool.is_over() {
-            return Err(error);
+        let renewal = || pool.host.engine().renew_lease(renewal(lease, ttl_ms));
+        let now = repeat(pool, lease, Until::Refused, renewal).await?.expires_at.minus(ttl_ms);
+        if now < limit {
+            return Ok(());
         }
-        tracing::debug!(execution = %lease.claimed.execution_id, %error, "a call under a lease is repeated");
-        let hint = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
-        let spread = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
-        pool.sleep(spread.max(hint.min(PAUSE_MAX))).await;
-        pause = (pause * 2).min(PAUSE_MAX);
-        // Once more after the lease is gone: if an earlier try was carried
-        // out, that is what ended the lease, and this one is recognised.
-        last = is_gone() || pool.host.steady_now() >= lease.lapses_at();
+        if pool.abandon.run_until_cancelled(pool.sleep(OVERDUE_PAUSE)).await.is_none() {
+            return Err(EngineError::Timeout { op: "attempt", elapsed_ms: now.since(limit) });
+        }
     }
 }
 
@@ -101,9 +88,14 @@ async fn send(pool: &Pool, lease: &Lease, outcome: HandlerOutcome) -> EngineResu
 
 /// Reports an outcome. One that the engine can never accept fails the attempt instead.
 pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutcome) -> Settled {
+    if matches!(outcome, HandlerOutcome::Complete(_))
+        && let Err(error) = check_in_time(pool, lease).await
+    {
+        return lost(lease, &error);
+    }
     loop {
         outcome = outcome.storable();
-        let error = match repeat(pool, lease, || send(pool, lease, outcome.clone())).await {
+        let error = match repeat(pool, lease, Until::Refused, || send(pool, lease, outcome.clone())).await {
             Ok(settled) => return settled,
             Err(error) => error,
         };
@@ -126,6 +118,11 @@ pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutco
 
 /// Returns an execution to its queue. `started` is true if its handler has begun.
 pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
+    let runs_once = lease.terms.as_ref().is_some_and(|terms| terms.max_reclaim_count == 0);
+    let is_cut_off = lease.is_presumed_lost() || lease.is_cut_off.load(Ordering::Acquire);
+    if started && runs_once && is_cut_off && !lease.has_ended() {
+        return;
+    }
     let (engine, claimed) = (pool.host.engine(), &lease.claimed);
     let mut args = GiveBack::new(claimed.execution_id, claimed.fence());
     args.started = started;
@@ -140,7 +137,9 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
             other => other.map(drop),
         }
     };
-    match repeat(pool, lease, send).await {
+    // An ended lease lapses without harm, and an older server never answers this call.
+    let until = if lease.has_ended() { Until::Lapsed } else { Until::Refused };
+    match repeat(pool, lease, until, send).await {
         // An engine that does not wait for an ended lease refuses it.
         _ if lease.has_ended() => {}
         Ok(()) => pool.gave_back(),

@@ -2,6 +2,7 @@
 
 use crate::Host;
 use crate::context::{HandlerContext, unless_full};
+use crate::repeat::Until;
 use futures::FutureExt;
 use leasehold_contract::{
     EngineResult, ListSteps, NewEntry, StepPage, StepPark, StepsWritten, TaskSteps, WriteOutcome, WriteSteps,
@@ -36,7 +37,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         *sequence += 1;
         let mut args = WriteSteps::new(self.execution_id(), self.fence(), *sequence, seen);
         (args.entries, args.park) = (entries, park);
-        let written = self.repeat(|| self.host.engine().write_steps(args.clone()).map(unless_full)).await?;
+        let written =
+            self.repeat_until(Until::Refused, || self.host.engine().write_steps(args.clone()).map(unless_full)).await?;
         // An earlier try may have landed unheard. With the same number the caller's next try is known as a repeat.
         let written = written.inspect_err(|_| *sequence -= 1)?;
         if written.outcome == WriteOutcome::Parked {
@@ -57,7 +59,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         let (sent, linger_ms) = (self.host.steady_now(), self.lease.claimed.lease_ttl_ms.min(LINGER_MS_MAX));
         let mut args = WriteSteps::new(self.execution_id(), self.fence(), *sequence, seen);
         (args.entries, args.linger_ms) = (entries, Some(linger_ms));
-        self.repeat(|| self.host.engine().write_steps(args.clone())).await?;
+        self.repeat_until(Until::Refused, || self.host.engine().write_steps(args.clone())).await?;
         self.lease.lingers(sent.plus(linger_ms));
         Ok(())
     }
@@ -70,6 +72,6 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     pub async fn list_steps(&self, after: u64) -> EngineResult<StepPage> {
         let mut args = ListSteps::new(self.execution_id());
         args.after = Some(after);
-        self.repeat(|| self.host.engine().list_steps(args)).await
+        self.repeat_until(Until::Refused, || self.host.engine().list_steps(args)).await
     }
 }

@@ -197,6 +197,12 @@ async fn a_poll_gets_only_private_lanes_also_as_the_repeat_of_a_foreign_one() {
     assert_eq!(b.poll_tasks(repeated("b:mail")).await.unwrap().len(), 1);
     assert_eq!(a.poll_tasks(repeated("a:mail")).await.unwrap().len(), 0);
     assert_eq!(b.poll_tasks(repeated("b:mail")).await.unwrap().len(), 1);
+    b.create_execution(create(id(2), "b", "b:mail")).await.unwrap();
+    let marked = leasehold_core::ids::PollId(1);
+    let under = |request_id, from| PollTasks { request_id: Some(request_id), ..poll(from) };
+    assert_eq!(b.poll_tasks(under(marked.first(), "b:mail")).await.unwrap().len(), 1);
+    assert_eq!(a.poll_tasks(under(marked.repeat(), "a:mail")).await.unwrap().len(), 0);
+    assert_eq!(b.poll_tasks(under(marked.repeat(), "b:mail")).await.unwrap().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

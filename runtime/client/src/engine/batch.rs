@@ -6,6 +6,7 @@
 
 use super::HttpEngine;
 use super::availability::{Availability, REFUSED_PAUSE};
+use super::work::is_repeatable;
 use crate::call::Call;
 use hyper::Method;
 use leasehold_contract::{Assignment, CompleteExecution, EngineError, EngineResult, FinishMessages, WriteSteps};
@@ -207,7 +208,7 @@ impl HttpEngine {
         // All other calls of a batch carry a fence.
         let Some(poll) = items.iter().find_map(Item::poll) else { return call.repeatable(true) };
         let wait = Duration::from_millis(poll.max_wait_ms.unwrap_or(0));
-        call.repeatable(poll.request_id.is_some()).waiting(wait.max(POLL_TIME))
+        call.repeatable(is_repeatable(poll)).waiting(wait.max(POLL_TIME))
     }
 
     async fn send_together(&self, items: Vec<Item>) -> EngineResult<Vec<Answered>> {

@@ -111,7 +111,7 @@ impl HttpEngine {
 
     /// Sets the time within which a call tries all addresses again; 10 s by default, and at most the deadline.
     ///
-    /// It does so after the pause that a node advises with `partition_unavailable` or while it drains.
+    /// It does so after the pause that a node advises with `partition_unavailable`, while it drains, or for a surplus read.
     /// A repeatable call also does so once after a broken connection or a proxy's 5xx.
     /// The wait that a call asks for is added. With zero, each address is tried once.
     pub fn patience(self, patience: Duration) -> Self {

@@ -5,13 +5,18 @@ use super::batch::{Answered, Item, Sent};
 use crate::call::Call;
 use hyper::Method;
 use leasehold_contract::{Assignment, EngineResult, PollTasks, Task, Work};
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, RequestId};
 use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
 use leasehold_wire::{
     AssignmentsAnswer, BatchCall, BatchPoll, PollTasksRequest, WaitTerminalAnswer, WaitTerminalQuery, millis,
 };
 use std::time::Duration;
+
+/// Returns true if the server looks the poll up, so that it claims only once when it is sent twice.
+pub(super) fn is_repeatable(poll: &PollTasksRequest) -> bool {
+    poll.request_id.as_deref().and_then(|id| RequestId::parse(id).ok()).is_some_and(RequestId::may_be_repeat)
+}
 
 #[async_impl]
 impl Work for HttpEngine {
@@ -48,7 +53,7 @@ impl HttpEngine {
         let alone = async {
             // Older servers, and proxies that were set up for them, know only this alias.
             let call = Call::route("poll_tasks", Method::POST, "/v1/workers/{worker_id}/claim", &[&worker]);
-            self.call(call.json(&request).repeatable(request.request_id.is_some()).waiting(wait)).await
+            self.call(call.json(&request).repeatable(is_repeatable(&request)).waiting(wait)).await
         };
         let call =
             || Item::Call(BatchCall::PollTasks(BatchPoll { worker_id: worker.to_string(), request: request.clone() }));

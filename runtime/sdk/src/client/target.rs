@@ -88,7 +88,10 @@ pub(super) async fn wait(target: &dyn Target, id: ExecutionId, max: Duration) ->
                 return Ok(Outcome { public_state, result: target.codec().open_bytes(result).await? });
             }
             Ok(None) => return Err(EngineError::Timeout { op: "wait_terminal", elapsed_ms }),
-            Err(error) if error.is_retryable() && clock.monotonic() < end => clock.sleep(WAIT_PAUSE).await,
+            Err(error) if error.is_retryable() && clock.monotonic() < end => {
+                let advice = Duration::from_millis(error.retry_after_ms().unwrap_or(0));
+                clock.sleep(advice.min(end.saturating_sub(clock.monotonic())).max(WAIT_PAUSE)).await;
+            }
             Err(error) => return Err(error),
         }
     }

@@ -176,6 +176,7 @@ impl RemoteWorker {
             biased;
             refusal = shared.refused.wait() => Some(refusal.clone()),
             () = stop.cancelled() => None,
+            never = server.watch_version() => match never {},
             refusal = declaring.repeat(&server) => Some(RemoteError::invalid(refusal)),
         };
         stop.cancel();

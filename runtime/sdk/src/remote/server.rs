@@ -5,6 +5,8 @@
 //!
 //! With a backlog, a large worker has two polls open, each for half of its credits. It reads one answer while the
 //! server works on the other.
+//!
+//! A poll that fails is repeated with its credits under its [`PollId`], which recovers the tasks of a lost answer.
 
 use super::error::RemoteError;
 use futures::future::BoxFuture;
@@ -16,9 +18,11 @@ use leasehold_contract::{
 };
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
+use leasehold_core::ids::PollId;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers, is_breakdown};
 use leasehold_macros::async_impl;
+use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -37,6 +41,12 @@ const SPLIT_FROM: u32 = 64;
 /// The pause after a poll that was not answered.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// The longest pause on a server's advice.
+const ADVICE_MAX: Duration = Duration::from_secs(2);
+
+/// The time between two reads of the server's version.
+const VERSION_PAUSE: Duration = Duration::from_mins(1);
+
 /// The least time that one address has for a renewal.
 const RENEWAL_DEADLINE_MIN: Duration = Duration::from_secs(1);
 
@@ -53,6 +63,8 @@ pub(super) struct Shared {
     entropy: SystemEntropy,
     /// Set by the first poll that succeeds.
     proven: AtomicBool,
+    /// The server is before 0.4.0, and would look up each poll that has an id.
+    is_older: AtomicBool,
     /// The cause of the current poll's failure, in the terms of HTTP.
     poll_failure: Mutex<Option<RemoteError>>,
     /// Set when polls are refused for good.
@@ -81,24 +93,59 @@ impl Server {
     pub fn new(engine: HttpEngine, lease_ttl: Duration) -> Self {
         let shared = Arc::new(Shared::default());
         let noting = shared.clone();
-        // The fleet repeats calls itself, for as long as their lease lasts.
+        // The fleet repeats calls itself.
         let engine = engine.patience(Duration::ZERO).renewal_deadline((lease_ttl / 6).max(RENEWAL_DEADLINE_MIN));
         let engine = engine.map_errors(move |operation, cause, error| noting.explain(operation, cause, error));
         Self { engine: engine.batching(), shared }
     }
 
-    async fn poll(&self, poll: PollTasks) -> Result<Vec<Assignment>, RemoteError> {
+    /// Follows the server's version through upgrades and rollbacks.
+    pub async fn watch_version(&self) -> Infallible {
+        loop {
+            if self.engine.connect().await.is_ok() {
+                let version = self.engine.capabilities().identity.version;
+                self.shared.is_older.store((version.major, version.minor) < (0, 4), Ordering::Relaxed);
+            }
+            self.clock().sleep(VERSION_PAUSE).await;
+        }
+    }
+
+    /// Returns the tasks, or the failure with the pause before a repeat.
+    async fn poll(&self, poll: PollTasks) -> Result<Vec<Assignment>, (RemoteError, Duration)> {
         let answer = self.engine.poll_assignments(poll).await;
         self.shared.proven.fetch_or(answer.is_ok(), Ordering::Relaxed);
         let failure = self.shared.poll_failure.lock().unwrap_or_else(PoisonError::into_inner).take();
-        answer.map_err(|error| match (failure, error) {
+        let advice = answer.as_ref().err().and_then(EngineError::retry_after_ms).unwrap_or(0);
+        let answer = answer.map_err(|error| match (failure, error) {
             (Some(failure), _) => failure,
             (None, EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }) => {
                 RemoteError::Garbled(message)
             }
             // It failed inside a batch. The next poll goes alone and shows if that is final.
             (None, error) => RemoteError::Unreachable(error.to_string()),
-        })
+        });
+        answer.map_err(|failure| (failure, Duration::from_millis(advice).clamp(PAUSE, ADVICE_MAX)))
+    }
+
+    /// Repeats a poll during an outage, until the intake is closed.
+    async fn poll_until_answered(&self, polls: &Polls, mut poll: PollTasks) -> Result<Vec<Assignment>, RemoteError> {
+        let id = PollId(self.entropy().next_u64());
+        let mut request_id = id.first();
+        loop {
+            poll.request_id = (!self.shared.is_older.load(Ordering::Relaxed)).then_some(request_id);
+            let pause = match self.poll(poll.clone()).await {
+                Err((error, pause)) if error.is_retryable() => {
+                    tracing::warn!(%error, "a claim was not answered");
+                    pause
+                }
+                answer => return answer.map_err(|(error, _)| error),
+            };
+            if polls.closed.run_until_cancelled(self.clock().sleep(pause)).await.is_none() {
+                return Ok(Vec::new());
+            }
+            request_id = id.repeat();
+            poll.max_wait = POLL_WAIT;
+        }
     }
 
     /// Polls until the intake is closed or the server refuses for good.
@@ -128,7 +175,7 @@ impl Server {
             };
             let answer = tokio::select! {
                 biased;
-                answer = self.poll(poll) => answer,
+                answer = self.poll_until_answered(polls, poll) => answer,
                 () = hang_up => return,
             };
             let count = answer.as_ref().map_or(0, |tasks| asked.min(tasks.len() as u32));
@@ -142,10 +189,6 @@ impl Server {
                     if count > 0 && sink.send(tasks).await.is_err() {
                         return;
                     }
-                }
-                Err(error) if error.is_retryable() => {
-                    tracing::warn!(%error, "a claim was not answered");
-                    polls.closed.run_until_cancelled(self.clock().sleep(PAUSE)).await;
                 }
                 // The first refusal counts.
                 Err(error) => return self.shared.refused.set(error).unwrap_or_default(),

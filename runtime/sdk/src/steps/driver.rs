@@ -313,12 +313,13 @@ impl Drop for Driver<'_> {
 /// Sends a write, and again while the store is full or broken. The fleet renews the lease meanwhile.
 async fn send(run: &Shared, write: &Write) -> EngineResult<StepsWritten> {
     let (context, seen) = (&run.context, run.state().journal.length);
+    let is_wanted = || !context.token().is_cancelled() || context.is_lease_presumed_lost();
     loop {
         match context.write_steps(seen, &write.entries, write.park.clone()).await {
-            Err(EngineError::ResourceExhausted { pool: "store", .. }) if !context.token().is_cancelled() => {
+            Err(EngineError::ResourceExhausted { pool: "store", .. }) if is_wanted() => {
                 context.engine().clock().sleep(STORE_PAUSE).await;
             }
-            Err(error) if is_breakdown(&error) && !context.token().is_cancelled() && !context.is_lease_lost() => {
+            Err(error) if is_breakdown(&error) && is_wanted() => {
                 tracing::warn!(execution = %context.execution_id(), %error, "a write to the journal is repeated");
                 context.engine().clock().sleep(STORE_PAUSE).await;
             }

@@ -15,6 +15,7 @@ pub(crate) type Start = Box<dyn FnOnce(Arc<Shared>) -> BoxFuture<'static, Handle
 /// Awaits the handler, and makes its end the end of the run.
 pub(super) async fn handle(run: Arc<Shared>, start: Start, on_bug: OnBug) {
     let (ended, raised) = with_raised(AssertUnwindSafe(async { start(run.clone()).await }).catch_unwind()).await;
+    run.context.note_return();
     let mut state = run.state();
     if state.stop.is_some() {
         return;

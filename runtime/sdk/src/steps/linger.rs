@@ -6,6 +6,7 @@ use super::turns::Turns;
 use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::steps::{EntryKind, NewEntry};
+use std::pin::pin;
 use std::time::Duration;
 
 /// Polls the handler until its bodies have ended, or neither the grace nor the lease lasts any longer.
@@ -16,7 +17,9 @@ pub(super) async fn linger(run: &Shared, turns: &mut Turns) {
     let end = began.saturating_add(grace.max(ttl));
     run.state().stop(Stop::Leave);
     loop {
-        turns.beside(std::future::ready(())).await;
+        if run.now() <= end {
+            turns.beside(std::future::ready(())).await;
+        }
         let (entries, is_running) = {
             let mut state = run.state();
             // A message that the handler never gets must stay untaken.
@@ -25,7 +28,18 @@ pub(super) async fn linger(run: &Shared, turns: &mut Turns) {
         };
         if !entries.is_empty() || is_running && run.now() >= renew_at {
             renew_at = if run.now() + ttl < end { run.now() + ttl / 3 } else { end };
-            if let Err(error) = turns.beside(store(run, entries.clone())).await {
+            let mut storing = pin!(store(run, entries.clone()));
+            // The write outlasts any outage, but no body may go on after the end.
+            let stored = tokio::select! {
+                biased;
+                () = clock.sleep_until(end) => None,
+                stored = turns.beside(&mut storing) => Some(stored),
+            };
+            let stored = match stored {
+                Some(stored) => stored,
+                None => storing.await,
+            };
+            if let Err(error) = stored {
                 warn_of_lost_undos(run, &entries, &error);
             }
         } else if is_running {

@@ -44,6 +44,10 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
         journal.extend(&next_page(context, journal.length).await?);
         journal.extend(items);
     }
+    // The reads have outlasted the lease, so another worker may have the task.
+    if context.is_lease_presumed_lost() {
+        match context.leave().await {}
+    }
     Ok(journal)
 }
 

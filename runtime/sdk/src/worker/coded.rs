@@ -115,6 +115,7 @@ impl Coded {
     }
 
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
+        self.note_return();
         let actor = self.actor().map_or("", |actor| actor.name.as_str());
         let args = self.patiently(|| self.codec.encoder(|| self.fence()).finish(actor, args.clone())).await?;
         let mut answer = self.plain.finish_messages(&args).await?;
@@ -127,6 +128,7 @@ impl Coded {
 
     /// Encodes the result or the reason with which a handler has ended. A panic goes on to the fleet.
     pub async fn conclude(&self, ended: Result<HandlerOutcome, String>) -> HandlerOutcome {
+        self.note_return();
         let encode = || async {
             let (mut encoder, mut ended) = (self.codec.encoder(|| self.fence()), ended.clone());
             match &mut ended {

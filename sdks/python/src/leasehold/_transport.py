@@ -24,7 +24,7 @@ DEADLINE = 30
 """The seconds that one address has to answer."""
 
 PATIENCE = 10
-"""The seconds for which a call goes on while partitions move."""
+"""The seconds for which a call goes on while partitions move, or the store has too many reads."""
 
 BREAKS_MAX = 4
 """The rounds over all addresses that a call makes while connections break."""
@@ -54,6 +54,11 @@ def is_outage(error: BaseException) -> bool:
     if isinstance(error, Refused):
         return error.code != "unavailable" and (error.status >= 500 or error.status in (408, 429))
     return isinstance(error, Unreachable | OutcomeUnknown)
+
+
+def advised_pause(error: BaseException) -> float:
+    """Returns the seconds of the server's `Retry-After`, or 0."""
+    return (error.envelope.get("retry_after_ms") or 0) / 1000 if isinstance(error, Refused) else 0
 
 
 class Servers:
@@ -147,12 +152,12 @@ class Transport:
                     if cause.was_sent and not cause.is_late and rounds + 1 < BREAKS_MAX:
                         pause = 0.05 * rounds
                 except Refused as refusal:
-                    if not _is_a_move(refusal):
+                    if not (_is_a_move(refusal) or (_is_surplus(refusal) and (repeat or method == "GET"))):
                         # Such an answer does not judge the call, so an earlier try may still have taken effect.
                         if unknown and (is_outage(refusal) or refusal.status == 401):
                             raise unknown from None
                         raise await self._explained(operation, url, refusal) from None
-                    error, pause = refusal, max(refusal.envelope.get("retry_after_ms") or 0, 50) / 1000
+                    error, pause = refusal, max(advised_pause(refusal), 0.05)
                 if servers.preferred == index:
                     servers.preferred = (index + 1) % len(servers.urls)
                 if isinstance(error, OutcomeUnknown):
@@ -239,7 +244,7 @@ class Transport:
                 servers.preferred = (servers.preferred + 1) % len(servers.urls)
                 if time.monotonic() > heard + (OUTAGE_MAX if servers.is_proven else 1):
                     raise _unanswered(operation, url, cause, is_write=False) from None
-            await self.io().sleep(0.1)
+                await self.io().sleep(max(advised_pause(cause), 0.1))
 
 
 def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
@@ -290,6 +295,11 @@ def _is_a_move(refusal: Refused) -> bool:
     """Returns true if a node did nothing, and another node or a later try may answer better."""
     subject = (refusal.envelope.get("facts") or {}).get("subject")
     return refusal.code in ("partition_unavailable", "too_many_connections") or subject in ("draining", "server")
+
+
+def _is_surplus(refusal: Refused) -> bool:
+    """Returns true if a node has refused a read for which its store has no capacity."""
+    return refusal.status == 429 and (refusal.envelope.get("facts") or {}).get("subject") == "reads"
 
 
 def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_write: bool) -> LeaseholdError:

@@ -16,7 +16,7 @@ from uuid import uuid4
 
 from ._blocking import blocking
 from ._io import drive
-from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, is_outage
+from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, advised_pause, is_outage
 from ._values import Duration, Json, Misfit, decode, encode, ms, present, wait_ms
 from .errors import REJECTED, ExecutionFailed, LeaseholdError, Refused, StillRunning
 from .flow import Member
@@ -122,7 +122,7 @@ class AsyncExecution(Generic[Out]):
                 patience = PATIENCE if is_early else OUTAGE_MAX * (is_outage(error) and transport.servers().is_proven)
                 if time.monotonic() >= min(heard + patience, end):
                     raise
-                await transport.io().sleep(0.1)
+                await transport.io().sleep(max(min(advised_pause(error), end - time.monotonic()), 0.1))
                 continue
             if time.monotonic() >= end:
                 cause = ""

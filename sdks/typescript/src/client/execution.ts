@@ -3,7 +3,7 @@ import { segment } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import type { CodedConnection } from "../codec/connection.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
-import { ExecutionFailed, isOutage, isRefused, REJECTED, StillRunning } from "../core/errors.js";
+import { advisedMs, ExecutionFailed, isOutage, isRefused, REJECTED, StillRunning } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -83,7 +83,7 @@ export class Execution<Out = unknown> {
         if (end) return end.public_state;
       } catch (error) {
         if (!isOutage(error) || !this.#api.isProven || performance.now() >= until) throw error;
-        await pause(backoffMs(failures++), signal);
+        await pause(Math.max(backoffMs(failures++), advisedMs(error)), signal);
         continue;
       }
       if (performance.now() >= until) {

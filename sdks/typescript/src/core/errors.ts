@@ -194,6 +194,11 @@ export function isOutage(error: unknown): boolean {
   return error.code !== "unavailable" && (error.status >= 500 || error.status === 408 || error.status === 429);
 }
 
+/** Returns the time of the server's `Retry-After`, or 0. */
+export function advisedMs(error: unknown): number {
+  return (error instanceof Refused && error.retryAfterMs) || 0;
+}
+
 /** Returns true if the server refuses the caller, or this use of its key. */
 export function isDenied(error: unknown): error is Refused {
   return error instanceof Refused && (error.status === 401 || error.status === 403);

@@ -96,7 +96,8 @@ export class Attempt {
   #store(result: NewEntry): Queued | undefined {
     const { state } = this.site;
     // A body that was asked to stop may have returned early, with half its work.
-    if (state.lease.reason && signalOf(this.next.body).aborted) {
+    const isWhole = state.lease.hasLapsed && this.next.body.hasFinished;
+    if (state.lease.reason && signalOf(this.next.body).aborted && !isWhole) {
       if (state.lease.hasEnded) state.lease.writer.logLost([result], "its body has ended after the grace");
       return undefined;
     }

@@ -5,7 +5,7 @@ import { builtin } from "../core/node.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
 import { Attempt, type Queued, unstorable, type Work } from "./attempt.js";
 import { VALUE_BYTES_MAX } from "./plan.js";
-import { type Checked, RENAME, type Site, unfit } from "./site.js";
+import { type Checked, currentBody, RENAME, type Site, unfit } from "./site.js";
 import { type Body, type NewEntry, signalOf, START } from "./state.js";
 
 const REMEDY = `${RENAME}, or keep its schema readable`;
@@ -135,6 +135,8 @@ export function encodeValue(site: Site, value: unknown): Encoded {
 
 /** Returns the `result` of a value, once the frames before it are durable. Every run must be able to read it. */
 export async function resultEntry<T>(site: Site, value: Encoded, { returns, undo }: RunOptions<T>): Promise<NewEntry> {
+  const body = currentBody();
+  if (body) body.hasFinished = !signalOf(body).aborted;
   await site.state.lease.frames.flush().catch((error: unknown) => {
     // The stream ends with the execution, but the undo is still needed.
     if (!site.state.lease.hasEnded) throw unstorable(error);

@@ -63,6 +63,8 @@ export interface Body {
   signal?: AbortSignal;
   /** True once its timeout is the final error of its step. */
   hasFailed?: boolean;
+  /** True if it has returned before it was asked to stop. Its frames may still be on their way. */
+  hasFinished?: boolean;
   abandon?: () => void;
   /** Set in a mailbox, where a mark tells the readers of its frames that a step begins anew. */
   output?: { step: string; owesMark: boolean; hasFrames?: boolean };

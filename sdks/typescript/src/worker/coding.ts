@@ -52,7 +52,7 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
       if (failures > 0) await show(lease);
       return encoded;
     } catch (error) {
-      if (lease.isLost || lease.reason === "shutdown") throw error;
+      if (lease.isLost || lease.hasLapsed || lease.reason === "shutdown") throw error;
       if (failures > 0) continue;
       lease.log.warn(`It waits: ${messageOf(error)}`);
       await show(lease, error);

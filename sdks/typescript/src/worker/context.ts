@@ -128,7 +128,7 @@ export async function reserve(lease: Lease, budget: string, amounts: Amounts, tt
   return {
     settle,
     settlePaid,
-    [Symbol.asyncDispose]: async () => (isSettled || lease.isLost ? undefined : settle({})),
+    [Symbol.asyncDispose]: async () => (isSettled || lease.isLost || lease.hasLapsed ? undefined : settle({})),
   };
 }
 

@@ -25,7 +25,7 @@ export class Frames {
       this.lease.host.warnOnce("A summary stays readable, because the server merges it.");
     }
     checkSize("the frame", size, FRAME_BYTES_MAX);
-    if (this.lease.isLost) return Promise.reject(this.lease.signal.reason as Error);
+    if (this.lease.isLost || this.#isCutOff) return Promise.reject(this.lease.signal.reason as Error);
     if (this.#failure) return Promise.reject(this.#failure);
     const frame: Wire["Frame"] =
       typeof content === "string"
@@ -42,6 +42,15 @@ export class Frames {
     this.#buffer.push({ frame, size, room });
     this.#sending ??= this.#send();
     return room?.promise ?? Promise.resolve();
+  }
+
+  get #isCutOff(): boolean {
+    return this.lease.hasLapsed && this.lease.reason !== undefined;
+  }
+
+  /** Ends the handler's waits for room, so that it sees a lapse. */
+  release(): void {
+    for (const { room } of this.#buffer) room?.resolve();
   }
 
   #size(content: string | Uint8Array): number {

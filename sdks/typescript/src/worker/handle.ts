@@ -168,7 +168,12 @@ export async function invoke(
   const from = async (at: number): Promise<unknown> => {
     return await (at < chain.length ? chain[at]!(ctx, () => from(at + 1)) : handler(payload, steps, ctx));
   };
-  const value = await from(0);
+  let value;
+  try {
+    value = await from(0);
+  } finally {
+    lease.returnedAt = lease.now();
+  }
   // It may have returned early, with half its work.
   if (lease.reason) throw lease.signal.reason;
   await lease.frames.flush();

@@ -56,7 +56,7 @@ async function renew(some) {
     const item = answer?.items?.[at];
     if (item?.outcome === "renewed") lease.renewedAt = sentAt;
     else if (lostCodes.includes(item?.answer.code)) lose(lease, item.answer);
-    else if (performance.now() - lease.renewedAt > leaseMs) lose(lease, { code: "lease_expired" }, cause);
+    else if (performance.now() - lease.renewedAt > leaseMs) lose(lease, undefined, cause);
     else return !(performance.now() - lease.helpedAt < periodMs / 2);
   });
   if (open.length > 0) {
@@ -88,7 +88,7 @@ async function round() {
 round();
 `;
 
-type Note = { key: number; refusal: Parameters<Lease["learn"]>[0]; cause?: string } | { warning: string } | Unrenewed;
+type Note = { key: number; refusal?: Parameters<Lease["learn"]>[0]; cause?: string } | { warning: string } | Unrenewed;
 
 /** Leases that the thread has failed to renew. `at` is on its own clock. */
 interface Unrenewed {
@@ -193,7 +193,8 @@ export class Keeper {
       if ("open" in note) return note.open.forEach((key) => void this.#renew(key, note));
       const lease = this.#leases.get(note.key);
       if (note.cause) lease?.log.warn(`The lease has lapsed, because no renewal has succeeded: ${note.cause}`);
-      lease?.learn(note.refusal);
+      if (note.refusal) lease?.learn(note.refusal);
+      else lease?.lapse();
     });
     thread.on("error", (error) => logger.error(`The thread that renews leases has failed: ${messageOf(error)}`));
     thread.on("exit", () => (this.#thread = undefined));

@@ -3,7 +3,7 @@ import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { type Encoded, fromBase64 } from "../core/codec.js";
-import { isBeyondKey, isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
+import { advisedMs, isBeyondKey, isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
@@ -42,11 +42,22 @@ export interface Host {
 
 /** A run with steps, as a context sees it. */
 export interface Parking {
+  readonly hasBodies: boolean;
   hold<T>(work: Promise<T>): Promise<T>;
 }
 
 const LOST = "stale_lease lease_expired lease_revoked execution_not_active execution_not_found".split(" ");
 export const LOST_CODES = [...LOST, "stale_owner_cannot_append", "stream_closed"];
+
+/** The calls that fail at the lapse, because a running handler waits for them. */
+const OF_HANDLER = ["progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint"];
+
+const REPORTS = ["complete", "finish_messages", "fail", "delay", "give_back"];
+
+const OVERDUE_PAUSE_MS = 500;
+
+/** The longest pause on the server's advice. A report must arrive within the grace that follows an outage. */
+export const ADVICE_MAX_MS = 2000;
 
 function isStoreFull(error: unknown): boolean {
   return isRefused(error, "resource_exhausted") && error.details?.subject === "store";
@@ -62,6 +73,14 @@ export class Lease {
   /** The moment of the cancellation, on the monotonic clock. */
   cancelledAt = Infinity;
   isLost = false;
+  /** True once it has run out without an answer. The server may still accept its finished work. */
+  hasLapsed = false;
+  /** True once its worker has let go of it, and repeats nothing more. */
+  isDropped = false;
+  /** The server's time at which the handler has returned or thrown. */
+  returnedAt?: number;
+  /** The calls in flight that outlast a lapse. */
+  openCalls = 0;
   isDecoded = false;
   /** True once the execution is known to be cancelled or expired. */
   hasEnded = false;
@@ -133,6 +152,8 @@ export class Lease {
   beginRun(parking?: Parking): void {
     this.#hooks = [];
     this.parking = parking;
+    this.returnedAt = undefined;
+    if (this.hasLapsed) this.cancel("lease_lost");
   }
 
   /** Calls a hook at the end of the run, or at once if that has passed. */
@@ -201,46 +222,88 @@ export class Lease {
     else this.lose(end === "expired" || isRetried ? "timeout" : "lease_lost");
   }
 
-  /** Repeats a call during an outage, and once more after the lease is gone: an earlier try may have ended it. */
-  async repeat<T>(call: () => Promise<T>): Promise<T> {
-    for (let failures = 0; ; failures++) {
-      const isLast = this.isLost;
-      try {
-        return await call();
-      } catch (error) {
-        // This refusal does not say how the lease has ended, and that of a renewal does.
-        if (isRefused(error, "stream_closed") && !this.isLost) await Promise.allSettled([this.renew()]);
-        if (error instanceof Refused) this.learn(error);
-        if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);
-        if (isStoreFull(error) ? !this.waitsForRoom || this.reason : isLast || !isOutage(error)) throw error;
+  /** Stops a running handler, because the lease has run out without an answer. */
+  lapse(): void {
+    this.hasLapsed = true;
+    if (this.returnedAt === undefined || this.parking?.hasBodies) this.cancel("lease_lost");
+    this.frames.release();
+  }
+
+  /**
+   * Throws for an overdue handler. After an outage the server could not see that its completion is late.
+   * The server's clock decides. The lease is renewed until the server ends the attempt, or shows that time is left.
+   */
+  async checkInTime(): Promise<void> {
+    while (!this.isDropped && (await this.renew()) >= this.#timeLimit) await pause(OVERDUE_PAUSE_MS);
+    if (this.isDropped) throw this.signal.reason;
+  }
+
+  get isOverdue(): boolean {
+    return (this.returnedAt ?? 0) > this.#timeLimit;
+  }
+
+  get #timeLimit(): number {
+    const { terms } = this.task;
+    return Math.min(terms?.attempt_timeout_at ?? Infinity, terms?.deadline_at ?? Infinity);
+  }
+
+  /** Repeats a call during an outage, until the server answers it or has refused the lease. */
+  async repeat<T>(call: () => Promise<T>, operation = ""): Promise<T> {
+    const isPatient = !OF_HANDLER.includes(operation);
+    this.openCalls += Number(isPatient);
+    try {
+      for (let failures = 0; ; failures++) {
+        const lingers = this.hasEnded && operation === "write_steps";
+        // One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
+        const isLast = (this.isLost && !lingers) || (this.hasLapsed && !isPatient);
+        try {
+          return await call();
+        } catch (error) {
+          // This refusal does not say how the lease has ended, and that of a renewal does.
+          if (isRefused(error, "stream_closed") && !this.isLost) await Promise.allSettled([this.renew()]);
+          if (error instanceof Refused) this.learn(error);
+          if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);
+          const waitsForRoom = REPORTS.includes(operation) || (this.waitsForRoom && this.reason !== "shutdown");
+          if (isLast || !isOutage(error) || (isStoreFull(error) && !waitsForRoom)) throw error;
+          await pause(Math.max(backoffMs(failures), Math.min(advisedMs(error), ADVICE_MAX_MS)));
+          if (this.isDropped) throw error;
+        }
       }
-      await pause(backoffMs(failures));
+    } finally {
+      this.openCalls -= Number(isPatient);
     }
   }
 
   /** Calls an operation of this execution. The arguments must make a repeat safe. */
   call<Name extends Operation>(name: Name, args: Omit<Arguments<Name>, "execution_id">): Promise<Answer<Name>> {
     return coded(this, name, JSON.stringify({ ...args, execution_id: this.task.id }), (all) =>
-      this.repeat(() => this.host.connection.call(name, JSON.parse(all) as Arguments<Name>, { repeatable: true })),
+      this.repeat(
+        () => this.host.connection.call(name, JSON.parse(all) as Arguments<Name>, { repeatable: true }),
+        name,
+      ),
     );
   }
 
-  /** Throws unless the lease still holds. */
-  async renew(): Promise<void> {
-    await this.post("renew", JSON.stringify({ execution_id: this.task.id, handle: this.task.handle }));
+  /** Throws unless the lease still holds. Returns the server's time. */
+  async renew(): Promise<number> {
+    const answer = await this.post("renew", JSON.stringify({ execution_id: this.task.id, handle: this.task.handle }));
+    return (answer as Answer<"renew">).Renewed.expires_at - this.task.lease_ttl_ms;
   }
 
   complete(result: Encoded): Promise<unknown> {
     const { id, handle } = this.task;
     const completion = { handle, result };
     const length = handle.length + (result?.length ?? 0);
-    return this.repeat(() => this.host.outbox.add({ operation: "complete", id, completion, length, body: () => "" }));
+    return this.repeat(
+      () => this.host.outbox.add({ operation: "complete", id, completion, length, body: () => "" }),
+      "complete",
+    );
   }
 
   /** Sends a call that may share its request with others. */
   post(operation: Outgoing["operation"], body: string): Promise<unknown> {
     return coded(this, operation, body, (body) =>
-      this.repeat(() => this.host.outbox.add({ operation, id: this.task.id, body: () => body })),
+      this.repeat(() => this.host.outbox.add({ operation, id: this.task.id, body: () => body }), operation),
     );
   }
 }

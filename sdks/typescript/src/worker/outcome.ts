@@ -100,6 +100,7 @@ async function finishMessages(lease: Lease, body: string, hasFollowers: boolean)
   const part = lease.task.actor!;
   delete part.followers;
   try {
+    if (lease.isOverdue) await lease.checkInTime();
     const { outcome, stored } = (await lease.post("finish_messages", body)) as { outcome: string; stored: string };
     part.stored = stored;
     return outcome === "stale";
@@ -124,7 +125,11 @@ function lapse(lease: Lease, error: unknown): void {
 export async function report(lease: Lease, outcome: Outcome): Promise<boolean | void> {
   if (outcome.type === "finish") return finishMessages(lease, outcome.body, outcome.hasFollowers);
   if (outcome.type === "parked" || (lease.isLost && outcome.type !== "complete")) return;
+  // The lapse has cut the handler off. A task that may run only once must not come back.
+  const isCutOff = lease.hasLapsed && outcome.type === "leave" && outcome.isStarted !== false;
+  if (isCutOff && !lease.task.terms?.max_reclaim_count) return;
   try {
+    if (outcome.type === "complete" && lease.isOverdue) await lease.checkInTime();
     await send(lease, outcome);
   } catch (error) {
     if (lease.isLost) return;

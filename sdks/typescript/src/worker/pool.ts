@@ -1,7 +1,7 @@
 // One life of a worker: polls for its free slots, runs the tasks, and stops in order.
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
-import { isOutage, isRefused, LeaseholdError, messageOf } from "../core/errors.js";
+import { advisedMs, isOutage, isRefused, LeaseholdError, messageOf } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Telemetry } from "../core/telemetry.js";
@@ -11,9 +11,10 @@ import { Cache } from "../steps/cache.js";
 import { Catalogue } from "./catalogue.js";
 import { type Deployment, handle } from "./handle.js";
 import { Keeper } from "./keeper.js";
-import { type Assignment, type Host, Lease } from "./lease.js";
+import { ADVICE_MAX_MS, type Assignment, type Host, Lease } from "./lease.js";
 import { Outbox } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
+import { PollIds } from "./polls.js";
 import { Presence } from "./presence.js";
 import { CREDITS_MAX, Slots } from "./slots.js";
 import { Suspects } from "./suspects.js";
@@ -53,6 +54,17 @@ const STUCK_MS = 60_000;
 /** The warnings that a worker remembers, so that it logs each once. */
 const WARNINGS_MAX = 4096;
 
+/** The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server. */
+const HELD_FACTOR = 4;
+
+const HELD_PAUSE_MS = 20;
+
+interface Polled {
+  tasks: Assignment[];
+  credits: number;
+  sentAt: number;
+}
+
 interface Offer {
   worker_instance_id: string;
   lanes: string[];
@@ -69,6 +81,7 @@ export class Pool implements Host {
   readonly #cache: Cache;
   readonly #catalogue: Catalogue;
   readonly #suspects = new Suspects();
+  readonly #pollIds: PollIds;
   readonly #presence: Presence;
   readonly #stopping = new AbortController();
   readonly #hangUp = new AbortController();
@@ -90,6 +103,7 @@ export class Pool implements Host {
   constructor(readonly plan: Plan) {
     this.connection = new Connection(plan.connection);
     this.outbox = new Outbox(this.connection);
+    this.#pollIds = new PollIds(this.connection, this.#stopping.signal);
     this.logger = plan.logger;
     this.telemetry = plan.telemetry;
     this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
@@ -212,6 +226,7 @@ export class Pool implements Host {
     }
     for (const lease of this.#leases.keys()) {
       lease.log.warn("It has not stopped in time, so its lease is left to lapse.");
+      lease.isDropped = true;
       lease.lose("shutdown");
     }
     await Promise.all([this.#keeper.stop(), this.#presence.leave()]);
@@ -219,9 +234,8 @@ export class Pool implements Host {
 
   /** Sends one poll after another. The loop that does not wait for work rests without a backlog. */
   async #poll(slots: Slots, waits: boolean): Promise<void> {
-    const { name, leaseMs, handlers } = this.plan;
+    const { leaseMs, handlers } = this.plan;
     let isBusy = false;
-    let failures = 0;
     let roomMin = 1;
     // A poll without handlers would claim what it cannot run. It may still get a handler.
     while (waits && this.#offerFor(slots).lanes.length === 0 && !this.isStopping)
@@ -235,48 +249,65 @@ export class Pool implements Host {
         await (slots.isolation ?? slots.freed());
         continue;
       }
-      let credits = slots.ask(0, isBusy);
-      const body = () => {
-        credits = slots.ask(credits, isBusy);
-        return JSON.stringify({
-          ...this.#offerFor(slots),
-          credits,
-          lease_ttl_ms: leaseMs,
-          max_wait_ms: isBusy ? 0 : POLL_WAIT_MS,
-          payload_json: false,
-        });
-      };
+      if (this.#leases.size >= HELD_FACTOR * (this.plan.slots + this.plan.prefetch)) {
+        await pause(HELD_PAUSE_MS, this.#stopping.signal);
+        continue;
+      }
+      const answer: Polled | undefined = await this.#claim(slots, waits, isBusy);
+      if (!answer) return;
+      const { tasks, credits, sentAt } = answer;
+      isBusy = tasks.length === credits;
+      slots.release(credits, isBusy);
+      roomMin = 1;
+      if (tasks.length === 0) continue;
+      const hasKeptAll = this.#begin(slots, tasks, performance.now() - sentAt > leaseMs / 3);
+      // With a backlog, a poll waits until half of the queue is free.
+      if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
+      if (!hasKeptAll)
+        slots.isolation = this.#suspects.vacancy(this.#stopping.signal).then(() => (slots.isolation = undefined));
+      // Short handlers end within this turn, and the next poll then counts their slots.
+      if (!isBusy) await nextTurn();
+    }
+  }
+
+  /** Repeats one poll until it is answered. Returns none once the worker stops. */
+  async #claim(slots: Slots, waits: boolean, isBusy: boolean): Promise<Polled | undefined> {
+    let credits = slots.ask(0, isBusy);
+    let id = this.#pollIds.first();
+    const body = () => {
+      credits = slots.ask(credits, isBusy);
+      return JSON.stringify({
+        ...this.#offerFor(slots),
+        credits,
+        lease_ttl_ms: this.plan.leaseMs,
+        max_wait_ms: isBusy ? 0 : POLL_WAIT_MS,
+        payload_json: false,
+        request_id: id,
+      });
+    };
+    const poll = { operation: "poll_tasks", id: this.plan.name, isSingle: true, body } as const;
+    for (let failures = 0; !this.isStopping; failures++) {
       const sentAt = performance.now();
       try {
         // A busy poll does not wait, so it may share a request with the reports that have freed its slots.
-        const poll = { operation: "poll_tasks", id: name, isSingle: true, body } as const;
-        const { tasks } = (await (isBusy
+        const { tasks } = (await (isBusy && failures === 0
           ? this.outbox.add(poll)
           : this.outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal: this.#hangUp.signal }))) as { tasks: Assignment[] };
         if (waits && failures > 0) this.logger.info("The server answers again.");
-        isBusy = tasks.length === credits;
-        failures = 0;
-        slots.release(credits, isBusy);
-        credits = 0;
-        roomMin = 1;
-        if (tasks.length === 0) continue;
-        const hasKeptAll = this.#begin(slots, tasks, performance.now() - sentAt > leaseMs / 3);
-        // With a backlog, a poll waits until half of the queue is free.
-        if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
-        if (!hasKeptAll)
-          slots.isolation = this.#suspects.vacancy(this.#stopping.signal).then(() => (slots.isolation = undefined));
-        // Short handlers end within this turn, and the next poll then counts their slots.
-        if (!isBusy) await nextTurn();
+        return { tasks, credits, sentAt };
       } catch (error) {
-        slots.release(credits, false);
-        isBusy &&= waits;
-        if (this.isStopping) return;
+        if (this.isStopping) break;
         if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
           throw error;
         if (waits && failures === 0) this.logger.warn(`${messageOf(error)} The worker keeps trying.`);
-        await pause(backoffMs(failures++, 2000), this.#stopping.signal);
+        await pause(
+          Math.max(backoffMs(failures, 2000), Math.min(advisedMs(error), ADVICE_MAX_MS)),
+          this.#stopping.signal,
+        );
+        id = this.#pollIds.repeat(id);
       }
     }
+    return undefined;
   }
 
   #logQuietRuns(): void {
@@ -291,6 +322,8 @@ export class Pool implements Host {
   }
 
   #stopIfStuck({ running }: Slots): void {
+    // A cancelled run that waits for the server to store its steps is not stuck.
+    for (const lease of running) if (lease.reason && lease.openCalls > 0) lease.cancelledAt = performance.now();
     if (this.isStopping || running.size < this.plan.slots) return;
     if ([...running].some((lease) => performance.now() - lease.cancelledAt < STUCK_MS)) return;
     this.#error = new LeaseholdError("Cancelled handlers have held all slots for a minute; make them obey ctx.signal.");
@@ -347,6 +380,7 @@ export class Pool implements Host {
     const runsAgain = await (outcome ? finish(lease, outcome) : this.#giveBack(lease));
     if (runsAgain) return this.#work(slots, lease, slots.enter([lease], () => true)[0]!, false);
     this.#suspects.leave(lease);
+    lease.isDropped = true;
     this.#keeper.drop(lease);
     this.#leases.delete(lease);
   }

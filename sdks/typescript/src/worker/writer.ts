@@ -5,8 +5,8 @@
 import { serializer } from "../api/batch.js";
 import type { Wire } from "../api/types.js";
 import { withValue } from "../core/codec.js";
-import { hasFault, isOutage, messageOf } from "../core/errors.js";
-import { backoffMs, nextTurn, pause } from "../core/time.js";
+import { hasFault, messageOf } from "../core/errors.js";
+import { nextTurn, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Write } from "../steps/plan.js";
 import type { NewEntry } from "../steps/state.js";
@@ -47,6 +47,8 @@ export class Writer {
     const { signal } = this.#lingering;
     const { host, task } = this.lease;
     const until = performance.now() + host.graceMs;
+    // A write outlasts any outage, but the bodies must stop when the grace ends.
+    void pause(host.graceMs, signal).then(() => this.lease.dropShield());
     await nextTurn();
     for (let isKept = true; !this.#released && performance.now() < until;) {
       isKept &&= this.lease.isRunning && (await this.#inOrder("", () => this.#sendLate([])));
@@ -71,20 +73,17 @@ export class Writer {
 
   async #sendLate(entries: NewEntry[]): Promise<boolean> {
     const linger_ms = Math.min(this.lease.task.lease_ttl_ms, LINGER_MAX_MS);
-    for (let failures = 0, until = performance.now() + linger_ms; ; await pause(backoffMs(failures++))) {
-      try {
-        await this.#send(entries, { seen: 0, linger_ms });
+    try {
+      await this.#send(entries, { seen: 0, linger_ms });
+      return true;
+    } catch (error) {
+      if (hasFault(error, "sequence_used")) {
+        // The write that had these entries was stored before the end.
+        this.#sequence++;
         return true;
-      } catch (error) {
-        if (isOutage(error) && performance.now() < until && !this.#released) continue;
-        if (hasFault(error, "sequence_used")) {
-          // The write that had these entries was stored before the end.
-          this.#sequence++;
-          return true;
-        }
-        this.logLost(entries, messageOf(error));
-        return false;
       }
+      this.logLost(entries, messageOf(error));
+      return false;
     }
   }
 

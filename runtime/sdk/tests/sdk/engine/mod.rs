@@ -16,6 +16,7 @@ mod limits;
 pub mod log;
 mod mistakes;
 mod ordered;
+mod outages;
 mod prefetch;
 mod races;
 mod rig;

@@ -391,3 +391,26 @@ async fn a_write_whose_answer_is_lost_is_stored_once() {
     assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
     assert_eq!((rig.client.steps(id).await.unwrap().len(), *writes.borrow()), (1, 2));
 }
+
+#[tokio::test]
+async fn a_poll_whose_answer_is_lost_is_repeated_and_gets_its_task() {
+    let rig = Rig::start().await;
+    let (worker, _) = proxy(&rig, "\"credits\"", LOSE);
+    let id = rig.client.submit("work", "").await.unwrap().execution_id;
+    tokio::spawn(worker.lease_ttl(10 * PATIENCE).on("work", || async {}).run(CancellationToken::new()));
+    assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
+}
+
+#[tokio::test]
+async fn a_surplus_read_is_sent_again_after_the_advised_pause() {
+    use leasehold_contract::Maintenance;
+    let body = r#"{"error":"busy","code":"resource_exhausted","retry_after_ms":200,"facts":{"subject":"reads"}}"#;
+    let busy = format!("HTTP/1.1 429 No\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let rig = Rig::start().await;
+    let (url, reads) = listen(&rig, "/v1/time HTTP", busy.leak());
+    let engine = leasehold_client::HttpEngine::new(leasehold_client::Client::new(&url, None).unwrap());
+    let began = tokio::time::Instant::now();
+    engine.server_time_ms().await.unwrap();
+    assert!(began.elapsed() >= Duration::from_millis(200));
+    assert_eq!(*reads.borrow(), 2);
+}

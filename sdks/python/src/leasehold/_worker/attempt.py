@@ -92,9 +92,12 @@ class Attempts:
             if has_slot and lease.now() > min(lease.claimed_at + WAIT_MAX_MS, lease.task["lease_expires_at"]):
                 # It may have been cancelled or replaced meanwhile, or may run elsewhere.
                 await lease.call("renew")
-            if has_slot and not self.settings.is_stopping():
+            if has_slot and not lease.reason and not self.settings.is_stopping():
                 report = await self._outcome(lease)
                 free_slot()
+                if report and lease.has_lapsed and lease.reason:
+                    # The lapse has cut the handler off. A task that may run only once must not come back.
+                    report = GIVE_BACK if lease.terms.get("max_reclaim_count") else None
                 if report and not lease.is_lost and not await self._report(lease, report) and not lease.is_lost:
                     lease.is_ending = False
                     return True
@@ -187,11 +190,13 @@ class Attempts:
 
     async def _handle(self, lease: Lease, handler: Handler, run: Run | None) -> Report:
         try:
+            lease.begin_handler()
             lease.check()
             with _tracing.run_span(lease.task):
                 try:
                     report = await handler.report(lease, run, self.middleware, self.handlers)
                 finally:
+                    lease.end_handler(has_bodies=bool(run and run.bodies))
                     if not lease.reason:
                         await lease.flush()
         except BaseException as error:
@@ -231,6 +236,8 @@ class Attempts:
         lease.is_ending, is_finish = True, report.operation == "finish_messages"
         lease.mailbox.pop("followers", None)
         try:
+            if report.is_success:
+                await lease.check_in_time()
             answer = await lease.call(report.operation, report.arguments, report.size)
             if is_finish and answer["outcome"] == "stale":
                 lease.mailbox["stored"] = answer["stored"]

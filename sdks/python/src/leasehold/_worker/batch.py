@@ -55,6 +55,7 @@ class Batcher:
         self._gathering: asyncio.Task[None] | None = None
         self._requests: set[asyncio.Task[None]] = set()
         self._polls: set[asyncio.Task[None]] = set()
+        self.is_closed = False
 
     def call(self, operation: str, arguments: Callable[[], Json], size: int = 0) -> asyncio.Future[Any]:
         call = _Call(operation, arguments, size + 512, asyncio.get_running_loop().create_future())
@@ -63,12 +64,13 @@ class Batcher:
         return call.answer
 
     async def alone(self, operation: str, arguments: Json) -> Any:
-        """Sends a call in a request of its own, where a poll may wait. A repeated poll would claim twice."""
+        """Sends a call in a request of its own, where a poll may wait. A poll is repeated by its own loop."""
         if answers := await self._exchange.send([(operation, arguments)]):
             return answers[0]
         return await self._transport.call(operation, arguments, repeat=operation != "poll_tasks", read=loads_verbatim)
 
     def close(self) -> None:
+        self.is_closed = True
         for task in (self._gathering, *self._requests, *self._polls):
             if task:
                 task.cancel()

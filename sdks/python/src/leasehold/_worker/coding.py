@@ -34,7 +34,7 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
         try:
             request = await encode_request(lease.codec, operation, arguments, actor)
         except Unreachable as error:
-            if lease.is_lost:
+            if lease.is_lost or lease.has_lapsed:
                 error._lease_call = operation
                 raise
             if not pause:

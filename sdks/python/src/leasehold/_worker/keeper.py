@@ -99,7 +99,10 @@ class Keeper:
         if word == "!":
             self._failure = rest
         elif lease := self.held.get(word):
-            lease.lose(json.loads(rest).get("details") or {})
+            if refusal := json.loads(rest):
+                lease.lose(refusal.get("details") or {})
+            else:
+                lease.lapse()
 
     async def stand_in(self, batcher: Batcher) -> None:
         """Renews over the worker's connection while the process fails."""
@@ -111,9 +114,9 @@ class Keeper:
                 if not self._failure:
                     continue
                 self._write()
-                for lease in [lease for lease in self.held.values() if not lease.is_lost]:
+                for lease in [lease for lease in self.held.values() if not (lease.is_lost or lease.has_lapsed)]:
                     if lease in self._lapses and self._lapses[lease] < time.monotonic():
-                        lease.lose({})
+                        lease.lapse()
                     elif lease not in renewals:
                         renewals[lease] = group.create_task(self._renew(lease, batcher))
 

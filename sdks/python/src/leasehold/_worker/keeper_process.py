@@ -1,7 +1,7 @@
 """Renews the leases of its parent. It runs as a script on the standard library alone.
 
     input    the settings as JSON, then `+ LEASE EXECUTION HANDLE`, `- LEASE`, and `t` as a sign of life
-    output   `LEASE ANSWER` for each lost lease, where ANSWER is the refusal as JSON;
+    output   `LEASE ANSWER` for each lost lease, where ANSWER is the refusal as JSON, or `{}` after a lapse;
              `! CAUSE` when requests begin to fail, and `!` when they begin to succeed
 
 It imports little before its first renewal, so it starts quickly.

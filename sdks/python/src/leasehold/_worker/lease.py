@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from .._once import Once
-from .._transport import is_outage
+from .._transport import advised_pause, is_outage
 from .._values import Json, dumps
 from ..codec.envelope import Codec
 from ..errors import LeaseholdError, Refused
@@ -31,6 +31,16 @@ Reason = Literal["cancelled", "timeout", "lease_lost", "parked", "shutdown"]
 FRAMES_MAX = 256
 FRAME_BYTES_MAX = 64 << 10
 APPEND_BYTES_MAX = 128 << 10
+
+ADVICE_MAX = 2
+"""The longest pause on the server's advice. A report must arrive within the grace that follows an outage."""
+
+OVERDUE_PAUSE = 0.5
+
+_OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint")
+"""The calls that fail at the lapse, because a running handler waits for them."""
+
+_REPORTS = ("complete", "finish_messages", "fail", "delay", "give_back")
 
 _keys = itertools.count()
 
@@ -94,6 +104,14 @@ class Lease:
         self.hold: Callable[[], AbstractContextManager[None]] = nullcontext
         """Keeps the run from parking during a call of `ctx`."""
         self.is_lost = False
+        """True once the server has shown that the lease is gone."""
+        self.has_lapsed = False
+        """True once it has run out without an answer. The server may still accept its finished work."""
+        self.on_lapse: set[Callable[[], object]] = set()
+        self.open_calls = 0
+        """The calls in flight that outlast a lapse."""
+        self._has_returned = False
+        self._returned_at = 0
         self.lingers = False
         """True from a cancellation or an expiry until the worker lets go. Undos and successors wait for that."""
         self.work: set[asyncio.Future[Any]] = set()
@@ -160,6 +178,41 @@ class Lease:
                 case _:
                     self.interrupt("lease_lost")
 
+    def lapse(self) -> None:
+        self.has_lapsed = True
+        while self.on_lapse:
+            self.on_lapse.pop()()
+        self._interrupt_if_lapsed()
+
+    def go_on(self) -> None:
+        """Notes that a call which could have ended the lease has not."""
+        self.is_ending = False
+        self._interrupt_if_lapsed()
+
+    def _interrupt_if_lapsed(self) -> None:
+        if self.has_lapsed and not (self.is_ending or self._has_returned):
+            self.interrupt("lease_lost")
+
+    def begin_handler(self) -> None:
+        self._has_returned = False
+        self._interrupt_if_lapsed()
+
+    def end_handler(self, *, has_bodies: bool) -> None:
+        """Keeps the time that an outcome takes to be stored from counting against it."""
+        self._has_returned = not has_bodies
+        self._returned_at = self.now()
+
+    async def check_in_time(self) -> None:
+        """Raises `LeaseLost` if the handler has returned after its time limit, which an outage hides from the server.
+
+        The server's clock decides. The lease is renewed until the server ends the attempt, or shows that time is left.
+        """
+        limit = min(self.terms.get("attempt_timeout_at", math.inf), self.terms.get("deadline_at", math.inf))
+        while self._returned_at > limit:
+            if (await self.call("renew"))["Renewed"]["expires_at"] - self.task["lease_ttl_ms"] < limit:
+                return
+            await asyncio.sleep(OVERDUE_PAUSE)
+
     def check(self) -> None:
         """Ends a handler that goes on after its run."""
         if self.reason:
@@ -175,11 +228,19 @@ class Lease:
         return await coding.decoded(self, operation, answer)
 
     async def repeat_uncoded(self, operation: str, arguments: Json, size: int = 0) -> Any:
-        """Repeats a call during an outage, while the lease lasts."""
+        """Repeats a call during an outage, until the server answers it or has refused the lease."""
+        is_patient = operation not in _OF_HANDLER
+        self.open_calls += is_patient
+        try:
+            return await self._repeat(operation, arguments, size, is_patient=is_patient)
+        finally:
+            self.open_calls -= is_patient
+
+    async def _repeat(self, operation: str, arguments: Json, size: int, *, is_patient: bool) -> Any:
         pause = 0.02
         while True:
             # One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
-            is_last = self.is_lost
+            is_last = (self.is_lost and not self.lingers) if is_patient else (self.is_lost or self.has_lapsed)
             try:
                 if operation in Batcher.OPERATIONS:
                     return await self._batcher.call(operation, lambda: arguments, size)
@@ -195,10 +256,14 @@ class Lease:
                             await self.call("renew")
                     self.lose(error.details)
                     raise LeaseLost from None
-                if is_last or not is_outage(error) or (_is_full_store(error) and not self.awaits_room()):
+                lacks_room = _is_full_store(error) and not (operation in _REPORTS or self.lingers or self.awaits_room())
+                if is_last or lacks_room or not is_outage(error):
                     error._lease_call = operation
                     raise
-            await asyncio.sleep(random.uniform(pause / 2, pause))
+                advice = min(advised_pause(error), ADVICE_MAX)
+            await asyncio.sleep(max(random.uniform(pause / 2, pause), advice))
+            if self._batcher.is_closed:
+                raise LeaseLost
             pause = min(pause * 2, 1)
 
     async def append(self, frame: Json, size: int) -> None:

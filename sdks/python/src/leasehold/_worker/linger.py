@@ -9,7 +9,6 @@ import asyncio
 import time
 from contextlib import suppress
 
-from .._transport import is_outage
 from ..errors import LeaseholdError
 from ..steps.cache import read
 from ..steps.entries import Entry
@@ -80,12 +79,4 @@ async def _write(lease: Lease, entries: list[Entry]) -> None:
         "entries": [entry.json() for entry in entries],
         "linger_ms": linger_ms,
     }
-    lapse = time.monotonic() + linger_ms / 1000
-    while True:
-        try:
-            await lease.call("write_steps", write, sum(entry.size for entry in entries))
-            return
-        except LeaseholdError as error:
-            if not is_outage(error) or time.monotonic() > lapse:
-                raise
-        await asyncio.sleep(0.1)
+    await lease.call("write_steps", write, sum(entry.size for entry in entries))

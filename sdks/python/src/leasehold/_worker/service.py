@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from .._once import Once
-from .._transport import Transport, is_outage
+from .._transport import Transport, advised_pause, is_outage
 from .._values import Json, present
 from ..codec.calls import encode_request
 from ..errors import LeaseholdError, Refused
@@ -23,7 +23,8 @@ from .batch import Batcher
 from .catalogue import keep_declared
 from .keeper import Keeper
 from .keeper_process import STALL
-from .lease import Lease
+from .lease import ADVICE_MAX, Lease
+from .polls import PollIds
 from .slots import CREDITS_MAX, Slots, Turn
 from .suspects import Suspects
 
@@ -35,6 +36,11 @@ POLL_WAIT = 2
 
 CANCEL_GRACE = 3
 """The seconds that cancelled handlers have to unwind, and their tasks to be given back."""
+
+HELD_FACTOR = 4
+"""The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server."""
+
+HELD_PAUSE = 0.02
 
 STUCK_MAX = 60
 """The seconds for which cancelled handlers may hold all slots."""
@@ -61,6 +67,8 @@ class Service:
             for has_actors, prefetch in ((False, worker._prefetch), (True, 0))
             if (lanes := worker._lanes_of(actors=has_actors)) is not None
         }
+        self._held_max = HELD_FACTOR * (worker._slots * len(self._slots) + worker._prefetch)
+        self._poll_ids = PollIds()
         self.has_met_mailboxes = False
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped = asyncio.Event()
@@ -85,6 +93,7 @@ class Service:
         self._transport.io()  # Imports aiohttp, which must not count as a blocked loop.
         self._keeper = Keeper(self._transport.servers(), worker._lease_ms / 1000, worker._blocked_max, self._log)
         chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
+        chores.append(self._chore(self._poll_ids.watch_version(self._transport)))
         try:
             lanes = worker._lanes_of(actors=False) or []
             chores.append(self._chore(keep_declared(self._transport, worker._handlers.values(), lanes, self._log)))
@@ -157,16 +166,7 @@ class Service:
 
     async def _poll(self, slots: Slots, *, waits: bool) -> None:
         """Sends one poll after another. The loop that does not wait for work rests without a backlog."""
-        lease_ms = self._worker._lease_ms
-        fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
-        fixed["max_wait_ms"] = POLL_WAIT * 1000 if waits else 0
-        credits, room_min, is_busy, outages = 0, 1, False, 0
-
-        def request() -> Json:
-            nonlocal credits
-            credits = slots.ask(credits, is_busy=is_busy)
-            return {**fixed, "credits": credits}
-
+        room_min, is_busy = 1, False
         while not self.is_stopping:
             if not (waits or is_busy):
                 slots.backlog.clear()
@@ -178,31 +178,54 @@ class Service:
                     async with asyncio.timeout(pause or None):
                         await slots.freed.wait()
                 continue
-            sent, credits = time.monotonic(), slots.ask(0, is_busy=is_busy)
+            if len(self._tasks) >= self._held_max:
+                await asyncio.sleep(HELD_PAUSE)
+                continue
+            count, credits = await self._claim(slots, waits=waits, is_busy=is_busy)
+            is_busy = count == credits
+            if is_busy and slots.is_large:
+                slots.backlog.set()
+            # With a backlog, a poll waits until half of the queue is free.
+            room_min = min(max(slots.prefetch // 2, 1), CREDITS_MAX) if is_busy or count > 1 else 1
+
+    async def _claim(self, slots: Slots, *, waits: bool, is_busy: bool) -> tuple[int, int]:
+        """Repeats one poll until it is answered, and begins its tasks. Returns their number, and its credits."""
+        lease_ms, batcher = self._worker._lease_ms, self._batcher
+        fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
+        fixed["max_wait_ms"] = POLL_WAIT * 1000 if waits else 0
+        credits = slots.ask(0, is_busy=is_busy)
+        id = self._poll_ids.first()
+        outages = 0
+
+        def request() -> Json:
+            nonlocal credits
+            credits = slots.ask(credits, is_busy=is_busy)
+            return present(**fixed, credits=credits, request_id=id)
+
+        while not self.is_stopping:
+            sent = time.monotonic()
             try:
-                batcher = self._batcher
                 answer = await (
                     batcher.call("poll_tasks", request) if is_busy else batcher.alone("poll_tasks", request())
                 )
             except LeaseholdError as error:
-                slots.release(credits)
                 if not is_outage(error):
                     raise
                 if waits and not outages:
                     self._log.warning("%s. The worker keeps trying", error)
-                outages, is_busy = outages + 1, False
-                await asyncio.sleep(min(0.02 * 2 ** min(outages, 10), 1))
+                outages += 1
+                is_busy = False
+                backoff = min(0.02 * 2 ** min(outages, 10), 1)
+                await asyncio.sleep(max(backoff, min(advised_pause(error), ADVICE_MAX)))
+                id = self._poll_ids.repeat(id)
                 continue
             slots.release(credits)
             if waits and outages:
                 self._log.info("the server answers again")
-            outages, is_busy = 0, len(answer["tasks"]) == credits
             # An answer may have lain unread while the loop was blocked.
             self._begin(slots, answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
-            if is_busy and slots.is_large:
-                slots.backlog.set()
-            # With a backlog, a poll waits until half of the queue is free.
-            room_min = min(max(slots.prefetch // 2, 1), CREDITS_MAX) if is_busy or len(answer["tasks"]) > 1 else 1
+            return len(answer["tasks"]), credits
+        return 0, credits
 
     def _begin(self, slots: Slots, tasks: list[Json], *, is_late: bool) -> None:
         leases = [Lease(task, self._batcher, self._log, self._warned, self._worker._codec) for task in tasks]
@@ -245,7 +268,7 @@ class Service:
             self._keeper.tick()
             if now - last > STALL:
                 self._log.warning("the event loop was blocked for %.0f s; standard error has the stacks", now - last)
-            if all(sum(bool(lease.reason) for lease in slots.running) < slots.count for slots in self._slots):
+            if all(sum(map(_is_stuck, slots.running)) < slots.count for slots in self._slots):
                 useful = now
             elif now - useful > STUCK_MAX:
                 raise LeaseholdError("cancelled handlers hold all slots; let long handlers watch ctx.cancelled")
@@ -288,6 +311,11 @@ class Service:
                 self._log.debug("the schedules of %s are not declared yet: %s", owner, error)
                 pause = 10
         return pause
+
+
+def _is_stuck(lease: Lease) -> bool:
+    """Returns true for a cancelled run that does not merely wait for the server to store its steps."""
+    return bool(lease.reason) and not lease.open_calls
 
 
 def _schedule_warnings(owner: str, answer: Json) -> list[str]:

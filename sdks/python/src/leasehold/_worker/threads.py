@@ -177,7 +177,9 @@ def users_line() -> str:
     """Returns the place of the user's code that makes the present call."""
     caller, package = _caller.get(), os.path.dirname(os.path.dirname(__file__)) + os.sep
     frame: FrameType | None = sys._current_frames().get(caller[0]) if caller else sys._getframe()
-    while frame and frame.f_code.co_filename.startswith(package):
+    # The calling thread may still be waking the event loop.
+    own = (package, os.path.dirname(asyncio.__file__) + os.sep) if caller else package
+    while frame and frame.f_code.co_filename.startswith(own):
         frame = frame.f_back
     is_known = frame and not frame.f_globals["__name__"].startswith("asyncio")
     return f" at {frame.f_code.co_filename}:{frame.f_lineno}" if frame and is_known else ""

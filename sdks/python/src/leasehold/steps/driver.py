@@ -209,7 +209,8 @@ class _Driver:
 
     def _thaw(self) -> None:
         if self._run.is_frozen:
-            self._run.is_frozen, self._lease.is_ending = False, False
+            self._run.is_frozen = False
+            self._lease.go_on()
             self._run.wake(None)
             if self._lease.is_lost:
                 raise LeaseLost

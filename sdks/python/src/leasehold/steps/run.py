@@ -78,7 +78,7 @@ class Run:
         task = self._handler = self.branches.start(handler)
         self.lease.hold = self.branches.hold
         self.lease.on_interrupt = self.close
-        self.lease.awaits_room = lambda: not (self.is_over or self.is_stopping())
+        self.lease.awaits_room = lambda: (self.lease.has_lapsed or not self.is_over) and not self.is_stopping()
         if self.lease.reason:
             self.close()
         return task

@@ -105,12 +105,12 @@ class Suspension:
         try:
             suspended = (await self._send(request)).get("Suspended")
         except BaseException:
-            lease.is_ending = False
+            lease.go_on()
             if lease.is_lost:
                 lease.interrupt("lease_lost")
             raise
         if not suspended:
-            lease.is_ending = False
+            lease.go_on()
             return await self._read()
         try:
             if tell:

@@ -184,7 +184,7 @@ class Tries:
         try:
             with _tracing.step_span(step.name):
                 entry = self._result(await body(step))
-                await run.lease.flush()
+                await self._flush_before(entry)
                 return entry
         except Halt as halt:
             return halt.ending
@@ -201,6 +201,23 @@ class Tries:
             run.lease.may_repeat_body = False
             if run.activation and not run.is_over:
                 run.activation.end_body(run, step.name, self._line)
+
+    async def _flush_before(self, result: Entry) -> None:
+        """Waits for the frames of a finished body. A lapse meanwhile cancels the wait, and keeps the result."""
+        lease = self._run.lease
+        if lease.has_lapsed:
+            return
+
+        def keep() -> None:
+            self._store_late(result)
+
+        lease.on_lapse.add(keep)
+        try:
+            await lease.flush()
+            if keep not in lease.on_lapse:
+                raise asyncio.CancelledError
+        finally:
+            lease.on_lapse.discard(keep)
 
     def _store(self, entry: Entry) -> None:
         run, name, took = self._run, self._name, time.monotonic() - self._began

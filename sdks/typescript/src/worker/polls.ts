@@ -1,0 +1,43 @@
+// Names polls, so that a repeat recovers the tasks of a lost answer.
+import type { Connection } from "../api/connection.js";
+import { builtin } from "../core/node.js";
+import { pause } from "../core/time.js";
+
+const VERSION_PAUSE_MS = 60_000;
+
+/** An id is the word `poll`, 64 random bits, and 1. A repeat ends in 0, and the server looks only that up. */
+export class PollIds {
+  #isOlder = false;
+  #watching?: Promise<void>;
+
+  constructor(
+    private readonly connection: Connection,
+    private readonly stopping: AbortSignal,
+  ) {}
+
+  /** Returns none for a server before 0.4.0, which would look each id up. */
+  first(): string | undefined {
+    this.#watching ??= this.#watchVersion();
+    if (this.#isOlder) return undefined;
+    const random = builtin("node:crypto").randomBytes(8).toString("hex");
+    return `706f6c6c${random.replace(/.{4}/g, "-$&")}00000001`;
+  }
+
+  repeat(id: string | undefined): string | undefined {
+    return this.#isOlder ? undefined : id?.replace(/1$/, "0");
+  }
+
+  /** Follows the server through upgrades and rollbacks. */
+  async #watchVersion(): Promise<void> {
+    const { connection, stopping: signal } = this;
+    while (!signal.aborted) {
+      try {
+        const { major, minor } = (await connection.call("capabilities", {}, { signal })).identity.version;
+        this.#isOlder = major === 0 && minor < 4;
+      } catch {
+        // The polls report an outage or a wrong address.
+      }
+      await pause(VERSION_PAUSE_MS, signal);
+    }
+  }
+}
