@@ -8,6 +8,7 @@ use crate::services::{
     access, actors, bulk, events, lanes as controls, retention, schedules, search as looking, stats, steps, streams,
     upkeep, workers,
 };
+use leasehold_backend::urgency;
 use leasehold_contract::{self as contract, EngineResult};
 
 macro_rules! call {
@@ -22,7 +23,10 @@ macro_rules! call {
     };
     ($kind:ident [] $topic:ident $name:ident, $engine:ident, $args:ident) => {
         tracing::Instrument::instrument(
-            $topic::$name($engine, $args),
+            urgency::needed_if(
+                const { leasehold_operations::named(stringify!($name)) }.is_needed(),
+                $topic::$name($engine, $args),
+            ),
             tracing::debug_span!("engine", op = stringify!($name)),
         )
     };

@@ -24,7 +24,7 @@ use crate::shared::finishes::Finishes;
 use crate::shared::relays::Relays;
 use crate::write::router::Router;
 use futures::FutureExt;
-use leasehold_backend::{Loaded, StoreError};
+use leasehold_backend::{Loaded, StoreError, urgency};
 use leasehold_contract::{EngineResult, Handle};
 use leasehold_core::command::{Command, Operation, Reply};
 use leasehold_core::error::{BugKind, EngineError, Entity};
@@ -104,7 +104,7 @@ impl EngineHandle {
             (reply, _) => return reply,
         };
         Box::pin(async {
-            self.take_in(command.name(), id).await?;
+            urgency::needed(self.take_in(command.name(), id)).await?;
             self.router.submit_command(command, false).await
         })
         .await

@@ -27,7 +27,7 @@ pub(crate) const fn full() -> EngineError {
 pub(crate) fn engine_error(op: &'static str, backend: BackendTag, error: StoreError) -> EngineError {
     match error {
         StoreError::Busy { .. } if error.is_surplus() => {
-            EngineError::ResourceExhausted { pool: "reads", max: 0, retry_after_ms: Some(SURPLUS_RETRY_MS) }
+            EngineError::ResourceExhausted { pool: "read queue", max: 0, retry_after_ms: Some(SURPLUS_RETRY_MS) }
         }
         StoreError::Busy { .. } => ContentionKind::RetryExhausted.into(),
         StoreError::Unknown { .. } => EngineError::OutcomeUnknown { op },

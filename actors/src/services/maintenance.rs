@@ -1,6 +1,7 @@
 //! Implements the maintenance operations, which concern the whole engine.
 
 use crate::engine::EngineHandle;
+use leasehold_backend::urgency;
 use leasehold_contract::{Capabilities, EngineResult, Identity, Maintenance, Prepared, Version};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
@@ -34,7 +35,7 @@ impl Maintenance for EngineHandle {
 
     #[instrument(level = "debug", skip_all)]
     async fn ping(&self) -> EngineResult<()> {
-        self.env.backend.ping().await.map_err(self.store_failed("ping"))
+        urgency::needed(self.env.backend.ping()).await.map_err(self.store_failed("ping"))
     }
 
     #[instrument(level = "debug", skip_all)]

@@ -1,6 +1,7 @@
 //! Shares a store's capacity for reads between the engine and its callers.
 //!
 //! * Callers get only some of the places, so an [urgent](crate::urgency) read never waits in their queue.
+//! * A needed read passes that queue too, but takes a place of the callers. So no flood from outside stops the engine.
 //! * A burst waits. New callers are refused at once only while a queue of many callers has stood for a second.
 //!   The reads of one task count as one caller, so a fan-out is no crowd, and is not cut off halfway.
 //! * A read that has its place outlasts its caller. After a stall each caller gets its place just before it gives up.
@@ -32,12 +33,14 @@ pub struct ReadGate {
     places: Arc<Semaphore>,
     /// A read that is not urgent needs one of these first.
     caller_places: Arc<Semaphore>,
+    /// A read that is not needed either takes one of these before that.
+    turns: Arc<Semaphore>,
     queue: Mutex<Queue>,
     /// Counts the reads that have succeeded.
     answers: Arc<AtomicU64>,
 }
 
-/// The reads that wait for one of the callers' places.
+/// The reads that wait for a turn.
 #[derive(Default)]
 struct Queue {
     tickets: u64,
@@ -83,6 +86,7 @@ impl ReadGate {
             patience,
             places: Arc::new(Semaphore::new(places.max(1))),
             caller_places: Arc::new(Semaphore::new(caller_places.max(1))),
+            turns: Arc::new(Semaphore::new(caller_places.max(1))),
             queue: Mutex::default(),
             answers: Arc::default(),
         }
@@ -97,12 +101,14 @@ impl ReadGate {
         &self,
         read: impl Future<Output = Result<T, E>> + Send + 'static,
     ) -> StoreResult<Result<T, E>> {
-        let caller_place = if urgency::is_urgent() { None } else { Some(self.caller_place().await?) };
+        let is_urgent = urgency::is_urgent();
+        let turn = if is_urgent || urgency::is_needed() { None } else { Some(self.turn().await?) };
+        let caller_place = if is_urgent { None } else { Some(self.wait_for(&self.caller_places).await?) };
         let place = self.wait_for(&self.places).await?;
         let answers = Arc::clone(&self.answers);
         let mut begun = Begun(None);
         let call = begun.0.insert(Box::pin(async move {
-            let _places = (place, caller_place);
+            let _places = (place, caller_place, turn);
             let result = read.await;
             answers.fetch_add(result.is_ok().into(), Relaxed);
             result
@@ -112,9 +118,9 @@ impl ReadGate {
         Ok(result)
     }
 
-    async fn caller_place(&self) -> StoreResult<OwnedSemaphorePermit> {
+    async fn turn(&self) -> StoreResult<OwnedSemaphorePermit> {
         let _ticket = self.enqueue()?;
-        self.wait_for(&self.caller_places).await
+        self.wait_for(&self.turns).await
     }
 
     fn enqueue(&self) -> StoreResult<Ticket<'_>> {

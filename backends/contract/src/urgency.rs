@@ -1,9 +1,11 @@
-//! Marks the reads without which a node cannot work, so that a store with few connections keeps one for them.
+//! Marks the reads that go before others at the [gate](crate::ReadGate) of a store.
 //!
-//! The mark belongs to the task, because the released methods of a store can gain no argument.
+//! A read is *urgent* if the node cannot work without it, and *needed* if a command or running work waits for it.
+//! The marks belong to the task, because the released methods of a store can gain no argument.
 
 tokio::task_local! {
     static IS_URGENT: bool;
+    static IS_NEEDED: bool;
 }
 
 /// Runs work, and marks all its calls to a store as urgent or not.
@@ -11,12 +13,21 @@ pub fn marked<F: Future>(is_urgent: bool, work: F) -> impl Future<Output = F::Ou
     IS_URGENT.scope(is_urgent, work)
 }
 
-/// Runs work whose reads go before those of callers, and are never refused as surplus.
-pub fn urgent<F: Future>(work: F) -> impl Future<Output = F::Output> {
-    marked(true, work)
-}
-
 /// Returns true inside work that is marked as urgent.
 pub fn is_urgent() -> bool {
     IS_URGENT.try_with(|is_urgent| *is_urgent).unwrap_or(false)
+}
+
+/// Runs work whose reads are never refused as surplus.
+pub fn needed<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    needed_if(true, work)
+}
+
+/// Runs work as [`needed`] if the condition holds, or if it is part of needed work.
+pub fn needed_if<F: Future>(condition: bool, work: F) -> impl Future<Output = F::Output> {
+    IS_NEEDED.scope(condition || is_needed(), work)
+}
+
+pub(crate) fn is_needed() -> bool {
+    IS_NEEDED.try_with(|is_needed| *is_needed).unwrap_or(false)
 }

@@ -9,7 +9,9 @@ use axum::handler::Handler;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
+use futures::FutureExt;
 use futures::future::BoxFuture;
+use leasehold_backend::urgency;
 use leasehold_operations::Operation;
 use leasehold_wire::openapi::Endpoint;
 use std::sync::Arc;
@@ -43,6 +45,7 @@ impl Routes {
         let is_sibling = |other: &&Operation| (other.method, other.path) == (row.method, row.path) && *other != row;
         let rows: Arc<[_]> = std::iter::once(row).chain(leasehold_operations::all().filter(is_sibling)).collect();
         let admitted = move |State(server), mut request: Request| match gate::admit(server, &rows, &mut request) {
+            Ok(api) if row.is_needed() => urgency::needed(handler(request, api)).boxed(),
             Ok(api) => handler(request, api),
             Err(refusal) => Box::pin(std::future::ready(refusal.into_response())),
         };

@@ -143,6 +143,11 @@ impl Operation {
         }
     }
 
+    /// Returns true for a command, and for a read that running work waits for. A busy store refuses neither as surplus.
+    pub fn is_needed(&self) -> bool {
+        !self.reads || self.scope == Scope::Work || matches!(self.name, "list_steps" | "read_actor" | "read_suspension")
+    }
+
     /// Returns a row with no other attribute than `needs`. `GET` implies `reads`.
     #[doc(hidden)]
     pub const fn new(

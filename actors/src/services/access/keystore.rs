@@ -2,6 +2,7 @@
 
 use super::random_secret;
 use crate::engine::EngineHandle;
+use leasehold_backend::urgency;
 use leasehold_contract::{EngineError, EngineResult, Keystore};
 use leasehold_core::access::{ApiKey, ApiKeyId, AuditCall, AuditDetail, AuditId, EndedLogins, SigningSecret};
 use leasehold_core::command::{ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, EndLogin, SeedSigningSecret};
@@ -19,7 +20,7 @@ impl Keystore for EngineHandle {
 
     // It ignores the format, which this node may learn later than another that has already created a key.
     async fn load_api_key(&self, id: ApiKeyId) -> EngineResult<Option<Arc<ApiKey>>> {
-        self.load_named("load_api_key", Partition::SYSTEM, ApiKey::key_of(id)).await
+        urgency::needed(self.load_named("load_api_key", Partition::SYSTEM, ApiKey::key_of(id))).await
     }
 
     async fn note_api_key_use(&self, id: ApiKeyId) -> EngineResult<()> {
@@ -27,7 +28,7 @@ impl Keystore for EngineHandle {
     }
 
     async fn signing_secret(&self) -> EngineResult<SigningSecret> {
-        match self.load_named("signing_secret", Partition::SYSTEM, SigningSecret::only_key()).await? {
+        match urgency::needed(self.load_named("signing_secret", Partition::SYSTEM, SigningSecret::only_key())).await? {
             Some(stored) => Ok(Arc::unwrap_or_clone(stored)),
             None => self.router.submit(SeedSigningSecret { secret: SigningSecret::new(random_secret(self)) }).await,
         }

@@ -4,6 +4,7 @@ mod keys;
 mod reads;
 
 use crate::engine::EngineHandle;
+use leasehold_backend::urgency;
 use leasehold_contract::{
     DeliverApproval, EngineResult, Handle, ListPendingWaitpoints, PartitionRotation, PendingWaitpointPage,
     ResumeSignal, RotateHmacSecret, SeedHmacSecret, SuspendArgs, SuspendOutcome, SuspendedPage, Suspension,
@@ -63,12 +64,12 @@ impl Suspension for EngineHandle {
     #[instrument(level = "debug", skip_all)]
     async fn observe_signals(&self, handle: &Handle) -> EngineResult<Vec<ResumeSignal>> {
         let held = self.open(handle)?;
-        self.observed(&held).await
+        urgency::needed(self.observed(&held)).await
     }
 
     #[instrument(level = "debug", skip_all, fields(%execution_id))]
     async fn read_suspension(&self, execution_id: ExecutionId) -> EngineResult<Option<SuspensionView>> {
-        self.last_suspension(execution_id).await
+        urgency::needed(self.last_suspension(execution_id)).await
     }
 
     async fn deliver_signal(&self, args: DeliverSignal) -> EngineResult<SignalOutcome> {
@@ -80,7 +81,7 @@ impl Suspension for EngineHandle {
     }
 
     async fn deliver_approval(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
-        let waitpoint_id = self.find_waitpoint(args.execution_id, &args.waitpoint).await?;
+        let waitpoint_id = urgency::needed(self.find_waitpoint(args.execution_id, &args.waitpoint)).await?;
         self.deliver_approval_signal(args.into_signal(waitpoint_id)).await
     }
 
