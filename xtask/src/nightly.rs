@@ -32,6 +32,7 @@ const STAGES: &[Stage] = &[
     ("sim-users", sim::run, "--users --seeds 2000 --from SEED"),
     ("sim-handlers", sim::run, "--handlers --seeds 2000 --from SEED"),
     ("sim-actors", sim::run, "--actors --seeds 2000 --from SEED"),
+    ("sim-capacity", sim::run, "--capacity --seeds 2000 --from SEED"),
     ("sim-limits", sim::run, "--limited 5000 --seeds 200 --from SEED"),
     ("differential", differential::run, "--programs 200 --from SEED"),
     ("kills", proofs::run, "kills --rounds 50 --from SEED"),

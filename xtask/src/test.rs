@@ -51,7 +51,7 @@ const ALL: [Phase; 3] = [
     },
     Phase {
         foreground: &["rust-sdk", "binary", "further-tests", "differential", "conformance", "rules"],
-        background: &["doc-tests", "budgets", "sim", "further-sim", "sim-handlers", "sim-actors"],
+        background: &["doc-tests", "budgets", "sim", "further-sim", "sim-handlers", "sim-actors", "sim-capacity"],
         niceness: 15,
     },
 ];
@@ -103,6 +103,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "doc-tests" => quietly(&mut workspace.cargo(&["test", "--workspace", "--quiet", "--doc"])),
         "further-sim" => run("sim --from 10 --seeds 20"),
         "sim-handlers" => run("sim --handlers --seeds 20"),
+        "sim-capacity" => run("sim --capacity --seeds 21"),
         "sim-actors" => run("sim --actors --seeds 20"),
         "further-kills" => run("proofs kills --from 1 --rounds 2"),
         "orders" => run("proofs orders --backend sqlite --orders 48 --kills 3"),

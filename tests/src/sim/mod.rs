@@ -13,10 +13,12 @@
 //!
 //! In one seed of four, the act of [`users`] judges holders, holds, budgets and priorities by their answers.
 //! The act of [`handlers`] runs apart, and judges steps, schedules and keys. So does that of durable actors.
+//! The act of [`capacity`] runs apart too, on a store whose calls take time.
 //!
 //! One seed in two plays the program on a [`cluster`], after an act with fleets that has exact accounts.
 
 mod audit;
+mod capacity;
 mod clocks;
 mod cluster;
 mod ending;
@@ -33,6 +35,7 @@ mod users;
 mod world;
 
 use crate::checker::{self, Assumptions};
+pub use capacity::{CAPACITY_CASES, run_capacity};
 pub use cluster::CLUSTER_FAULTS;
 use cluster::Invariant;
 pub use handlers::HANDLER_CASES;

@@ -1,0 +1,98 @@
+//! Judges the histories of a seed. Each check returns what it has found as its error.
+
+use super::plan::{NODE_LEASE, Plan, WINDOW};
+use super::trial::History;
+use leasehold_memory::READERS;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+type Verdict = Result<(), String>;
+
+fn ensure(holds: bool, found: String) -> Verdict {
+    if holds { Ok(()) } else { Err(found) }
+}
+
+/// A task ends within 20 trips of the one before, beyond the time of its handler and the wait for its submit.
+///
+/// The time of an outage does not count, nor does a node's lease after it.
+pub fn progress(plan: &Plan, history: &History) -> Verdict {
+    let submit_every = plan.callers.map(|callers| callers.submit_every).unwrap_or_default();
+    let bound = 20 * plan.loaded_trip() + plan.work + submit_every;
+    let mut last = Duration::ZERO;
+    for &end in &history.ends {
+        let excused =
+            plan.outage.map(|outage| end.min(outage.end() + NODE_LEASE).saturating_sub(last.max(outage.from)));
+        if end > last + excused.unwrap_or_default() + bound {
+            return Err(format!("no task ends from {last:?} to {end:?}, and the bound is {bound:?}"));
+        }
+        last = end;
+    }
+    ensure(history.open.is_empty(), format!("no task ends after {last:?}, and {} are left", history.open.len()))
+}
+
+/// There are at most 1.2 claims for each start.
+pub fn claims(history: &History) -> Verdict {
+    let starts = history.starts.len();
+    ensure(5 * history.claims <= 6 * starts, format!("{} claims for {starts} starts", history.claims))
+}
+
+/// The same tasks take less than twice the rows and bytes that they take on a fast store.
+pub fn traffic(slow: &History, fast: &History) -> Verdict {
+    let holds = slow.traffic.rows < 2 * fast.traffic.rows && slow.traffic.bytes < 2 * fast.traffic.bytes;
+    ensure(holds, format!("{:?}, and on a fast store {:?}", slow.traffic, fast.traffic))
+}
+
+/// After three times an outage's length and a node's lease, tasks end at 0.8 of the rate of submits.
+///
+/// So it is with reads, if the store has the capacity for them.
+pub fn goodput_returns(plan: &Plan, history: &History) -> Verdict {
+    let Some((callers, outage)) = plan.callers.zip(plan.outage) else { return Ok(()) };
+    let window = outage.over_by()..outage.over_by() + WINDOW;
+    let is_back = |count: usize, every| count as f64 >= 0.8 * WINDOW.div_duration_f64(every);
+    let ends = history.ends.iter().filter(|end| window.contains(*end)).count();
+    ensure(is_back(ends, callers.submit_every), format!("{ends} tasks end in {window:?}"))?;
+    let reads = history.reads.iter().filter(|read| read.answer.is_ok() && window.contains(&read.ended)).count();
+    let holds = callers.read_load > 1.0 || is_back(reads, plan.read_every(&callers));
+    ensure(holds, format!("{reads} reads succeed in {window:?}"))
+}
+
+/// A stall that is shorter than the store's timeout opens at most twice the connections of a pool.
+pub fn connections_stay(plan: &Plan, history: &History) -> Verdict {
+    let is_stall = plan.outage.is_some_and(|outage| outage.length < plan.costs.timeout);
+    ensure(!is_stall || history.traffic.logins <= 2 * READERS, format!("{} logins", history.traffic.logins))
+}
+
+/// While the store answers, a read succeeds within 10 s. Only beyond the capacity may it be refused, and then at once.
+pub fn surplus_is_refused(plan: &Plan, history: &History) -> Verdict {
+    let Some((callers, outage)) = plan.callers.zip(plan.outage) else { return Ok(()) };
+    for read in history.reads.iter().filter(|read| !(outage.from..outage.over_by()).contains(&read.ended)) {
+        let took = read.ended.saturating_sub(read.sent);
+        let holds = match read.answer {
+            Ok(()) => took <= Duration::from_secs(10),
+            Err(code) => code == "resource_exhausted" && callers.read_load > 1.0 && took.is_zero(),
+        };
+        if !holds {
+            return Err(format!("a read of {:?} gets {:?} after {took:?}", read.sent, read.answer));
+        }
+    }
+    Ok(())
+}
+
+/// Twice the slots give at least 0.8 of the goodput.
+pub fn more_is_not_less(more: &History, fewer: &History) -> Verdict {
+    let goodput = |history: &History| match history.ends.last() {
+        Some(last) if history.open.is_empty() => history.ends.len() as f64 / last.as_secs_f64(),
+        _ => 0.0,
+    };
+    let found = format!("{:.2} tasks a second, and {:.2} with half the slots", goodput(more), goodput(fewer));
+    ensure(goodput(more) >= 0.8 * goodput(fewer), found)
+}
+
+/// No task whose handler has finished runs again, expires or fails.
+pub fn no_blame(history: &History) -> Verdict {
+    let tasks: BTreeSet<_> = history.starts.iter().map(|(_, id)| id).collect();
+    let again = history.starts.len() - tasks.len();
+    let states: BTreeSet<_> = history.blamed.iter().map(ToString::to_string).collect();
+    let found = format!("{again} finished tasks ran again, and {} are stored as {states:?}", history.blamed.len());
+    ensure(again == 0 && states.is_empty(), found)
+}
