@@ -6,10 +6,10 @@
 
 use super::HttpEngine;
 use super::availability::{Availability, REFUSED_PAUSE};
-use super::work::is_repeatable;
 use crate::call::Call;
 use hyper::Method;
 use leasehold_contract::{Assignment, CompleteExecution, EngineError, EngineResult, FinishMessages, WriteSteps};
+use leasehold_core::ids::RequestId;
 use leasehold_wire::{BATCH_MAX, BATCH_PATH, BatchCall, CompleteRequest, ItemError, PollTasksRequest, unreadable};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
@@ -61,6 +61,11 @@ impl Item {
     pub const fn poll(&self) -> Option<&PollTasksRequest> {
         if let Self::Call(BatchCall::PollTasks(poll)) = self { Some(&poll.request) } else { None }
     }
+}
+
+/// Returns true if the server looks the poll up, so that it claims only once when it is sent twice.
+pub(super) fn is_repeatable(poll: &PollTasksRequest) -> bool {
+    poll.request_id.as_deref().and_then(|id| RequestId::parse(id).ok()).is_some_and(RequestId::may_be_repeat)
 }
 
 fn as_request<S: Serializer>(args: &CompleteExecution, to: S) -> Result<S::Ok, S::Error> {

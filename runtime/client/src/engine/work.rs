@@ -1,22 +1,17 @@
 //! Implements [`Work`] over HTTP.
 
 use super::HttpEngine;
-use super::batch::{Answered, Item, Sent};
+use super::batch::{Answered, Item, Sent, is_repeatable};
 use crate::call::Call;
 use hyper::Method;
 use leasehold_contract::{Assignment, EngineResult, PollTasks, Task, Work};
-use leasehold_core::ids::{ExecutionId, RequestId};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
 use leasehold_wire::{
     AssignmentsAnswer, BatchCall, BatchPoll, PollTasksRequest, WaitTerminalAnswer, WaitTerminalQuery, millis,
 };
 use std::time::Duration;
-
-/// Returns true if the server looks the poll up, so that it claims only once when it is sent twice.
-pub(super) fn is_repeatable(poll: &PollTasksRequest) -> bool {
-    poll.request_id.as_deref().and_then(|id| RequestId::parse(id).ok()).is_some_and(RequestId::may_be_repeat)
-}
 
 #[async_impl]
 impl Work for HttpEngine {
