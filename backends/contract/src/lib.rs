@@ -21,6 +21,8 @@ mod clock;
 pub mod credentials;
 mod entropy;
 mod error;
+#[doc(hidden)]
+pub mod heartbeats;
 mod inbox;
 mod inspect;
 mod joint;

@@ -15,6 +15,7 @@ use crate::session;
 use crate::stats::Counters;
 use crate::timeouts::Timeouts;
 use crate::wire::{Manner, Purpose, Wire, within};
+use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{Clock, Obstacle, StoreError, StoreResult, SystemClock};
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Executor, FromRow};
@@ -40,6 +41,7 @@ struct Probed {
 pub(crate) struct Dialer {
     pub(crate) address: Address,
     pub(crate) timeouts: Timeouts,
+    pub(crate) heartbeats: Heartbeats,
     /// Measures the time for which connections are idle.
     pub(crate) clock: Arc<dyn Clock>,
     manner: Arc<Manner>,
@@ -63,6 +65,7 @@ impl Dialer {
             clock: options.clock.clone().unwrap_or_else(|| Arc::new(SystemClock::default())),
             address,
             timeouts,
+            heartbeats: Heartbeats::default(),
             host: AtomicUsize::default(),
             started: AtomicI64::default(),
             generation: AtomicU64::default(),
@@ -148,7 +151,7 @@ impl Dialer {
             let pooler = self.has_pooler();
             let options = session::at_connect(login.clone(), &self.timeouts, pooler);
             Counters::add(&self.manner.counters.connects, 1);
-            match within(self.timeouts.connect, options.connect()).await.map_err(sorted) {
+            match within(self.heartbeats.login_time(self.timeouts.connect), options.connect()).await.map_err(sorted) {
                 Ok(mut connection) => {
                     let rows = within(self.manner.trip, connection.fetch_all(sqlx::raw_sql(PROBE))).await;
                     let rows = rows.map_err(|error| match &error {

@@ -4,7 +4,8 @@
 //! cannot end a node's life. A server that crashes may forget a heartbeat. The lease then ends earlier in the store
 //! than the node counts, until the next heartbeat renews it or finds it lapsed. Epochs fence commits meanwhile.
 //!
-//! The first heartbeat opens the connection, so the runtime that sends heartbeats also drives it.
+//! The first heartbeat opens the connection, so the runtime that sends heartbeats also drives it. While its login
+//! fails or is slow, heartbeats borrow the connection over which the node has registered.
 //!
 //! A heartbeat updates the row in `leases` and a burial deletes it. The later one waits for the earlier one and
 //! then checks the row again. So a buried node is never renewed, and a renewed one is not buried.
@@ -18,7 +19,11 @@ use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
 use std::time::Duration;
+
+/// A heartbeat waits for its login for this part of the lease. The login goes on after that.
+const LOGIN_PART: u32 = 12;
 
 /// The server's clock in milliseconds, unless a time is given.
 macro_rules! now_ms {
@@ -73,25 +78,38 @@ const BURY: &str = concat!(
         OR NOT EXISTS (SELECT FROM @leases AS l WHERE l.node = (SELECT node FROM t) FOR KEY SHARE)"
 );
 
-/// Runs a renewing statement within a third of the lease. Returns the store's time and the rows if it renewed.
+/// Runs a renewing statement within the lease. Returns the store's time and the rows if it renewed.
 pub(crate) async fn send(
     store: &PostgresBackend,
     statement: &'static str,
     node: NodeId,
     ttl_ms: u64,
 ) -> StoreResult<Option<(TimestampMs, Vec<Row>)>> {
-    let limit_ms = ttl_ms.div_ceil(3);
-    let answer = tokio::time::timeout(Duration::from_millis(limit_ms), renew(store, statement, node, ttl_ms)).await;
-    answer.unwrap_or_else(|_| Err(StoreError::busy(format!("no answer to a heartbeat within {limit_ms} ms"))))
+    let pools = &store.pools;
+    let lease = Duration::from_millis(ttl_ms);
+    let first = async {
+        let pool = match tokio::time::timeout(lease / LOGIN_PART, pools.heartbeats.connect_in_task()).await {
+            Ok(Ok(())) => &pools.heartbeats,
+            _ => &pools.ownership,
+        };
+        renew(store, pool, statement, node, ttl_ms).await
+    };
+    let further = || {
+        let spare = Pool::new("heartbeats", 1, Arc::clone(&pools.dialer));
+        Box::pin(async move { renew(store, &spare, statement, node, ttl_ms).await })
+    };
+    let answer = pools.dialer.heartbeats.send(lease, Box::pin(first), further).await;
+    answer.unwrap_or_else(|| Err(StoreError::busy(format!("no answer to a heartbeat within {ttl_ms} ms"))))
 }
 
 async fn renew(
     store: &PostgresBackend,
+    pool: &Pool,
     statement: &'static str,
     node: NodeId,
     ttl_ms: u64,
 ) -> StoreResult<Option<(TimestampMs, Vec<Row>)>> {
-    let (ttl, pool) = (number("lease time", ttl_ms)?, &store.pools.heartbeats);
+    let ttl = number("lease time", ttl_ms)?;
     let binds = || {
         let mut binds = Binds::default();
         binds.maybe_int(store.given_time());
@@ -100,7 +118,6 @@ async fn renew(
         binds.maybe_int(store.given_time());
         binds
     };
-    pool.connect_in_task().await?;
     let rows = store.write_again(pool, statement, binds).await?;
     let Some(row) = rows.first() else { return Ok(None) };
     let column = Column::of(row, "leases", &node);

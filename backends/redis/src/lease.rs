@@ -1,7 +1,7 @@
 //! Renews and ends a node's lease, and starts the checks that follow a heartbeat.
 //!
 //! The runtime that opens a connection also drives it. Heartbeats may have a runtime of their own, so they open
-//! and use only their own connection. All other work runs as a task of the node's runtime.
+//! only their own connections. All other work runs as a task of the node's runtime.
 //!
 //! The checks look for replaced servers and for free memory. In a Cluster they reach every primary, so the
 //! heartbeat does not wait for them: the next one acts on their result.
@@ -30,9 +30,9 @@ pub(crate) fn burial(store: &RedisBackend, node: NodeId, proven_gone: bool) -> C
 
 /// Completes and sends the call of a heartbeat function. Returns its answer if the lease was renewed.
 pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Value>> {
-    let limit = Duration::from_millis(ttl_ms.div_ceil(3));
+    let lease = Duration::from_millis(ttl_ms.min(TTL_MS_MAX));
     call.arg(node.to_string()).arg(store.given_time()).arg(ttl_ms.min(TTL_MS_MAX));
-    let answer = within(store, limit, call, None).await;
+    let answer = within(store, lease, call, None).await;
     let checks = start_checks(store);
     let answer = answer?;
     if answer == Value::Nil {
@@ -40,11 +40,11 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
     }
     if let Some(checks) = checks.filter(|_| !store.is_cluster()) {
         // Silent Sentinels must not cost the lease.
-        _ = timeout(limit / 2, checks).await;
+        _ = timeout(lease / 6, checks).await;
     }
     if store.wire.runs().have_changed() {
         tracing::warn!(%node, "the store may have less than it had; the node begins anew");
-        within(store, limit, burial(store, node, true), store.wait()).await?;
+        within(store, lease, burial(store, node, true), store.wait()).await?;
         return Ok(None);
     }
     Ok(Some(answer))
@@ -52,21 +52,29 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
 
 /// Sends a command on the heartbeats' connection, and replaces that connection if it stays silent.
 ///
-/// The call goes on after the limit, so that a slow login still ends and a failure still starts a survey.
-async fn within(store: &RedisBackend, limit: Duration, command: Cmd, wait: Option<Wait>) -> StoreResult<Value> {
-    let (wire, call) = (Arc::clone(&store.wire), Call::new(SYSTEM_TAG, vec![command]));
+/// The first try runs in a task, so that a slow login still ends and a failure still starts a survey.
+async fn within(store: &RedisBackend, lease: Duration, command: Cmd, wait: Option<Wait>) -> StoreResult<Value> {
+    let call = Call::new(SYSTEM_TAG, vec![command.clone()]);
     let slot = call.slot;
-    let how = How { lane: Lane::Heartbeats, repeatable: true, wait };
-    match timeout(limit, tokio::spawn(async move { wire.call(&how, call).await })).await {
-        Ok(Ok(answer)) => Ok(answer.write()?.pop().unwrap_or(Value::Nil)),
-        Ok(Err(error)) => Err(StoreError::unknown(error.to_string())),
-        Err(_) => {
-            if let Some(primary) = store.wire.topology().of(slot) {
-                primary.abandon_heartbeats();
-            }
-            Err(StoreError::unknown(format!("no answer to a heartbeat within {} ms", limit.as_millis())))
+    let must_be_durable = wait.is_some();
+    let first = async {
+        let wire = Arc::clone(&store.wire);
+        let how = How { lane: Lane::Heartbeats, repeatable: true, wait };
+        let answer = tokio::spawn(async move { wire.call(&how, call).await }).await;
+        answer.map_err(|error| StoreError::unknown(error.to_string()))?.write()
+    };
+    let abandon = || store.wire.topology().of(slot).into_iter().for_each(|primary| primary.abandon_heartbeats());
+    let further = || async {
+        if must_be_durable {
+            return Err(StoreError::busy("only the first try waits for the disk or for replicas"));
         }
-    }
+        Box::pin(store.wire.call_apart(slot, &command)).await.inspect(|_| abandon())
+    };
+    let Some(answer) = store.wire.heartbeats().send(lease, Box::pin(first), further).await else {
+        abandon();
+        return Err(StoreError::unknown(format!("no answer to a heartbeat within {} ms", lease.as_millis())));
+    };
+    Ok(answer?.pop().unwrap_or(Value::Nil))
 }
 
 /// Starts the checks, unless none is needed or the last ones still run.

@@ -141,6 +141,7 @@ impl RedisBackend {
             timeouts: WireTimeouts { reads, writes },
             counters: Arc::<Counters>::default(),
             runs: Arc::<Runs>::default(),
+            heartbeats: Arc::default(),
         };
         let wire = Arc::new(Wire::new(surveyor));
         wire.discover().await.map_err(|cut| server::of_cut(&cut))?;

@@ -8,6 +8,7 @@ use leasehold_backend_suite::membership::assert_one_trip_per_heartbeat;
 use leasehold_backend_suite::{START, TTL_MS};
 use leasehold_core::partition::Partition;
 use leasehold_postgres::PostgresBackend;
+use leasehold_services::{Postgres, PostgresConfig};
 use sqlx::Executor;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,13 +73,37 @@ async fn only_the_heartbeat_commits_without_the_disk() {
 }
 
 #[tokio::test]
-async fn a_try_ends_after_a_third_of_the_lease() {
+async fn a_heartbeat_without_a_login_borrows_a_connection() {
+    let server = Postgres::start(&PostgresConfig::default()).unwrap();
+    server.sql("CREATE ROLE crowded LOGIN; ALTER DATABASE postgres OWNER TO crowded").unwrap();
+    let url = server.url_of("postgres").replace("//postgres", "//crowded");
+    let engine = patient(&Place { url, schema: "leasehold".to_owned() }, 1).await;
+    server.sql("ALTER ROLE crowded CONNECTION LIMIT 0").unwrap();
+    assert!(engine.store.heartbeat_node(engine.node, TTL_MS).await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn a_silent_heartbeat_gets_a_second_try_and_its_late_answer_counts() {
+    let place = Place::fresh();
+    let engine = patient(&place, 1).await;
+    let mut raw = place.raw().await;
+    raw.execute("BEGIN; SELECT FROM leases FOR UPDATE").await.unwrap();
+    let release = async {
+        stuck(&place, 2).await;
+        raw.execute("ROLLBACK").await.unwrap();
+    };
+    let beat = async { engine.store.heartbeat_node(engine.node, 6000).await.unwrap() };
+    assert!(tokio::join!(beat, release).0.is_some());
+}
+
+#[tokio::test]
+async fn a_heartbeat_ends_with_the_lease() {
     let place = Place::fresh();
     let engine = patient(&place, 1).await;
     let mut raw = place.raw().await;
     raw.execute("BEGIN; SELECT FROM leases FOR UPDATE").await.unwrap();
     let error = engine.store.heartbeat_node(engine.node, 300).await.unwrap_err();
-    assert!(matches!(&error, StoreError::Busy { message } if message.contains("within 100 ms")), "{error:?}");
+    assert!(matches!(&error, StoreError::Busy { message } if message.contains("within 300 ms")), "{error:?}");
     raw.execute("ROLLBACK").await.unwrap();
     assert!(engine.store.heartbeat_node(engine.node, TTL_MS).await.unwrap().is_some());
 }

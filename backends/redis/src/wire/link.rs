@@ -7,6 +7,7 @@ use super::runs::{Run, Runs};
 use crate::address::Endpoint;
 use crate::stats::Counters;
 use crate::values::field;
+use leasehold_backend::heartbeats::Heartbeats;
 use redis::{Pipeline, Value};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -38,6 +39,7 @@ pub(crate) struct Link {
     timeouts: Timeouts,
     counters: Arc<Counters>,
     runs: Arc<Runs>,
+    heartbeats: Arc<Heartbeats>,
     state: Mutex<State>,
     closed: AtomicBool,
 }
@@ -59,8 +61,18 @@ impl Link {
         timeouts: Timeouts,
         counters: Arc<Counters>,
         runs: Arc<Runs>,
+        heartbeats: Arc<Heartbeats>,
     ) -> Self {
-        Self { endpoint, role, timeouts, counters, runs, state: Mutex::default(), closed: AtomicBool::default() }
+        Self {
+            endpoint,
+            role,
+            timeouts,
+            counters,
+            runs,
+            heartbeats,
+            state: Mutex::default(),
+            closed: AtomicBool::default(),
+        }
     }
 
     /// Sends commands in one piece and returns an answer for each, errors of
@@ -85,6 +97,13 @@ impl Link {
                 Err(Cut::Lost(error.to_string()))
             }
         }
+    }
+
+    /// Returns true if a call needs no login.
+    pub(crate) fn is_open(&self) -> bool {
+        self.state
+            .try_lock()
+            .is_ok_and(|state| state.connection.is_some() && state.generation == self.runs.generation())
     }
 
     async fn connection(&self) -> Result<(Connection, u64), Cut> {
@@ -113,7 +132,8 @@ impl Link {
     async fn connect(&self) -> Result<Connection, Cut> {
         let address = self.endpoint.address();
         let failed = |error| Cut::of_connect(&address, &error);
-        let mut connection = dial(&self.endpoint, self.timeouts.connect, self.timeouts.response).await?;
+        let login_time = self.heartbeats.login_time(self.timeouts.connect);
+        let mut connection = dial(&self.endpoint, login_time, self.timeouts.response).await?;
         Counters::add(&self.counters.connections, 1);
         let mut info =
             async |section| redis::cmd("INFO").arg(section).query_async::<String>(&mut connection.commands).await;

@@ -26,6 +26,7 @@ use crate::errors;
 use crate::library;
 use crate::stats::Counters;
 use futures::future::join_all;
+use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{StoreError, StoreResult};
 use redis::{Cmd, Value};
 use sentinels::Sentinels;
@@ -212,6 +213,20 @@ impl Wire {
                 Ok(None)
             }
         }
+    }
+
+    pub(crate) fn heartbeats(&self) -> &Heartbeats {
+        &self.surveyor.heartbeats
+    }
+
+    /// Sends a command once, over a connection that is made for it.
+    pub(crate) async fn call_apart(&self, slot: u16, command: &Cmd) -> StoreResult<Vec<Value>> {
+        let Surveyor { role, timeouts, .. } = self.surveyor;
+        let endpoint = self.topology().of(slot).map(|primary| primary.endpoint.clone());
+        let endpoint = endpoint.ok_or_else(|| StoreError::busy("no server has the slot"))?;
+        let link = self.surveyor.link(endpoint, role, timeouts.writes);
+        let values = link.send(redis::pipe().add_command(command.clone())).await;
+        Answer::Values(values.map_err(|cut| StoreError::unknown(cut.text()))?).write()
     }
 
     /// Sends one call.

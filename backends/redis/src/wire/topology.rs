@@ -5,6 +5,7 @@ use super::link::{Link, Role, Timeouts};
 use super::runs::Runs;
 use crate::address::{Address, Endpoint};
 use crate::stats::Counters;
+use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{ReadGate, SystemClock, urgency};
 use leasehold_core::partition::crc16;
 use redis::{Cmd, Pipeline, Value};
@@ -92,6 +93,11 @@ impl Primary {
     /// Sends a pipeline in one piece on one connection.
     pub(crate) async fn send_pipeline(&self, lane: Lane, pipeline: &Pipeline) -> Result<Vec<Value>, Cut> {
         let answers = self.link(lane).send(pipeline).await;
+        let lacks_login = matches!(answers, Err(Cut::Unreached(_) | Cut::Crowded(_) | Cut::Denied(_)));
+        if lane == Lane::Heartbeats && lacks_login && self.ownership.is_open() {
+            // The node has registered over that connection. If it fails too, the login's failure names the cause.
+            return Box::pin(self.ownership.send(pipeline)).await.or(answers);
+        }
         if lane == Lane::Reads && matches!(answers, Err(Cut::Lost(_))) {
             // What cut one has likely cut the others, and a read that is sent
             // once more must not meet the next dead connection.
@@ -169,6 +175,7 @@ pub(crate) struct Surveyor {
     pub(crate) timeouts: WireTimeouts,
     pub(crate) counters: Arc<Counters>,
     pub(crate) runs: Arc<Runs>,
+    pub(crate) heartbeats: Arc<Heartbeats>,
 }
 
 impl Surveyor {
@@ -178,7 +185,14 @@ impl Surveyor {
     }
 
     pub(super) fn link(&self, endpoint: Endpoint, role: Role, timeouts: Timeouts) -> Link {
-        Link::new(endpoint, role, timeouts, Arc::clone(&self.counters), Arc::clone(&self.runs))
+        Link::new(
+            endpoint,
+            role,
+            timeouts,
+            Arc::clone(&self.counters),
+            Arc::clone(&self.runs),
+            Arc::clone(&self.heartbeats),
+        )
     }
 
     /// Returns the server at an endpoint, with its connections if it is known.

@@ -256,14 +256,30 @@ async fn heartbeats_pass_a_frozen_primary_and_later_notice_its_restart() {
 }
 
 #[tokio::test]
-async fn a_heartbeat_ends_after_a_third_of_the_lease_and_replaces_its_connection() {
+async fn a_heartbeat_without_a_login_borrows_a_connection() {
+    let server = start(Flavour::Valkey);
+    let engine = engine(&server.url()).await;
+    send(&server, "CONFIG SET maxclients 1");
+    assert!(!begins_anew(&engine).await);
+}
+
+#[tokio::test]
+async fn a_heartbeat_counts_an_answer_after_a_third_of_the_lease() {
+    let server = start(Flavour::Valkey);
+    let engine = engine(&server.url()).await;
+    send(&server, "CLIENT PAUSE 2200");
+    assert!(engine.store.heartbeat_node(engine.node, 6000).await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn a_heartbeat_ends_with_the_lease_and_replaces_its_connection() {
     let server = start(Flavour::Valkey);
     let engine = engine(&server.url()).await;
     assert!(!begins_anew(&engine).await);
-    let connections = engine.store.stats().connections;
     server.pause().unwrap();
     let error = engine.store.heartbeat_node(engine.node, 300).await.unwrap_err();
-    assert!(error.to_string().contains("within 100 ms"), "{error}");
+    assert!(error.to_string().contains("within 300 ms"), "{error}");
+    let connections = engine.store.stats().connections;
     server.resume().unwrap();
     assert!(!begins_anew(&engine).await);
     assert_eq!(engine.store.stats().connections, connections + 1);
