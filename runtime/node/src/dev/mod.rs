@@ -65,7 +65,7 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     let url = config.http.url(address);
     let (builder, store) = store(args)?;
     if args.test {
-        return test::serve(args, builder, (listener, edge), &url, stop).await.map(|()| ExitCode::SUCCESS);
+        return Box::pin(test::serve(args, builder, (listener, edge), &url, stop)).await.map(|()| ExitCode::SUCCESS);
     }
     let node = builder.open().await.map_err(|error| words(&error))?;
     output::note(&format!("leasehold: listening on {url}, with the store in {store}"));
