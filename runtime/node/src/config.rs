@@ -7,6 +7,7 @@
 mod access;
 mod address;
 mod cluster;
+mod timeouts;
 mod variables;
 
 pub use access::{Access, Dashboard};
@@ -21,6 +22,7 @@ use std::net::SocketAddr;
 use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
+use timeouts::TimeoutMs;
 use toml::Table;
 
 /// The file that is read when none is named and it is there.
@@ -95,6 +97,11 @@ pub struct Postgres {
     pub schema: String,
     pub pooler: bool,
     pub readers: NonZeroU32,
+    pub connect_timeout_ms: TimeoutMs,
+    pub acquire_timeout_ms: TimeoutMs,
+    pub lock_timeout_ms: TimeoutMs,
+    pub statement_timeout_ms: TimeoutMs,
+    pub answer_timeout_ms: TimeoutMs,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -105,6 +112,9 @@ pub struct Redis {
     pub durability: Durability,
     pub replicas: NonZeroU32,
     pub readers: NonZeroU32,
+    pub connect_timeout_ms: TimeoutMs,
+    pub response_timeout_ms: TimeoutMs,
+    pub durability_timeout_ms: TimeoutMs,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -244,7 +254,17 @@ impl Default for Store {
 
 impl Default for Postgres {
     fn default() -> Self {
-        Self { url: Token::default(), schema: "leasehold".to_owned(), pooler: false, readers: of(4) }
+        Self {
+            url: Token::default(),
+            schema: "leasehold".to_owned(),
+            pooler: false,
+            readers: of(4),
+            connect_timeout_ms: TimeoutMs(3000),
+            acquire_timeout_ms: TimeoutMs(5000),
+            lock_timeout_ms: TimeoutMs(2000),
+            statement_timeout_ms: TimeoutMs(5000),
+            answer_timeout_ms: TimeoutMs(2000),
+        }
     }
 }
 
@@ -256,6 +276,9 @@ impl Default for Redis {
             durability: Durability::Acknowledged,
             replicas: of(1),
             readers: of(2),
+            connect_timeout_ms: TimeoutMs(2000),
+            response_timeout_ms: TimeoutMs(3000),
+            durability_timeout_ms: TimeoutMs(2000),
         }
     }
 }

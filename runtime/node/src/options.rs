@@ -81,6 +81,13 @@ pub fn postgres_options(config: &Config) -> Result<PostgresOptions, NoAddress> {
         schema: store.schema.clone(),
         pooler: store.pooler,
         readers: store.readers.get(),
+        timeouts: leasehold_postgres::Timeouts {
+            connect: store.connect_timeout_ms.into(),
+            acquire: store.acquire_timeout_ms.into(),
+            lock: store.lock_timeout_ms.into(),
+            statement: store.statement_timeout_ms.into(),
+            answer: store.answer_timeout_ms.into(),
+        },
         ..PostgresOptions::new(url)
     })
 }
@@ -98,6 +105,9 @@ pub fn redis_options(config: &Config) -> Result<RedisOptions, NoAddress> {
             Durability::Replicated => leasehold::Durability::Replicated(store.replicas.get()),
         },
         readers: size(store.readers),
+        connect_timeout: store.connect_timeout_ms.into(),
+        response_timeout: store.response_timeout_ms.into(),
+        durability_timeout: store.durability_timeout_ms.into(),
         ..RedisOptions::new(first)
     };
     options.urls.extend(urls);
@@ -188,6 +198,20 @@ mod tests {
         let postgres = PostgresOptions::new("postgres://x/y");
         assert_eq!(format!("{:?}", postgres_options(&config).unwrap()), format!("{postgres:?}"));
         assert_eq!(format!("{:?}", redis_options(&config).unwrap()), format!("{:?}", RedisOptions::new("redis://x")));
+    }
+
+    #[test]
+    fn each_timeout_reaches_its_store() {
+        let text = "[store.postgres]\nurl = 'postgres://x/y'\nconnect_timeout_ms = 101\nacquire_timeout_ms = 102\n\
+            lock_timeout_ms = 103\nstatement_timeout_ms = 104\nanswer_timeout_ms = 105\n[store.redis]\n\
+            url = 'redis://x'\nconnect_timeout_ms = 106\nresponse_timeout_ms = 107\ndurability_timeout_ms = 108";
+        let config: Config = toml::from_str(text).unwrap();
+        let postgres = postgres_options(&config).unwrap().timeouts;
+        let times = [postgres.connect, postgres.acquire, postgres.lock, postgres.statement, postgres.answer];
+        assert_eq!(times.map(|time| time.as_millis()), [101, 102, 103, 104, 105]);
+        let redis = redis_options(&config).unwrap();
+        let times = [redis.connect_timeout, redis.response_timeout, redis.durability_timeout];
+        assert_eq!(times.map(|time| time.as_millis()), [106, 107, 108]);
     }
 
     #[test]

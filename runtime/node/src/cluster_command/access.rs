@@ -18,7 +18,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const STORE_PATIENCE: Duration = Duration::from_secs(8);
+/// Bounds a row of calls to a store on a server. Each has its own timeout, so only a far store needs this long.
+pub const FAR_STORE_MAX: Duration = Duration::from_mins(2);
+
+const CLOSE_PATIENCE: Duration = Duration::from_secs(8);
 
 /// Exceeds the time that a link has to connect, whose error names the cause.
 const NODE_PATIENCE: Duration = Duration::from_millis(2500);
@@ -34,8 +37,8 @@ pub struct Access {
 
 /// Bounds calls to the store.
 pub async fn in_time<T, E: Into<CommandError>>(calls: impl Future<Output = Result<T, E>>) -> Result<T, CommandError> {
-    let late = |_| StoreError::busy(format!("the store has not answered within {} s", STORE_PATIENCE.as_secs()));
-    timeout(STORE_PATIENCE, calls).await.map_err(late)?.map_err(Into::into)
+    let late = |_| StoreError::busy(format!("the store has not answered within {} s", FAR_STORE_MAX.as_secs()));
+    timeout(FAR_STORE_MAX, calls).await.map_err(late)?.map_err(Into::into)
 }
 
 fn unusable(obstacle: Option<Obstacle>) -> CommandError {
@@ -124,7 +127,7 @@ impl Access {
     }
 
     pub async fn close(self) {
-        drop(timeout(STORE_PATIENCE, self.backend.close()).await);
+        drop(timeout(CLOSE_PATIENCE, self.backend.close()).await);
     }
 }
 

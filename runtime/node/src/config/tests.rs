@@ -296,3 +296,15 @@ fn the_token_is_never_shown() {
     let refused = from_file("[http]\ntoken = [\"hunter2\"]\n").unwrap_err();
     assert!(!refused.to_string().contains("hunter2"), "{refused}");
 }
+
+#[test]
+fn a_timeout_of_a_store_must_be_plausible_milliseconds() {
+    for value in ["0", "30", "-1", "3600001", "1.5", "'5s'"] {
+        let error = from_file(&format!("[store.postgres]\nlock_timeout_ms = {value}")).unwrap_err().to_string();
+        assert!(error.starts_with("cluster.toml:2: ") && error.contains("from 100 to 3600000"), "{error}");
+    }
+    let name = "LEASEHOLD_STORE__REDIS__RESPONSE_TIMEOUT_MS";
+    assert!(from_variables(&[(name, "30")]).unwrap_err().to_string().starts_with(name));
+    assert_eq!(from_variables(&[(name, "100")]).unwrap().store.redis.response_timeout_ms, TimeoutMs(100));
+    assert_eq!(from_variables(&[("LEASEHOLD_CONNECT_TIMEOUT_MS", "5")]), Ok(Config::default()));
+}

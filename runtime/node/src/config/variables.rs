@@ -109,7 +109,10 @@ fn key_of<'a>(name: &str, settings: &'a Settings) -> Result<Option<&'a str>, Str
         return Ok(None);
     }
     // Names such as LEASEHOLD_TLS_CERT may belong to a proxy beside a single node.
-    let may_be_foreign = |key: &str| ["cluster.", "http.tls_", "access."].iter().any(|start| key.starts_with(start));
+    let may_be_foreign = |key: &str| {
+        let is_store_timeout = key.starts_with("store.") && key.ends_with("_timeout_ms");
+        is_store_timeout || ["cluster.", "http.tls_", "access."].iter().any(|start| key.starts_with(start))
+    };
     let keys = || keys().filter(|key| name.contains(SEPARATOR) || !may_be_foreign(key));
     let synonym = SYNONYMS.iter().find(|(synonym, _)| *synonym == flat).map(|(_, key)| *key);
     match synonym.or_else(|| keys().find(|key| is_shortened(&flat, key))).or_else(|| mistyped(name, keys())) {

@@ -8,6 +8,7 @@ mod redis;
 mod sqlite;
 mod switch;
 
+use crate::cluster_command::access::FAR_STORE_MAX;
 use crate::config::{Config, DEFAULT_FILE, StoreKind};
 use crate::options::{NoAddress, edge, partitions, postgres_options, redis_options};
 use leasehold_backend::{ClockReading, Obstacle, StoreError};
@@ -41,7 +42,11 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
                 Ok(_) => Finding::ok("config", from),
                 Err(error) => Finding::failure("config", error, "mend it; the server refuses to start"),
             });
-            let limit = if args.keys { GIVE_UP_COUNTING_AFTER } else { GIVE_UP_AFTER };
+            let limit = match config.store.kind {
+                _ if args.keys => GIVE_UP_COUNTING_AFTER,
+                StoreKind::Postgres | StoreKind::Redis => FAR_STORE_MAX,
+                StoreKind::Sqlite | StoreKind::Memory => GIVE_UP_AFTER,
+            };
             let of_store = within(limit, Box::pin(store(&config, args.keys))).await;
             let store_answers = of_store.iter().all(|found| found.check != "store" || found.verdict == Verdict::Ok);
             findings.extend(of_store);
