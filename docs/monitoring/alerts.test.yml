@@ -212,3 +212,21 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 3m, exp_samples: []}
       - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="LeaseholdPostsLate"}', value: 1}]}
+
+  - name: the store is slow, first briefly
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_store_seconds{job="j", instance="a", call="commit"}', values: '2.2+0x2 0.01+0x5 2.2+0x10'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="store_slow", level="warning"}', values: '_x9 1+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: []}
+      - {expr: *firing, eval_time: 8m, exp_samples: []}
+      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="LeaseholdStoreSlow"}', value: 1}]}
+
+  - name: work waits beside free slots
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_findings{job="j", instance="a", code="work_stalled", level="failure"}', values: '40+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdWorkStalled"}', value: 1}]}

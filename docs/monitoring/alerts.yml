@@ -50,6 +50,22 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} cannot write: {{ $labels.result }}'
           description: '/healthz names the cause, and `leasehold doctor` the remedy.'
+      - alert: LeaseholdStoreSlow
+        expr: 'max by (job, instance) (leasehold_store_seconds) >= 0.5'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Calls of node {{ $labels.instance }} to the store take {{ $value | humanizeDuration }}'
+          description: 'Check the disk, locks and load of the store, and the network to it. A restart of the node does not help.'
+      - alert: LeaseholdWorkStalled
+        expr: 'max by (job) (leasehold_findings{code="work_stalled"}) > 0'
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} executions wait beside workers that poll and get nothing'
+          description: '`leasehold findings` names the lane, and a slow or failing store. More workers do not help.'
       - alert: LeaseholdTakeoversRepeat
         expr: '(changes(leasehold_partition_takeovers_total[30m]) > 3 unless on (job, instance) leasehold_held_callers) or changes(leasehold_takeovers_total{reason!="given"}[30m]) > 3 or changes(leasehold_start_time_seconds[30m]) > 3'
         for: 0m
@@ -123,7 +139,7 @@ groups:
           summary: 'Work from node {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for another partition'
           description: '`leasehold doctor` shows a full store, and partitions without an owner.'
       - alert: LeaseholdNeedsAttention
-        expr: 'max by (job, code) (leasehold_findings{level!="notice", code!~"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|mailbox_.*"}) > 0'
+        expr: 'max by (job, code) (leasehold_findings{level!="notice", code!~"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|store_slow|work_stalled|mailbox_.*"}) > 0'
         for: 5m
         labels:
           severity: warning

@@ -1,6 +1,7 @@
 //! Carries commands and questions to the owner of their partition, and holds callers while it has none.
 
 use super::Cluster;
+use super::patience::Patience;
 use super::peer::{Peer, unanswered};
 use super::protocol::COMMANDS_ROUTE;
 use crate::env::Env;
@@ -22,8 +23,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::futures::Notified;
 
-/// The longest wait of a caller for an owner.
-const HOLD_MAX: Duration = Duration::from_secs(2);
+/// The longest wait of a caller for an owner. It covers the last commits of a giver, and the takeover.
+const HOLD: Patience = Patience { least: Duration::from_secs(2), calls: 12 };
 /// The most callers that wait at once.
 const HELD_MAX: usize = 10_000;
 /// A held caller tries again after this long without a change.
@@ -50,7 +51,7 @@ impl<'a> Holding<'a> {
     pub async fn wait(&mut self, changed: Notified<'_>, partition: Partition) -> bool {
         let now = self.env.clock.monotonic();
         let is_crowded = self.until.is_none() && self.cluster.held.fetch_add(1, Ordering::Relaxed) >= HELD_MAX;
-        if now >= *self.until.get_or_insert(now + HOLD_MAX) || is_crowded {
+        if now >= *self.until.get_or_insert_with(|| now + HOLD.now(self.env)) || is_crowded {
             return false;
         }
         tokio::select! {
@@ -268,7 +269,7 @@ impl Router {
                     answer => return answer,
                 }
             }
-            if env.clock.monotonic() > began + HOLD_MAX {
+            if env.clock.monotonic() > began + HOLD.now(env) {
                 // A standing request was served until now.
                 holding = Holding::new(cluster, env);
             } else if let Some(until) = &mut holding.until {

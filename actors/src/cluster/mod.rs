@@ -35,6 +35,7 @@ mod meters;
 mod metrics;
 mod moves;
 mod news;
+mod patience;
 mod peer;
 #[doc(hidden)]
 pub mod placement;

@@ -13,6 +13,7 @@
 use super::directory::Moving;
 use super::lock;
 use super::member::Member;
+use super::patience::{Patience, move_size};
 use super::peer::Peer;
 use super::placement::{Gift, Seat};
 use super::protocol::{Go, Held, Offer};
@@ -20,7 +21,7 @@ use super::protocol::{Go, Held, Offer};
 use crate::env::observer::{MoveStep, Sighting};
 use crate::supervision::Role;
 use crate::write::messages::PartitionMsg;
-use futures::future::join_all;
+use futures::future::{FutureExt, join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BugKind;
@@ -32,12 +33,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// The time that each side waits for the other's next step.
-const STEP_MAX: Duration = Duration::from_secs(1);
-/// The time for which a released partition waits for the others of its move. A slower one gets a consent of its own.
-const GATHER_MAX: Duration = Duration::from_millis(100);
-/// The most partitions that a node awaits or loads at once.
-const ARRIVING_MAX: usize = 16;
+/// The wait for the answer to an offer, which needs no store.
+const OFFER_MAX: Duration = Duration::from_secs(1);
+/// The wait of each side for the other's next step. A takeover makes up to four calls, and waits for commits.
+const STEP: Patience = Patience { least: Duration::from_secs(1), calls: 8 };
+/// The wait of a released partition for the others of its move. A slower one gets a consent of its own.
+const GATHER: Patience = Patience { least: Duration::from_millis(100), calls: 3 };
+/// The time for which the answer to a consent waits for the load. That paces the moves on a fast store.
+const LOAD_MAX: Duration = Duration::from_millis(250);
+/// The most moves whose partitions a node awaits or loads at once.
+const ARRIVING_MOVES: usize = 2;
 /// The rest of a receiver after a move that came to nothing. It doubles with each further one.
 const REST_MIN: Duration = Duration::from_millis(50);
 const REST_MAX: Duration = Duration::from_secs(10);
@@ -126,7 +131,7 @@ async fn give(member: &Member, peer: &Peer, gift: Gift, moved: &mut usize) -> En
         member.env().sight(|| Sighting::Planned(offer.partitions.clone(), !offer.is_needed));
         member.env().sight_move(MoveStep::Offering, [member.life.node, peer.node], offer.partitions.iter().copied());
     }
-    let mut accepted = member.within(STEP_MAX, peer.ask(&offer)).await.ok_or(late("offer"))??;
+    let mut accepted = member.within(OFFER_MAX, peer.ask(&offer)).await.ok_or(late("offer", OFFER_MAX))??;
     accepted.retain(|at| offer.partitions.contains(at));
     let began = member.now();
     #[cfg(any(test, feature = "chaos"))]
@@ -140,7 +145,7 @@ async fn give(member: &Member, peer: &Peer, gift: Gift, moved: &mut usize) -> En
                 released.extend(next);
             }
         };
-        member.within(GATHER_MAX, gather).await;
+        member.within(GATHER.now(member.env()), gather).await;
         // After a failure the others still end their commits, which a new epoch would shut out.
         if given.is_ok() && !released.is_empty() {
             let go = Go { given: released.iter().map(|(held, _)| *held).collect() };
@@ -158,7 +163,8 @@ async fn consent(member: &Member, peer: &Peer, go: Go, began: Duration) -> Engin
         let partitions = go.given.iter().map(|held| held.partition);
         member.env().sight_move(MoveStep::Released, [member.life.node, peer.node], partitions);
     }
-    let taken = member.within(STEP_MAX, peer.ask(&go)).await.ok_or(late("go"))??;
+    let most = STEP.now(member.env());
+    let taken = member.within(most, peer.ask(&go)).await.ok_or(late("go", most))??;
     member.cluster.learn(taken.iter().map(|held| held.by(peer.node)));
     let pause = member.now().saturating_sub(began);
     member.cluster.meters().paused(pause, taken.len());
@@ -166,8 +172,8 @@ async fn consent(member: &Member, peer: &Peer, go: Go, began: Duration) -> Engin
     Ok(taken.len())
 }
 
-const fn late(op: &'static str) -> EngineError {
-    EngineError::Timeout { op, elapsed_ms: STEP_MAX.as_millis() as u64 }
+const fn late(op: &'static str, waited: Duration) -> EngineError {
+    EngineError::Timeout { op, elapsed_ms: waited.as_millis() as u64 }
 }
 
 /// Stops a partition's actor once all its changes are durable. Returns `None` if the actor ended otherwise.
@@ -180,6 +186,8 @@ async fn release(member: &Member, partition: Partition) -> Option<(Held, Marked<
 /// Returns the offered partitions that this node will take.
 pub(super) fn consider(member: &Member, offer: Offer) -> Vec<Partition> {
     let (node, now, config) = (member.life.node, member.now(), &member.env().options.partitions);
+    let arriving_max = ARRIVING_MOVES * move_size(member.env());
+    let awaited = Moving::Awaited(now + STEP.now(member.env()));
     let mut directory = member.cluster.directory();
     let table = directory.table(config);
     if member.cluster.is_leaving() || !matches!(table.seat(node), Some(Seat::Sharing(_))) {
@@ -196,26 +204,37 @@ pub(super) fn consider(member: &Member, offer: Offer) -> Vec<Partition> {
         let arriving = || directory.moving.iter().filter(|(_, stage)| **stage != Moving::Out).map(|(at, _)| at);
         let promised = arriving().filter(|at| at.family == partition.family && !is_own(at)).count() as i64;
         let has_room = offer.is_needed || table.room(node, partition.family) > promised;
-        if has_room && arriving().count() < ARRIVING_MAX && !directory.is_moving(partition) {
-            directory.moving.insert(partition, Moving::Awaited(now + STEP_MAX));
+        if has_room && arriving().count() < arriving_max && !directory.is_moving(partition) {
+            directory.moving.insert(partition, awaited);
             accepted.push(partition);
         }
     }
     accepted
 }
 
-/// Takes partitions with their owner's consent, and returns them once they are loaded.
+/// Takes partitions with their owner's consent, and returns them. A slow load goes on after the answer.
 pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> EngineResult<Vec<Held>> {
     let (port, answer) = oneshot::channel();
     let owned = member.clone();
     // A giver that stops waiting must not leave partitions taken and without actors.
-    member.life.tasks.spawn(Role::Peer, async move { drop(port.send(take(&owned, giver, go).await)) });
+    member.life.tasks.spawn(Role::Peer, async move {
+        let _marked = Marked::new(&owned, go.given.iter().map(|held| held.partition).collect(), Moving::In);
+        let taken = match take(&owned, giver, go).await {
+            Ok(taken) => taken,
+            Err(error) => return drop(port.send(Err(error))),
+        };
+        let loaded = join_all(taken.iter().map(|held| owned.engine.router.loaded(held.partition))).shared();
+        owned.within(LOAD_MAX, loaded.clone()).await;
+        #[cfg(any(test, feature = "chaos"))]
+        owned.env().sight_move(MoveStep::Loaded, [giver, owned.life.node], taken.iter().map(|held| held.partition));
+        drop(port.send(Ok(taken)));
+        loaded.await;
+    });
     answer.await.map_err(|_| EngineError::bug(BugKind::Panic, "the receiver of a move has ended"))?
 }
 
 async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>> {
     let (env, life) = (member.env(), &member.life);
-    let _marked = Marked::new(member, go.given.iter().map(|held| held.partition).collect(), Moving::In);
     let given: Vec<_> = go.given.iter().map(|held| held.by(giver)).collect();
     #[cfg(any(test, feature = "chaos"))]
     env.sight_move(MoveStep::Consented, [giver, life.node], given.iter().map(|one| one.partition));
@@ -232,8 +251,5 @@ async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>>
     env.sight_move(MoveStep::Taken, [giver, life.node], taken.iter().map(|one| one.partition));
     member.note_taken(&taken).await.map_err(failed)?;
     member.serve(&taken, "given").await;
-    join_all(taken.iter().map(|one| member.engine.router.loaded(one.partition))).await;
-    #[cfg(any(test, feature = "chaos"))]
-    env.sight_move(MoveStep::Loaded, [giver, life.node], taken.iter().map(|one| one.partition));
     Ok(taken.iter().map(|one| Held { partition: one.partition, epoch: one.epoch }).collect())
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// The number of this rule. Of several rules, the lowest that a live node names applies.
 pub const RULE: u32 = 1;
-/// The most partitions that leave a node at once.
+/// The most partitions that leave a node at once, on a fast store.
 pub const LEAVING_MAX: usize = 8;
 
 const FAMILIES: [PartitionFamily; 4] =
@@ -56,7 +56,7 @@ pub enum Turn {
 pub struct Gift {
     /// The receiver.
     pub to: NodeId,
-    /// At most [`LEAVING_MAX`] partitions.
+    /// The partitions.
     pub partitions: Vec<Partition>,
     /// False for a move that only balances. The receiver refuses such a move beyond its share.
     pub is_needed: bool,
@@ -194,19 +194,30 @@ impl Table {
 
     /// Returns the next move of a node. It balances only if `balances` is true and nothing is free.
     pub fn to_give(&self, node: NodeId, balances: bool, receives: impl Fn(NodeId) -> bool) -> Option<Gift> {
+        self.to_give_up_to(LEAVING_MAX, node, balances, receives)
+    }
+
+    /// Acts as [`Self::to_give`] for a move of up to `most` partitions. One above the usual size spans families.
+    pub fn to_give_up_to(
+        &self,
+        most: usize,
+        node: NodeId,
+        balances: bool,
+        receives: impl Fn(NodeId) -> bool,
+    ) -> Option<Gift> {
         let is_leaving = match self.seat(node)? {
             Seat::Fixed => return None,
             seat => seat == Seat::Leaving,
         };
         let pinned_to = |at: &Partition| self.pins.get(at).copied().filter(|to| *to == node || receives(*to));
         if let Some(to) = self.owned(node).filter_map(|at| pinned_to(&at)).find(|to| *to != node) {
-            let partitions = self.owned(node).filter(|at| pinned_to(at) == Some(to)).take(LEAVING_MAX).collect();
+            let partitions = self.owned(node).filter(|at| pinned_to(at) == Some(to)).take(most).collect();
             return Some(Gift { to, partitions, is_needed: true });
         }
         if !is_leaving && (!balances || self.free().next().is_some()) {
             return None;
         }
-        FAMILIES.into_iter().find_map(|family| {
+        let mut gifts = FAMILIES.into_iter().filter_map(|family| {
             let others = self.sharing().map(|(other, _)| other).filter(|other| *other != node && receives(*other));
             let to = others.max_by_key(|other| (self.room(*other, family), Reverse(*other)))?;
             let (room, excess) = (self.room(to, family), -self.room(node, family));
@@ -218,9 +229,15 @@ impl Table {
             let goes = |at: &Partition| at.family == family && (is_leaving || !self.pins.contains_key(at));
             let mut partitions: Vec<_> = self.owned(node).filter(goes).collect();
             partitions.sort_by_key(|at| score(node, at.number()));
-            partitions.truncate(LEAVING_MAX.min(count as usize));
+            partitions.truncate(count as usize);
             (!partitions.is_empty()).then_some(Gift { to, partitions, is_needed: is_leaving })
-        })
+        });
+        let mut gift = gifts.next()?;
+        if most > LEAVING_MAX {
+            gift.partitions.extend(gifts.filter(|next| next.to == gift.to).flat_map(|next| next.partitions));
+        }
+        gift.partitions.truncate(most);
+        Some(gift)
     }
 }
 

@@ -7,7 +7,7 @@ use super::directory::Moving;
 use super::member::Member;
 use super::peer::{Peer, Reach};
 use super::placement::{self, Seat, Table, Turn};
-use super::{lock, moves, news};
+use super::{lock, moves, news, patience};
 use crate::supervision::{Role, Task};
 use leasehold_backend::{NodeRow, Roster, Silence, StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
@@ -343,7 +343,8 @@ impl Steward {
         let Some(rests) = self.giver.rests() else { return };
         let mut receivers = member.cluster.peers();
         receivers.retain(|peer| rests.get(&peer.node).is_none_or(|until| self.is_due(*until)));
-        let gift = table.to_give(member.life.node, balances, |node| receivers.iter().any(|peer| peer.node == node));
+        let receives = |node| receivers.iter().any(|peer| peer.node == node);
+        let gift = table.to_give_up_to(patience::move_size(member.env()), member.life.node, balances, receives);
         if let Some(gift) = gift
             && let Some(peer) = receivers.into_iter().find(|peer| peer.node == gift.to)
         {

@@ -34,8 +34,9 @@ impl Heartbeat {
         let runtime = env.heartbeat_runtime.clone().unwrap_or_else(tokio::runtime::Handle::current);
         let is_heard = Arc::new(AtomicBool::new(true));
         let began = env.clock.monotonic();
+        let lease_used = env.options.node_lease.saturating_sub(lease.left());
         let _entered = runtime.enter();
-        tasks.spawn(Role::Heartbeat, run(env, lease, supervisor, node, is_heard.clone(), began));
+        tasks.spawn(Role::Heartbeat, run(env, lease, supervisor, node, is_heard.clone(), began, lease_used));
         Self { is_heard }
     }
 
@@ -52,10 +53,13 @@ async fn run(
     node: NodeId,
     is_heard: Arc<AtomicBool>,
     began: Duration,
+    lease_used: Duration,
 ) {
     let (clock, options) = (&env.clock, &env.options);
     // The first answer that the actor has not taken in.
-    let (mut last, mut unheard_since) = (began, began);
+    let mut unheard_since = began;
+    // The registration counts as a heartbeat. On a far store much of its lease has passed by now.
+    let mut last = began.saturating_sub(lease_used);
     loop {
         tokio::select! {
             biased;
@@ -70,7 +74,7 @@ async fn run(
         last = clock.monotonic();
         let result = env.tasks.guard(Role::Heartbeat, Box::pin(renew(&env, node, last))).await;
         let took = clock.monotonic().saturating_sub(last);
-        env.meters.totals().heartbeats.observe(&crate::shared::meters::CALL, took.as_micros() as u64);
+        env.meters.totals().beat(clock.monotonic(), took, result.is_ok());
         if let Ok(Some(store)) = result {
             env.time.measured(last, store);
         }

@@ -11,5 +11,6 @@ pub(crate) mod retention;
 pub(crate) mod search;
 pub(crate) mod shares;
 pub(crate) mod tails;
+pub(crate) mod unserved;
 pub(crate) mod watched;
 pub(crate) mod workers;

@@ -44,6 +44,7 @@ pub(crate) struct WorkerState {
     pub(crate) ageing: Notify,
     /// A lane has got its first fair key.
     pub(crate) fair: Notify,
+    pub(crate) unserved: super::unserved::Unserved,
     newly_fair: Mutex<BTreeSet<LaneId>>,
     unsettled: Mutex<BTreeSet<LaneId>>,
     pollers: Mutex<Pollers>,

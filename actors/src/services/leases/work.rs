@@ -41,6 +41,24 @@ impl Work for EngineHandle {
         args.validate()?;
         self.router.admit_claims()?;
         self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
+        let unserved = &self.env.workers.unserved;
+        let lanes = args.lanes.clone();
+        unserved.polled(&lanes, &args.capabilities, self.env.clock.monotonic());
+        let tasks = self.claim_for_poll(args).await?;
+        if !tasks.is_empty() {
+            unserved.served(&lanes);
+        }
+        Ok(tasks)
+    }
+
+    async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
+        let ended = self.wait_ended(execution_id, max_wait).await?;
+        Ok(ended.map(|execution| execution.vector().public_state()))
+    }
+}
+
+impl EngineHandle {
+    async fn claim_for_poll(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
         let PollTasks { credits, max_wait, lease_ttl_ms, .. } = args;
         let spec = worker_spec(args, Holder::Remote);
         let clock = self.env.clock.as_ref();
@@ -90,13 +108,6 @@ impl Work for EngineHandle {
         }
     }
 
-    async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
-        let ended = self.wait_ended(execution_id, max_wait).await?;
-        Ok(ended.map(|execution| execution.vector().public_state()))
-    }
-}
-
-impl EngineHandle {
     /// [`Work::wait_terminal`] with the result: a small one has come with the
     /// end, and needs no read of its own.
     ///

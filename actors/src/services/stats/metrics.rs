@@ -56,6 +56,9 @@ impl EngineHandle {
             self.node.lease.as_ref().map_or(0, |lease| lease.left().as_millis() as u64),
         );
         let (runtime, now) = (tokio::runtime::Handle::current().metrics(), self.env.clock.monotonic());
+        for (call, ms) in super::findings::progress::store_times(self) {
+            sheet.longest(Metric::StoreTime, &[call], ms);
+        }
         let threads = runtime.num_workers();
         let busy =
             (0..threads).map(|thread| runtime.worker_total_busy_duration(thread)).sum::<Duration>() / threads as u32;

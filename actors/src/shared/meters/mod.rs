@@ -26,6 +26,7 @@ pub(crate) mod newest;
 mod sheet;
 mod spans;
 mod stock;
+mod store_times;
 pub(crate) mod table;
 mod totals;
 mod traffic;

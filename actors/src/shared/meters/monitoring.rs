@@ -23,7 +23,7 @@ macro_rules! growth {
 }
 
 /// Name, severity, duration, expression, summary and remedy. `@` stands for the prefix.
-const ALERTS: [[&str; 6]; 16] = [
+const ALERTS: [[&str; 6]; 18] = [
     [
         "WorkIsLate",
         "warning",
@@ -78,6 +78,22 @@ const ALERTS: [[&str; 6]; 16] = [
         "sum by (job, instance, result) (increase(@commits_total{result!=\"ok\"}[2m])) > 0",
         "Node {{ $labels.instance }} cannot write: {{ $labels.result }}",
         "/healthz names the cause, and `leasehold doctor` the remedy.",
+    ],
+    [
+        "StoreSlow",
+        "warning",
+        "5m",
+        "max by (job, instance) (@store_seconds) >= 0.5",
+        "Calls of node {{ $labels.instance }} to the store take {{ $value | humanizeDuration }}",
+        "Check the disk, locks and load of the store, and the network to it. A restart of the node does not help.",
+    ],
+    [
+        "WorkStalled",
+        "critical",
+        "2m",
+        "max by (job) (@findings{code=\"work_stalled\"}) > 0",
+        "{{ $value }} executions wait beside workers that poll and get nothing",
+        "`leasehold findings` names the lane, and a slow or failing store. More workers do not help.",
     ],
     [
         "TakeoversRepeat",
@@ -158,7 +174,8 @@ const ALERTS: [[&str; 6]; 16] = [
         "warning",
         "5m",
         "max by (job, code) (@findings{level!=\"notice\", \
-         code!~\"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|mailbox_.*\"}) > 0",
+         code!~\"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|\
+         store_slow|work_stalled|mailbox_.*\"}) > 0",
         "Something needs a person: {{ $labels.code }}",
         "`leasehold findings` and the overview of the dashboard name it, with the remedy.",
     ],

@@ -4,6 +4,7 @@ use super::histogram::{CALL, Histogram, ROWS};
 use super::kinds::Kinds;
 use super::labels::Labels;
 use super::sheet::Sheet;
+use super::store_times::StoreTimes;
 use super::table::Metric;
 use super::traffic::{Note, RESULTS, Series, Traffic};
 use leasehold_backend::{PartOutcome, StoreError, StoreResult};
@@ -36,7 +37,13 @@ type ByLane = BTreeMap<Option<LaneId>, Throughput>;
 #[derive(Clone, Default)]
 pub(crate) struct Totals {
     pub takeovers: u64,
-    pub heartbeats: Histogram,
+    heartbeats: Histogram,
+    /// The times of answered heartbeats.
+    pub heartbeat_times: StoreTimes,
+    /// The mean times of the commits between two heartbeats.
+    pub commit_times: StoreTimes,
+    /// The total time and the number of the commits since the last heartbeat.
+    unsampled: (Duration, u32),
     pub undelivered: u64,
     /// The monotonic time of the last scrape, and the busy time of the runtime until then.
     pub busy: (Duration, Duration),
@@ -143,6 +150,19 @@ impl Totals {
         };
         self.commits.entry(result).or_default().observe(&CALL, took.as_micros() as u64);
         self.commit_rows.observe(&ROWS, rows as u64);
+        self.unsampled = (self.unsampled.0 + took, self.unsampled.1.saturating_add(1));
+    }
+
+    /// Counts a heartbeat, and samples the times of the store.
+    pub fn beat(&mut self, now: Duration, took: Duration, is_answered: bool) {
+        self.heartbeats.observe(&CALL, took.as_micros() as u64);
+        if is_answered {
+            self.heartbeat_times.note(now, took);
+        }
+        let (total, count) = std::mem::take(&mut self.unsampled);
+        if let Some(mean) = total.checked_div(count) {
+            self.commit_times.note(now, mean);
+        }
     }
 
     /// Returns the bound of the bucket that holds the 99th percentile of successful commits.

@@ -3,6 +3,7 @@
 mod access;
 mod bounds;
 mod events;
+mod far;
 mod figures;
 mod format;
 mod identity;
@@ -10,6 +11,7 @@ mod memory;
 mod moves;
 mod order;
 mod placement;
+mod progress;
 mod readiness;
 mod schedules;
 mod scripted;

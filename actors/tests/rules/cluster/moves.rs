@@ -163,14 +163,15 @@ async fn a_failed_consent_costs_a_slower_partition_of_the_move_no_commit() {
 async fn a_move_that_fails_halfway_counts_each_partition_by_its_own_result() {
     let cluster = Cluster::of(2).await;
     let before = cluster.served()[0];
-    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(500));
+    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(300));
     let _staged = create(&cluster, 1, cluster.id_at(1));
     settle().await;
     let _left = leave(&cluster, 1);
     cluster.pass(200).await;
     let moved = cluster.served()[0] - before;
     cluster.nodes[0].backend.freeze();
-    cluster.pass(1300).await;
+    // The commit ends, and the giver waits eight times its length.
+    cluster.pass(100 + 8 * 300).await;
     assert_eq!(cluster.offered_to_leave(1).await, ["failed 1", &format!("moved {moved}")]);
 }
 

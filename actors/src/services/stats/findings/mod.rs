@@ -5,6 +5,7 @@
 
 mod failures;
 mod mailboxes;
+pub(crate) mod progress;
 mod records;
 mod restarts;
 mod room;
@@ -68,7 +69,16 @@ pub(crate) async fn list_findings(engine: &EngineHandle, args: ListFindings) -> 
 async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineResult<FindingPage> {
     let stats = super::read_stats(engine, ReadStats { limit: Some(1000), ..ReadStats::default() }).await?;
     let scope = Scope { engine, namespace, stats: &stats };
-    let subjects = ["Waiting work", "Mailboxes", "Failures", "Schedules", "API keys", "The store's memory", "Restarts"];
+    let subjects = [
+        "Waiting work",
+        "Mailboxes",
+        "Failures",
+        "Schedules",
+        "API keys",
+        "The store's memory",
+        "Restarts",
+        "Progress",
+    ];
     let checks = [
         in_time(engine, waits::check(scope).boxed()),
         in_time(engine, mailboxes::check(scope).boxed()),
@@ -77,6 +87,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         in_time(engine, records::keys(scope).boxed()),
         in_time(engine, room::check(scope).boxed()),
         in_time(engine, restarts::check(scope).boxed()),
+        in_time(engine, progress::check(scope).boxed()),
     ];
     let (mut page, mut fault) = (of_nodes(scope), None);
     for (subject, checked) in subjects.into_iter().zip(join_all(checks).await) {
@@ -91,6 +102,8 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
             }
         }
     }
+    // A slow store explains a check that has not ended.
+    let fault = fault.filter(|_| page.items.iter().all(|found| found.code != progress::STORE_SLOW));
     // The router refuses creates before any call to a full store could fail.
     let full = engine.env.backend.is_full().then(|| "it is full, and takes no new work".to_owned());
     if let Some(cause) = engine.store_trouble().or(full).or(fault) {

@@ -15,6 +15,7 @@ impl State {
     pub(crate) fn note_lane(&mut self, key: &RecordKey) {
         let RecordKey::Lane(id) = key else { return };
         let Some(Some(Record::Lane(lane))) = self.commit.hot.find(key) else { return };
+        self.env.workers.unserved.note_lane(id, lane.state.hands_out());
         if self.scanners.ready.set_lane(id, lane.state.hands_out()) {
             self.env.workers.orders.notify_one();
         }

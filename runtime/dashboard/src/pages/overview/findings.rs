@@ -71,13 +71,15 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
     let is_own_lane =
         lane.is_some_and(|lane| !cx.is_confined() || lane_owner(lane) == cx.namespace.as_ref().map(Namespace::as_str));
     Some(match found.code.as_str() {
-        "store_failing" | "store_filling" | "node_missing" | "executions_stuck" | "restarts_repeat"
+        "store_failing" | "store_slow" | "store_filling" | "node_missing" | "executions_stuck" | "restarts_repeat"
             if !cx.is_confined() =>
         {
             ("Open system", links.system())
         }
         "key_expiring" if !cx.is_confined() && cx.has(Scope::Admin) => ("Show the keys", links.access()),
-        "no_worker" | "lane_behind" if is_own_lane => ("Explain the oldest", links.to("/oldest").with("lane", lane?)),
+        "no_worker" | "lane_behind" | "work_stalled" if is_own_lane => {
+            ("Explain the oldest", links.to("/oldest").with("lane", lane?))
+        }
         "lane_paused" | "lane_disabled" if is_own_lane => ("Open the lane", links.lane(lane?.as_str())),
         "budget_spent" if !cx.is_confined() => ("Open the budget", links.budget(subject?)),
         "budget_spent" | "limit_stopped" => ("Open limits", links.to("/limits")),

@@ -1,0 +1,93 @@
+//! Finds a slow store, and work that waits beside free slots. It reads only the nodes' memory, never the store.
+
+use super::words::{counted, finding, rough};
+use super::{Scope, waits};
+use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::meters::waits::{Backlog, Class};
+use crate::shared::unserved::EmptyPolls;
+use leasehold_contract::{EngineResult, Finding, FindingPage, ListFindings, Severity};
+use leasehold_core::explain::Cause;
+use leasehold_core::ids::LaneId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The name of the call between nodes.
+pub(crate) const CALL: &str = "read_progress";
+
+pub(super) const STORE_SLOW: &str = "store_slow";
+
+/// The usual time of a call from which a store is slow. The alert has the same bound.
+const SLOW_MS: u64 = 500;
+
+/// The time for which work and empty polls must have existed side by side.
+const STALLED_MS: u64 = 60_000;
+
+/// The report of one node.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Progress {
+    /// The usual time of its slowest kind of call, and the words for that call.
+    slowest: (u64, String),
+    /// The old work that needs nothing but a worker.
+    ready: Vec<(Class, Backlog)>,
+    polls: BTreeMap<LaneId, Vec<EmptyPolls>>,
+}
+
+/// Returns the usual milliseconds of each kind of call.
+pub(crate) fn store_times(engine: &EngineHandle) -> [(&'static str, u64); 2] {
+    let now = engine.env.clock.monotonic();
+    let totals = engine.env.meters.totals();
+    [("commit", totals.commit_times.median_ms(now)), ("heartbeat", totals.heartbeat_times.median_ms(now))]
+}
+
+pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Progress {
+    let unserved = &engine.env.workers.unserved;
+    let (call, ms) = store_times(engine).into_iter().max_by_key(|(_, ms)| *ms).unwrap_or_default();
+    let node = engine.env.cluster.as_ref().map(|cluster| format!(" of node {}", cluster.label())).unwrap_or_default();
+    let mut ready = waits::here(engine, args);
+    // Work behind a full limit may still be queued, and only the store knows the limit's room.
+    ready.retain(|(class, _)| class.cause == Cause::Queued && class.limits.is_empty());
+    ready.retain(|(class, backlog)| backlog.oldest_ms >= STALLED_MS && !unserved.is_stopped(&class.lane_id));
+    Progress { slowest: (ms, format!("{call}{node}")), ready, polls: unserved.polls(engine.env.clock.monotonic()) }
+}
+
+pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
+    let mut args = ListFindings::default();
+    args.namespace = scope.namespace.cloned();
+    // Other checks name a missing node. One of an earlier release does not know this call.
+    let mut nodes = remote_calls::call_all::<Progress>(scope.engine, CALL, &args).await;
+    nodes.push(here(scope.engine, &args));
+    let mut page = FindingPage::default();
+    page.items.extend(slow_store(scope, &nodes));
+    page.items.extend(stalled_lanes(&nodes).into_iter().map(|(lane, backlog)| of_stall(lane, backlog)));
+    Ok(page)
+}
+
+fn slow_store(scope: Scope<'_>, nodes: &[Progress]) -> Option<Finding> {
+    let (ms, call) = nodes.iter().map(|node| &node.slowest).max().filter(|(ms, _)| *ms >= SLOW_MS)?;
+    let detail = format!("A {call} takes {ms} ms. Check the store's disk, locks and load, and the network to it.");
+    Some(finding(STORE_SLOW, Severity::Warning, "The store is slow.".to_owned(), scope.of_server(detail), &["doctor"]))
+}
+
+fn stalled_lanes(nodes: &[Progress]) -> BTreeMap<&LaneId, Backlog> {
+    let mut lanes = BTreeMap::<_, Backlog>::new();
+    for (class, backlog) in nodes.iter().flat_map(|node| &node.ready) {
+        let missed = |polls: &EmptyPolls| {
+            let together_ms = polls.first_ms.min(backlog.oldest_ms).saturating_sub(polls.last_ms);
+            together_ms >= STALLED_MS && class.requirements.is_subset_of(&polls.offered)
+        };
+        if nodes.iter().filter_map(|node| node.polls.get(&class.lane_id)).flatten().any(missed) {
+            lanes.entry(&class.lane_id).or_default().merge(*backlog);
+        }
+    }
+    lanes
+}
+
+fn of_stall(lane: &LaneId, backlog: Backlog) -> Finding {
+    let summary = format!("Workers of the lane {lane} have free slots and get no work.");
+    let subject = counted(backlog.count, "execution waits", "executions wait, the oldest");
+    let detail = format!("{subject} for {}. More workers do not help.", rough(backlog.oldest_ms));
+    let mut found = finding("work_stalled", Severity::Failure, summary, detail, &["doctor"]);
+    found.count = backlog.count;
+    found.lane_id = Some(lane.clone());
+    found
+}
