@@ -8,7 +8,7 @@ const VERSION_PAUSE_MS = 60_000;
 /** An id is the word `poll`, 64 random bits, and 1. A repeat ends in 0, and the server looks only that up. */
 export class PollIds {
   #isOlder = false;
-  #watching?: Promise<void>;
+  #isWatching = false;
 
   constructor(
     private readonly connection: Connection,
@@ -17,7 +17,8 @@ export class PollIds {
 
   /** Returns none for a server before 0.4.0, which would look each id up. */
   first(): string | undefined {
-    this.#watching ??= this.#watchVersion();
+    if (!this.#isWatching) void this.#watchVersion();
+    this.#isWatching = true;
     if (this.#isOlder) return undefined;
     const random = builtin("node:crypto").randomBytes(8).toString("hex");
     return `706f6c6c${random.replace(/.{4}/g, "-$&")}00000001`;
