@@ -184,7 +184,7 @@ impl NodeBuilder {
         };
         let mut env = Env::new(backend.clone(), clock, entropy, self.options);
         env.keeps_all = self.keeps_all;
-        match start(env, self.cluster, url, beats_apart).await {
+        match Box::pin(start(env, self.cluster, url, beats_apart)).await {
             Ok((engine, cluster_address)) => Ok(Node {
                 engine,
                 cluster_address,

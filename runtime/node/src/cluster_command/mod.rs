@@ -3,7 +3,7 @@
 //! The store names the members, the owners and the wishes. Each node adds its own report over the link, if it
 //! answers. A wish takes effect with the nodes' next heartbeat.
 
-mod access;
+pub(crate) mod access;
 mod show;
 mod view;
 mod why;
