@@ -1,6 +1,7 @@
 //! Offers 1, 2, 5 and 10 times the store's capacity in submits and reads, and measures what gets done.
 //!
-//! The control finds the capacity with callers who wait for each result, and so cannot overload the node.
+//! The capacity follows from the store's costs, so a node that gets less done is not offered less. The control is half
+//! of it.
 
 use super::callers::{self, Call, Callers};
 use super::stand::Stand;
@@ -8,17 +9,18 @@ use super::worker::{SLOTS, Worker};
 use super::{Trial, api};
 use crate::Fallible;
 use crate::rig::time;
-use futures::future::{join, join_all};
-use leasehold_client::{Request, StatusCode};
-use leasehold_contract::Work;
-use std::cell::Cell;
+use leasehold_client::StatusCode;
 use std::time::Duration;
 
-const LOADS: [f64; 4] = [1.0, 2.0, 5.0, 10.0];
+const LOADS: [f64; 5] = [0.5, 1.0, 2.0, 5.0, 10.0];
 
 /// The store's distance, and its time for each change of an execution.
 const TRIP: Duration = Duration::from_millis(100);
 const ROW: Duration = Duration::from_millis(25);
+
+/// The capacity: one connection creates, claims and completes each task, while three read.
+const TASKS_PER_SECOND: f64 = 1.0 / (3.0 * ROW.as_secs_f64());
+const READS_PER_SECOND: f64 = 3.0 / TRIP.as_secs_f64();
 
 /// The callers' timeout. The warm-up is longer, so that the number of waiting callers has settled.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,13 +37,6 @@ const HEADINGS: &str = "\
 | Load | Submits offered | Accepted | Completed | Reads offered | Answered | Refused with 429 | Failed otherwise | Peak memory |
 |---|---|---|---|---|---|---|---|---|";
 
-/// Calls a second.
-#[derive(Clone, Copy)]
-struct Rates {
-    submits: f64,
-    reads: f64,
-}
-
 /// The outcome of one load.
 struct Point {
     completed_per_second: f64,
@@ -55,21 +50,18 @@ pub async fn run(trial: &mut Trial) -> Fallible {
     let _worker = Worker::start(trial, "drainer", stand.port(), SLOTS, &["default"])?;
     stand.slow_rows(ROW)?;
     stand.link()?.set_trip(TRIP);
-    let capacity = capacity(&stand, &path).await?;
-    trial.report.add("control_completed", capacity.submits, "tasks/s", &[]);
-    trial.report.add("control_reads", capacity.reads, "reads/s", &[]);
-
     let mut points = Vec::new();
     for load in LOADS {
-        points.push(offer(trial, &stand, &path, capacity, load).await?);
+        points.push(offer(trial, &stand, &path, load).await?);
     }
     let report = &mut trial.report;
-    let peak = points.iter().map(|point| point.completed_per_second).fold(0.0, f64::max);
+    // A load cannot complete more than it offers, so the higher loads do not count towards its peak.
+    let mut peak = LOADS[0] * TASKS_PER_SECOND;
     for (load, point) in LOADS.iter().zip(&points) {
+        peak = peak.max(point.completed_per_second);
         let share = point.completed_per_second / peak;
         report.must(&format!("load_{load}_completed"), share, "of the peak", SHARE_OF_PEAK_MIN..);
     }
-    report.must("peak", peak / capacity.submits, "of control", SHARE_OF_PEAK_MIN..);
     report.must("memory", stand.seats[0].peak_mib()?, "MiB", ..=MEMORY_MAX_MIB);
     report.must("memory_growth", points[LOADS.len() - 1].memory_growth, "", ..=GROWTH_MAX);
     let rows: Vec<_> = points.into_iter().map(|point| point.row).collect();
@@ -77,39 +69,9 @@ pub async fn run(trial: &mut Trial) -> Fallible {
     Ok(())
 }
 
-/// Runs a caller for each slot, who submits and waits for the end, beside two readers.
-async fn capacity(stand: &Stand, path: &str) -> Fallible<Rates> {
-    let engine = stand.seats[0].engine()?;
-    let task = async || -> Fallible<bool> {
-        let mut created = stand.api.post("/v1/executions", &api::empty()).await?;
-        let id = serde_json::from_value(created["Created"]["execution_id"].take())?;
-        Ok(engine.wait_terminal(id, WINDOW).await?.is_some())
-    };
-    let read = async || Ok(stand.api.0.send(Request::get(path)).await?.status.is_success());
-    let (submits, reads) = join(closed_loop(SLOTS, task), closed_loop(2, read)).await;
-    if submits.min(reads) > 0.0 { Ok(Rates { submits, reads }) } else { Err("the control was not served".into()) }
-}
-
-/// Returns the successes a second of callers who each make one call after the other.
-async fn closed_loop(callers: u32, call: impl AsyncFn() -> Fallible<bool>) -> f64 {
-    let begin = time::now() + WARM_UP;
-    let window = begin..begin + WINDOW;
-    let served = Cell::new(0);
-    let caller = async |_| {
-        while time::now() < window.end {
-            match call().await {
-                Ok(true) => served.set(served.get() + u32::from(window.contains(&time::now()))),
-                _ => time::pause(TRIP).await,
-            }
-        }
-    };
-    join_all((0..callers).map(caller)).await;
-    f64::from(served.get()) / WINDOW.as_secs_f64()
-}
-
-async fn offer(trial: &mut Trial, stand: &Stand, path: &str, capacity: Rates, load: f64) -> Fallible<Point> {
-    let submits = Callers::submit(&stand.api, &api::empty(), load * capacity.submits, TIMEOUT);
-    let reads = Callers::read(&stand.api, path, load * capacity.reads, TIMEOUT);
+async fn offer(trial: &mut Trial, stand: &Stand, path: &str, load: f64) -> Fallible<Point> {
+    let submits = Callers::submit(&stand.api, &api::empty(), load * TASKS_PER_SECOND, TIMEOUT);
+    let reads = Callers::read(&stand.api, path, load * READS_PER_SECOND, TIMEOUT);
     // The gauge of completed executions misses the partitions that are loading.
     let ended = || stand.metric("leasehold_executions_ended_total", r#"outcome="success""#);
     time::pause(WARM_UP).await;

@@ -44,16 +44,8 @@ pub async fn commits(trial: &mut Trial) -> Fallible {
 
 /// A node starts with 20,000 due delays on a store that takes 5 ms for a row. The control has 500, which fit a call.
 pub async fn timers(trial: &mut Trial) -> Fallible {
-    for (title, tasks, delay) in
-        [("control", 500, Duration::from_secs(5)), ("backlog", 20_000, Duration::from_secs(45))]
-    {
-        let mut stand = Stand::start(trial, 1).await?;
-        let began = time::now();
-        let mut execution = api::empty();
-        execution["delay_until"] = json!(time::wall().0 + delay.as_millis() as i64);
-        stand.api.submit_many(&execution, tasks).await?;
-        stand.seats[0].end(Signal::TERM).await?;
-        time::pause(delay.checked_sub(time::since(began)).ok_or("the delays were due before the node stopped")?).await;
+    for (title, tasks) in [("control", 500), ("backlog", 20_000)] {
+        let mut stand = with_due_delays(trial, tasks).await?;
         stand.slow_rows(Duration::from_millis(5))?;
         stand.seats[0].listen().await?;
         let submits = Callers::submit(&stand.api, &api::unserved(), 2.0, DEADLINE_DEFAULT);
@@ -63,4 +55,23 @@ pub async fn timers(trial: &mut Trial) -> Fallible {
         trial.report.must(&format!("{title}_served"), callers::served_share(&submits, |_| true), "of submits", 0.9..);
     }
     Ok(())
+}
+
+/// Returns a stand whose node has stopped before these delays came due.
+async fn with_due_delays(trial: &Trial, tasks: usize) -> Fallible<Stand> {
+    let mut delay = Duration::from_secs(5) + Duration::from_millis(tasks as u64);
+    loop {
+        let mut stand = Stand::start(trial, 1).await?;
+        let began = time::now();
+        let mut execution = api::empty();
+        execution["delay_until"] = json!(time::wall().0 + delay.as_millis() as i64);
+        stand.api.submit_many(&execution, tasks).await?;
+        stand.seats[0].end(Signal::TERM).await?;
+        if let Some(rest) = delay.checked_sub(time::since(began)) {
+            time::pause(rest).await;
+            return Ok(stand);
+        }
+        // This machine needs longer for the submits.
+        delay = time::since(began).mul_f64(1.5);
+    }
 }
