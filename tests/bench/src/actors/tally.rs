@@ -63,7 +63,12 @@ pub async fn crew(rig: &Rig, door: Option<&Door>) -> BenchResult<Crew> {
         let worker = RemoteWorker::new(&door.url(), None)?.slots(SLOTS);
         return Crew::remote(worker.method(ADD, add).pure_method(ADD_PURE, add_pure));
     }
-    let worker = rig.worker(SLOTS).method(ADD, add).pure_method(ADD_PURE, add_pure);
+    local_crew(rig, SLOTS).await
+}
+
+/// Starts a worker in the node.
+pub async fn local_crew(rig: &Rig, slots: u32) -> BenchResult<Crew> {
+    let worker = rig.worker(slots).method(ADD, add).pure_method(ADD_PURE, add_pure);
     Ok(Crew::Local(worker.pure_method(ADD_TOMORROW_TOO, add_tomorrow_too).pure_method(PASS_ON, pass_on).start().await?))
 }
 

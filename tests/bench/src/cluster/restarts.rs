@@ -1,7 +1,8 @@
 //! `bench moves` and `bench rolling`: node processes end with SIGTERM and start again, in turn and under load.
 //!
 //! `moves` takes each pause from the giver's log. It runs from the giver's last decision until the receiver has loaded
-//! all partitions of the move. `rolling` keeps the product's times for settling and lingering.
+//! all partitions of the move, of which it counts up to 250 ms.
+//! `rolling` keeps the product's times for settling and lingering.
 
 use super::figures::{self, Bounds, figure, spread};
 use super::options::{Moves, Rolling};
