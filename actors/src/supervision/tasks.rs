@@ -94,6 +94,8 @@ impl Scope {
                 scope.0.tree.panic_if_planted(role);
                 work.await;
             };
+            // Duties are few, so a flood of readers need not stop them. Feeds are as many as their callers.
+            let work = urgency::needed_if(role != Role::Request, work);
             let outcome = tokio::select! {
                 biased;
                 () = ended.cancelled() => return,

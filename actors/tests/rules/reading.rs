@@ -1,5 +1,7 @@
 //! The reads after a restart: callers come first, and a lane is read when it is wanted.
 
+mod surplus;
+
 use crate::fixture::{Fixture, settle, spawn};
 use leasehold_backend::Clock;
 use leasehold_contract::{CreateExecution, Executions, Work};

@@ -257,10 +257,12 @@ async fn a_scan_ends_with_its_partition_and_its_call_keeps_the_connection() {
     assert_eq!(running().await, 1);
     partition.send(PartitionMsg::Panic).unwrap();
     settle().await;
-    assert_eq!(running().await, 1, "only its successor reads");
+    assert_eq!(running().await, 0);
     node.clock.advance(10);
     settle().await;
-    assert_eq!((running().await, node.backend.wire().traffic().logins), (0, 0));
+    let pings = futures::future::try_join_all((0..leasehold_memory::READERS).map(|_| node.backend.ping()));
+    leasehold_backend::urgency::marked(true, pings).await.unwrap();
+    assert_eq!(node.backend.wire().traffic().logins, 0);
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use crate::write::partition;
 use crate::write::task_steps::of_task;
 use bytes::Bytes;
 use futures::future::join_all;
+use leasehold_backend::urgency;
 use leasehold_contract::{Assignment, EngineResult, Leases, PollTasks, Reads, RenewLease, Task, TaskTerms, Work};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
@@ -44,7 +45,7 @@ impl Work for EngineHandle {
         let unserved = &self.env.workers.unserved;
         let lanes = args.lanes.clone();
         unserved.polled(&lanes, &args.capabilities, self.env.clock.monotonic());
-        let tasks = self.claim_for_poll(args).await?;
+        let tasks = urgency::needed(self.claim_for_poll(args)).await?;
         if !tasks.is_empty() {
             unserved.served(&lanes);
         }

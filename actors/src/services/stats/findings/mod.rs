@@ -15,6 +15,7 @@ mod words;
 use crate::engine::EngineHandle;
 use crate::shared::meters::lock;
 use futures::future::{BoxFuture, FutureExt, join_all};
+use leasehold_backend::urgency;
 use leasehold_contract::{EngineResult, EngineStats, Finding, FindingPage, ListFindings, ReadStats, Severity};
 use leasehold_core::ids::Namespace;
 use leasehold_core::search::Filter;
@@ -120,7 +121,8 @@ async fn in_time(
 ) -> Result<FindingPage, String> {
     tokio::select! {
         biased;
-        checked = check => checked.map_err(|error| error.to_string()),
+        // A refusal as surplus would be shown as a failing store.
+        checked = urgency::needed(check) => checked.map_err(|error| error.to_string()),
         () = engine.env.clock.sleep(PATIENCE) => Err(format!("no answer within {} s", PATIENCE.as_secs())),
     }
 }

@@ -137,8 +137,10 @@ impl Head {
         }
         let alone = async {
             if let Some(taker) = self.taker {
-                let taken = take(env, taker, vec![self.partition]).await?;
-                self.took(taken[0])?;
+                // As a joint call of one partition, the write is not cut off if the partition ends.
+                let own = joint::Joint::default();
+                let call = |partitions| take(env, taker, partitions);
+                self.took(own.ask(&env.tasks, &(), self.partition, hurry, call).await?)?;
             }
             self.complete(env).await
         };
