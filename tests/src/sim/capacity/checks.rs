@@ -79,13 +79,17 @@ pub fn surplus_is_refused(plan: &Plan, history: &History) -> Verdict {
 }
 
 /// Twice the slots give at least 0.8 of the goodput.
-pub fn more_is_not_less(more: &History, fewer: &History) -> Verdict {
-    let goodput = |history: &History| match history.ends.last() {
-        Some(last) if history.open.is_empty() => history.ends.len() as f64 / last.as_secs_f64(),
-        _ => 0.0,
+///
+/// One timeout and its login do not count, because only a call that was too large shows the size that fits.
+pub fn more_is_not_less(plan: &Plan, more: &History, fewer: &History) -> Verdict {
+    let time = |history: &History| history.ends.last().filter(|_| history.open.is_empty()).copied();
+    let (Some(with_more), Some(with_fewer)) = (time(more), time(fewer)) else {
+        return Err(format!("{} tasks are left, and {} with half the slots", more.open.len(), fewer.open.len()));
     };
-    let found = format!("{:.2} tasks a second, and {:.2} with half the slots", goodput(more), goodput(fewer));
-    ensure(goodput(more) >= 0.8 * goodput(fewer), found)
+    let has_probed = more.traffic.timeouts > fewer.traffic.timeouts;
+    let excused = if has_probed { plan.costs.timeout + plan.costs.login } else { Duration::ZERO };
+    let found = format!("the backlog takes {with_more:?}, and {with_fewer:?} with half the slots");
+    ensure(4 * with_more.saturating_sub(excused) <= 5 * with_fewer, found)
 }
 
 /// No task whose handler has finished runs again, expires or fails.

@@ -44,7 +44,7 @@ pub fn run_capacity(seed: u64, is_clustered: bool) -> Outcome {
     }
     if plan.is_drain() && !plan.is_delayed {
         let fewer = play("with half the slots", &Plan { slots: plan.slots / 2, ..plan });
-        verdicts.push(("More is not less", checks::more_is_not_less(&drawn, &fewer)));
+        verdicts.push(("More is not less", checks::more_is_not_less(&plan, &drawn, &fewer)));
     }
     for (check, verdict) in verdicts {
         outcome.violations.extend(verdict.err().map(|found| format!("{check} ({}): {found}", plan.case)));
