@@ -100,22 +100,31 @@ def test_finished_work_is_reported_after_its_lease_has_run_out(url, mock_server,
     assert [name for name, count in runs.items() if count > 1] == ["long"]
 
 
-def test_a_handler_that_returns_after_its_time_limit_is_not_completed(url, mock_server):
-    paths = []
+@pytest.mark.parametrize("count", [1, 2], ids=["alone", "batched"])
+def test_a_handler_that_returns_after_its_time_limit_is_not_completed(url, mock_server, count):
+    renewals = []
 
     def answer(path, body):
-        paths.append(path.rpartition("/")[2])
+        renewals.append(path.endswith("/renew") + json.dumps(body).count('"renew":'))
         status, data = forward(url, path, body)
         # The server stands for one that defers the timeout after an outage.
         return status, data.replace(b'"terms":{', b'"terms":{"attempt_timeout_at":1,')
 
-    worker = Worker(url=mock_server(answer), lanes=["late"])
-    worker.on("t")(lambda: None)
+    lane = f"late-{count}"
+    worker = Worker(url=mock_server(answer), lanes=[lane])
+    together = asyncio.Barrier(count)
+
+    @worker.on("t")
+    async def late():
+        await together.wait()
+
     with working(worker):
-        run = Client(url).submit("t", lane="late")
-        eventually(lambda: paths.count("renew") > 1 or "complete" in paths)
-        assert run.status()["public_state"] == "active"
-        run.cancel()
+        runs = [Client(url).submit("t", lane=lane) for _ in range(count)]
+        eventually(lambda: sum(renewals) > count)
+        for run in runs:
+            status = run.status()
+            assert (status["public_state"], status["current_attempt_index"]) == ("active", 0)
+            run.cancel()
         eventually(lambda: not worker._service._tasks)
 
 

@@ -80,21 +80,29 @@ test.for<Reply>([[502, ""], busy("store", 50)])("finished work outlasts %i and i
   expect(runs.slice(7)).toEqual(["long"]);
 });
 
-test("a handler that returns after its time limit is not completed", async () => {
+test.for([1, 2])("a handler that returns after its time limit is not completed, %i at once", async (count) => {
   let renewals = 0;
   const { url, client } = await relay(async (path, body, pass) => {
-    renewals += Number(path.endsWith("/renew"));
+    renewals += Number(path.endsWith("/renew")) + body.split('"renew":').length - 1;
     const [status, reply] = await pass(body);
     // The server stands for one that defers the timeout after an outage.
-    return [status, reply.replace('"terms":{', '"terms":{"attempt_timeout_at":1,')];
+    return [status, reply.replaceAll('"terms":{', '"terms":{"attempt_timeout_at":1,')];
   });
+  const together = signal();
+  let started = 0;
   await worker({ url })
-    .on("t", () => "late")
+    .on("t", async () => {
+      if (++started === count) together.resolve();
+      await together;
+    })
     .start();
-  const run = await client.submit("t");
-  await until(() => expect(renewals).toBeGreaterThan(1));
-  expect((await run.status()).public_state).toBe("active");
-  await run.cancel();
+  const runs = await Promise.all(Array.from({ length: count }, () => client.submit("t")));
+  await until(() => expect(renewals).toBeGreaterThan(count));
+  expect(started).toBe(count);
+  for (const run of runs) {
+    expect((await run.status()).public_state).toBe("active");
+    await run.cancel();
+  }
 });
 
 test("unreported outcomes stop the claims until they are stored", async () => {

@@ -287,7 +287,9 @@ export class Lease {
   /** Throws unless the lease still holds. Returns the server's time. */
   async renew(): Promise<number> {
     const answer = await this.post("renew", JSON.stringify({ execution_id: this.task.id, handle: this.task.handle }));
-    return (answer as Answer<"renew">).Renewed.expires_at - this.task.lease_ttl_ms;
+    // In a batch the answer has no tag.
+    const renewed = (answer as Partial<Answer<"renew">>).Renewed ?? (answer as Answer<"renew">["Renewed"]);
+    return renewed.expires_at - this.task.lease_ttl_ms;
   }
 
   complete(result: Encoded): Promise<unknown> {

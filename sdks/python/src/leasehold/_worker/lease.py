@@ -209,7 +209,9 @@ class Lease:
         """
         limit = min(self.terms.get("attempt_timeout_at", math.inf), self.terms.get("deadline_at", math.inf))
         while self._returned_at > limit:
-            if (await self.call("renew"))["Renewed"]["expires_at"] - self.task["lease_ttl_ms"] < limit:
+            answer = await self.call("renew")
+            renewed = answer.get("Renewed", answer)  # In a batch the answer has no tag.
+            if renewed["expires_at"] - self.task["lease_ttl_ms"] < limit:
                 return
             await asyncio.sleep(OVERDUE_PAUSE)
 
