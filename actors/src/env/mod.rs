@@ -1,5 +1,6 @@
 //! Defines the environment that all actors share: store, clock, randomness and options.
 
+pub(crate) mod allowance;
 pub(crate) mod cache;
 pub(crate) mod failure_log;
 mod format;
@@ -9,8 +10,10 @@ mod loads;
 pub mod observer;
 mod pace;
 pub(crate) mod read_order;
+mod stalls;
 pub(crate) mod store_error;
 pub(crate) mod store_health;
+pub(crate) mod throttle;
 pub mod time;
 
 use crate::cluster::{Cluster, ClusterOptions};
@@ -28,11 +31,11 @@ pub use format::NodeFormat;
 use leasehold_backend::{Backend, Clock, Entropy, Hinter};
 use leasehold_core::command::SeedWaitpointHmacSecret;
 use leasehold_core::command::flow::Limits;
-use leasehold_core::ids::Runs;
+use leasehold_core::ids::{NodeId, Runs};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
 #[cfg(any(test, feature = "chaos"))]
-use leasehold_core::{command::Command, decision::Decision, ids::NodeId, partition::Partition, time::TimestampMs};
+use leasehold_core::{command::Command, decision::Decision, partition::Partition, time::TimestampMs};
 #[cfg(any(test, feature = "chaos"))]
 use observer::{MoveStep, Observer, Sighting};
 use read_order::ReadOrder;
@@ -209,13 +212,23 @@ pub struct Env {
     /// Orders the reads after a start.
     pub(crate) read_order: ReadOrder,
     /// The loads that wait for a joint call.
-    loads: loads::JointLoads,
+    pub(crate) loads: loads::JointLoads,
     /// Has a receiver for each partition with a request to another under way.
     pub(crate) outbound: tokio::sync::watch::Sender<()>,
     /// The cause while the store fails.
     pub(crate) store_health: StoreHealth,
     /// The present speed of the store.
     pub(crate) pace: pace::Pace,
+    /// The size of a commit.
+    pub(crate) commit_allowance: allowance::Allowance,
+    /// Holds new work back on a slow store.
+    throttle: throttle::Throttle,
+    /// Has one further reference for each timer that has fired and is not durable yet.
+    pub(crate) fired_timers: Arc<()>,
+    /// The times in which no report could be stored.
+    pub(crate) stalls: stalls::Stalls,
+    /// The ids under which this engine has owned partitions. Its fleets outlast each of them.
+    pub(crate) lives: dashmap::DashSet<NodeId>,
     /// Sums up failures for the log.
     pub(crate) failure_log: FailureLog,
 
@@ -272,6 +285,11 @@ impl Env {
             search: SearchState::default(),
             store_health: StoreHealth::new(clock.clone()),
             pace: pace::Pace::default(),
+            commit_allowance: allowance::Allowance::default(),
+            throttle: throttle::Throttle::default(),
+            fired_timers: Arc::default(),
+            stalls: stalls::Stalls::default(),
+            lives: dashmap::DashSet::new(),
             failure_log: FailureLog::default(),
             meters: Meters::new(options.partitions.num_flow_partitions, (clock.monotonic(), time.now())),
             backend,

@@ -358,6 +358,7 @@ impl NodeState {
             Err(error) => {
                 self.args.lease.set_unrivalled(false);
                 self.args.env.store_health.missed_beat(&error);
+                self.args.env.stalls.note(self.args.env.clock.monotonic());
             }
         }
     }

@@ -148,8 +148,10 @@ impl CommitQueue {
         true
     }
 
-    /// Takes a committer's share, of at most so many slots and each partition once. [`Self::finish`] must follow.
-    pub fn take(&self, committer: usize, most: usize) -> Vec<(Partition, Client)> {
+    /// Takes a committer's share, with each partition once. [`Self::finish`] must follow.
+    ///
+    /// It has at most so many slots. Only a single one may exceed the allowance.
+    pub fn take(&self, committer: usize, most: usize, allowance: usize) -> Vec<(Partition, Client)> {
         let (committers, waiting) = &mut *self.lock();
         let (mut rows, mut idle) = (0, 0);
         for own in waiting.iter().filter(|slot| committers.taker(slot) == Some(committer)) {
@@ -158,8 +160,14 @@ impl CommitQueue {
         }
         let shares = idle.min(rows / SHARE_ROWS_MIN);
         let mut room = if shares > 1 { rows / shares } else { usize::MAX };
+        let mut size = 0;
         let taken = waiting.extract_if(.., |slot| {
-            let takes = room > 0 && committers.taker(slot) == Some(committer);
+            if room == 0 || committers.taker(slot) != Some(committer) {
+                return false;
+            }
+            let is_first = size == 0;
+            size += slot.client.slot.size();
+            let takes = is_first || size <= allowance;
             if takes {
                 room = room.saturating_sub(slot.client.slot.rows());
                 committers.in_flight.insert(slot.partition);

@@ -12,6 +12,7 @@
 //! # Failures
 //!
 //! * *Busy*: retries the same batch a few times with growing pauses, for at most a sixth of the command deadline.
+//!   A batch that was too large for the store's timeout is sent again in pieces.
 //! * *Permanent*: halves the batch until the faulty part is alone. That part fails and the others commit.
 //! * *Full*: fails the parts that add executions. Their partitions refuse the creates and decide the other
 //!   commands again. The remaining parts are sent again, and halved if they still do not fit.
@@ -22,10 +23,11 @@
 //! If the store reports an outcome per part, each failed part is handled by its own error.
 
 use crate::env::Env;
+use crate::env::allowance::is_timeout;
 use crate::env::store_error::engine_error;
 use crate::write::commit_queue::{Blame, Client, CommitQueue, Settled};
 use crate::write::gather::Gather;
-use crate::write::slot::{COMMIT_BYTES, blob_bytes};
+use crate::write::slot::size_of;
 use leasehold_backend::{Batch, Part, PartOutcome, StoreError};
 use leasehold_core::error::{ContentionKind, EngineError};
 use leasehold_core::ids::NodeId;
@@ -82,25 +84,21 @@ impl Committer {
 
     /// Runs until every handle is gone.
     pub(crate) async fn run(mut self, queue: Arc<CommitQueue>, gather: Gather) {
+        let env = self.env.clone();
         while queue.wait(self.index).await {
             gather.wait().await;
             let (mut jobs, mut partitions) = (BTreeMap::new(), Vec::new());
-            for (partition, client) in queue.take(self.index, self.env.options.commit_parts.max(1)) {
+            let allowance = self.env.commit_allowance.size();
+            for (partition, client) in queue.take(self.index, self.env.options.commit_parts.max(1), allowance) {
                 partitions.push(partition);
                 let Some((commit, part)) = client.slot.take(client.turn) else { continue };
                 jobs.insert(partition, Job { partition, commit, client, part });
             }
-            let (mut batch, mut bytes) = (Vec::with_capacity(jobs.len()), 0);
-            for job in jobs.into_values() {
-                bytes += blob_bytes(&job.part.changes);
-                batch.push(job);
-                if bytes >= COMMIT_BYTES {
-                    self.commit(std::mem::take(&mut batch)).await;
-                    bytes = 0;
-                }
-            }
-            if !batch.is_empty() {
-                self.commit(batch).await;
+            if !jobs.is_empty() {
+                let in_flight = env.stalls.begin(env.clock.monotonic(), env.pace.commit_time());
+                self.commit(jobs.into_values().collect()).await;
+                in_flight.end(self.env.clock.monotonic());
+                self.env.note_commit();
             }
             queue.finish(self.index, &partitions);
         }
@@ -118,6 +116,8 @@ impl Committer {
             let answer = self.env.backend.commit_as(self.index, &batch).await;
             let took = self.env.clock.monotonic().saturating_sub(sent);
             self.env.meters.totals().committed(&answer, batch.parts.iter().map(|part| part.changes.rows()).sum(), took);
+            let size = batch.parts.iter().map(|part| size_of(&part.changes)).sum();
+            self.env.commit_allowance.note(size, took, failure_of(&answer));
             for (job, part) in jobs.iter_mut().zip(batch.parts) {
                 job.part = part;
             }
@@ -138,7 +138,13 @@ impl Committer {
                     }
                 }
                 Err(cause @ StoreError::Busy { .. }) => {
-                    stack.extend(self.pause(Round { jobs, tries }, &cause, give_up_at).await);
+                    // The next pieces would fare the same, each after a timeout of its own.
+                    let allowance = self.env.commit_allowance.size();
+                    let is_too_large = is_timeout(&cause, took) && jobs.len() > 1 && size > allowance;
+                    jobs.extend(stack.drain(..).rev().flat_map(|round| round.jobs));
+                    let round = Round { jobs, tries };
+                    let again = if is_too_large { Some(round) } else { self.pause(round, &cause, give_up_at).await };
+                    stack.extend(again.into_iter().flat_map(|round| round.pieces(allowance)).rev());
                 }
                 Err(error @ StoreError::Unknown { .. }) => {
                     self.env.store_health.note(&error);
@@ -199,6 +205,7 @@ impl Committer {
         tracing::debug!(%cause, tries, "the store is busy");
         if tries == BUSY_TRIES || self.env.clock.monotonic() >= give_up_at {
             self.env.store_health.note(cause);
+            self.env.stalls.note(self.env.clock.monotonic());
             for job in &jobs {
                 job.fail(ContentionKind::RetryExhausted.into(), Blame::Nothing);
             }
@@ -267,6 +274,34 @@ impl Committer {
         for job in jobs {
             job.tell(Settled::Lost);
         }
+    }
+}
+
+/// Returns the failure of a batch, or of its first part that has one.
+fn failure_of(answer: &Result<Vec<PartOutcome>, StoreError>) -> Option<&StoreError> {
+    let of_part = answer.iter().flatten().find_map(|outcome| match outcome {
+        PartOutcome::Failed(error) => Some(error),
+        _ => None,
+    });
+    answer.as_ref().err().or(of_part)
+}
+
+impl Round {
+    /// Cuts it into rounds that each fit into an allowance, or have one part.
+    fn pieces(self, allowance: usize) -> Vec<Self> {
+        let mut pieces = Vec::<Self>::new();
+        let mut room = 0;
+        for job in self.jobs {
+            let size = size_of(&job.part.changes);
+            if let Some(last) = pieces.last_mut().filter(|_| size <= room) {
+                last.jobs.push(job);
+            } else {
+                pieces.push(Self { jobs: vec![job], tries: self.tries });
+                room = allowance;
+            }
+            room = room.saturating_sub(size);
+        }
+        pieces
     }
 }
 

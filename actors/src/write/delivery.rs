@@ -38,7 +38,10 @@ const CLAIMS_WAIT_MAX: Duration = Duration::from_secs(10);
 /// A claim that comes later is given back. That costs another commit, so a slow store would get ever more to do.
 pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Duration {
     let most = Duration::from_millis(lease_ttl_ms / 3).min(CLAIMS_WAIT_MAX);
-    (env.pace.commit_time() * CLAIM_COMMITS).min(most).max(least)
+    // Claims then also wait for their turn, behind any number of calls.
+    let has_queues = env.commit_allowance.is_reduced() || env.loads.allowance.is_reduced();
+    let expected = if has_queues { most } else { env.pace.commit_time() * CLAIM_COMMITS };
+    expected.min(most).max(least)
 }
 
 /// Counts the leading tasks that fit into the answer to one poll.

@@ -61,6 +61,10 @@ pub struct ClaimRequest {
     pub place: Option<Arc<Place>>,
     /// Its share in the matching that it came from, until it has reached its partition.
     pub(crate) round: Option<Round>,
+    /// Its place among the claims in flight, which a slow store bounds.
+    pub(crate) in_flight: Option<Arc<crate::write::dispatcher::InFlight>>,
+    /// The channel of its worker, which closes when a poll leaves.
+    pub(crate) channel: Option<tokio::sync::mpsc::WeakSender<Vec<Assignment>>>,
 }
 
 /// A key of a quota policy that has refused a claim.

@@ -7,6 +7,7 @@
 use crate::env::Env;
 use crate::env::read_order::LaneReads;
 use crate::env::store_error::full;
+use crate::env::throttle::new_work;
 use crate::write::messages::{PartitionHandle, PartitionMsg, Submit};
 use crate::write::permits::{self, NamespacePermits, Permit};
 use crate::write::routes::Routes;
@@ -189,7 +190,7 @@ impl Router {
     pub(crate) async fn clear<'c>(
         &self,
         first: &Command,
-        commands: impl ExactSizeIterator<Item = &'c Command>,
+        commands: impl ExactSizeIterator<Item = &'c Command> + Clone,
     ) -> EngineResult<Option<(PartitionHandle, Option<Permit>)>> {
         let class = self.admit(first)?;
         let (partition, count) = (self.partition_of(first), self.flow_count());
@@ -211,7 +212,11 @@ impl Router {
         // The namespace's first: while a tenant waits for its own bound it
         // holds nothing that others wait for.
         let count = commands.len();
+        let size = if env.commit_allowance.is_reduced() { commands.clone().map(new_work).sum() } else { 0 };
         let share = self.inner.namespaces.acquire(commands, clock).await?;
+        if size > 0 {
+            Box::pin(env.admit_new_work(size)).await?;
+        }
         let permit = match (handle.permits().acquire(class, count, clock).await?, share) {
             (Some(own), Some(share)) => Some(own.and(share)),
             (own, share) => own.or(share),

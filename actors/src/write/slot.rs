@@ -6,6 +6,7 @@
 //! A failed commit *poisons* the slot, because later changes were decided on state that was never stored. The
 //! slot then yields nothing until the partition resets it under a new epoch.
 
+use crate::env::allowance::ROW;
 use bytes::Bytes;
 use leasehold_backend::{Expected, Part};
 use leasehold_core::decision::{ChangeSet, Merged};
@@ -13,11 +14,13 @@ use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Bytes of payloads and results after which a commit takes no more.
-pub(crate) const COMMIT_BYTES: usize = 16 << 20;
+/// Returns the size of changes, as the allowance counts it.
+pub(crate) fn size_of(changes: &ChangeSet) -> usize {
+    changes.rows() * ROW + blob_bytes(changes)
+}
 
 /// Counts the bytes of payloads, results and named records that changes write.
-pub(crate) fn blob_bytes(changes: &ChangeSet) -> usize {
+fn blob_bytes(changes: &ChangeSet) -> usize {
     let named = changes.changes.iter().filter_map(|change| match &change.new {
         Some(leasehold_core::record::Record::Named(record)) => Some(record.weight()),
         _ => None,
@@ -44,6 +47,7 @@ struct Inner {
     commit: u64,
     time: TimestampMs,
     staged: Merged,
+    blob_bytes: usize,
     queued: bool,
     poisoned: bool,
     /// Generation of the slot, incremented by each reset.
@@ -76,6 +80,7 @@ impl Slot {
                 commit: 1,
                 time: TimestampMs::default(),
                 staged: Merged::default(),
+                blob_bytes: 0,
                 queued: false,
                 poisoned: false,
                 turn: 0,
@@ -91,6 +96,7 @@ impl Slot {
     pub fn stage(&self, changes: ChangeSet, time: TimestampMs) -> Staged {
         let mut inner = self.lock();
         inner.time = inner.time.max(time);
+        inner.blob_bytes += blob_bytes(&changes);
         inner.staged.absorb(changes);
         let announce = !inner.queued;
         inner.queued = true;
@@ -105,6 +111,12 @@ impl Slot {
     /// Rows staged for the next commit so far.
     pub fn rows(&self) -> usize {
         self.lock().staged.rows()
+    }
+
+    /// Returns the [size](size_of) of what is staged.
+    pub(crate) fn size(&self) -> usize {
+        let inner = self.lock();
+        inner.staged.rows() * ROW + inner.blob_bytes
     }
 
     /// The ownership epoch.
@@ -125,6 +137,7 @@ impl Slot {
             return None;
         }
         let changes = inner.staged.take();
+        inner.blob_bytes = 0;
         let commit = inner.commit;
         let part = Part {
             expected: Expected { partition: inner.partition, epoch: inner.epoch, nonce: inner.nonce, seq: inner.seq },
@@ -160,6 +173,7 @@ impl Slot {
         inner.next_event = 1;
         inner.commit += 1;
         inner.staged.take();
+        inner.blob_bytes = 0;
         inner.queued = false;
         inner.poisoned = false;
         inner.turn += 1;

@@ -16,6 +16,7 @@ mod errors;
 mod fair;
 mod fixture;
 mod flows;
+mod grace;
 mod history;
 mod inbox;
 mod keys;

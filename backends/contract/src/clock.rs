@@ -39,6 +39,11 @@ pub trait Clock: Send + Sync + 'static {
     fn skips(&self) -> bool {
         false
     }
+
+    /// Returns true if nobody moves it by hand, so that a sleep which ends late means that the process stood still.
+    fn is_real(&self) -> bool {
+        false
+    }
 }
 
 /// The machine's clock, waiting on tokio's timer.
@@ -72,6 +77,10 @@ impl Default for SystemClock {
 }
 
 impl Clock for SystemClock {
+    fn is_real(&self) -> bool {
+        true
+    }
+
     fn now(&self) -> TimestampMs {
         TimestampMs(ambient::unix_ms())
     }

@@ -162,5 +162,6 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
     // A grant is void only after its last millisecond.
     let grant = execution.grant.as_ref().map(|grant| (grant.expires_at.plus(1), DueKind::Grant));
     let waits = execution.waits.and_then(|mark| mark.due_at).map(|at| (at, DueKind::Waits));
-    [delay, attempt, deadline, grant, waits].into_iter().flatten().min()
+    let (at, kind) = [delay, attempt, deadline, grant, waits].into_iter().flatten().min()?;
+    Some((execution.grace_until().map_or(at, |until| until.max(at)), kind))
 }

@@ -79,6 +79,7 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("store_renewal"),
     Operation::internal("settle_delivery").free().touches_flow(),
     Operation::internal("rebase"),
+    Operation::internal("grant_grace"),
     Operation::internal("stop_limit"),
     Operation::internal("name_limit"),
     Operation::internal("adjust_quota_key"),

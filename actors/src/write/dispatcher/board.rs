@@ -44,6 +44,8 @@ pub(super) struct Match {
     pub(super) request: Box<ClaimRequest>,
     /// The worker's task channel.
     pub(super) sink: mpsc::Sender<Vec<Assignment>>,
+    /// True if it is a part of [`Board::in_flight`].
+    pub(super) is_counted: bool,
 }
 
 /// The place of a worker's next claim.
@@ -78,6 +80,9 @@ pub(super) struct Board {
     pub(super) match_queued: bool,
     /// That matching, if a committer waits for it. Each of its claims gets a share.
     pub(super) round: Option<Round>,
+    /// The executions of the claims that are not durable yet. They count only while there is a bound.
+    pub(super) in_flight: usize,
+    pub(super) in_flight_max: Option<usize>,
     /// Nobody matches here any more.
     over: bool,
 }
@@ -98,6 +103,8 @@ impl Default for Board {
             turn: WorkerKey(0),
             match_queued: false,
             round: None,
+            in_flight: 0,
+            in_flight_max: None,
             over: false,
         }
     }
@@ -107,6 +114,11 @@ impl Board {
     /// Returns true if there are both credits and heads.
     pub(super) fn is_open(&self) -> bool {
         self.credits > 0 && (!self.heads.is_empty() || self.away.as_ref().is_some_and(Away::has_work))
+    }
+
+    /// Returns true if the store has room for another claim.
+    pub(super) fn has_room(&self) -> bool {
+        self.in_flight_max.is_none_or(|most| self.in_flight < most)
     }
 
     /// Wakes other nodes for work that no worker here has taken.
@@ -221,7 +233,7 @@ impl Board {
             self.workers.range(self.turn..).chain(self.workers.range(..self.turn)).map(|(key, _)| *key).collect();
         for key in order {
             let mut fetches = Vec::new();
-            while let Some(worker) = self.workers.get(&key).filter(|worker| worker.credits > 0) {
+            while let Some(worker) = self.workers.get(&key).filter(|worker| worker.credits > 0 && self.has_room()) {
                 if worker.sink.is_closed() {
                     self.close(key);
                     break;
@@ -329,11 +341,14 @@ impl Board {
                 ..spec.request(Some(turn.group.clone()), portion.count)
             }),
             sink: worker.sink.clone(),
+            is_counted: self.in_flight_max.is_some(),
         };
         let found = portions.iter().map(claim).collect();
         self.were_away.retain(|lane| !spec.lanes.contains(lane));
         worker.was_away = false;
-        let left = worker.credits - portions.iter().map(|portion| portion.count).sum::<u32>();
+        let spent: u32 = portions.iter().map(|portion| portion.count).sum();
+        self.in_flight += self.in_flight_max.map_or(0, |_| spent as usize);
+        let left = worker.credits - spent;
         self.set_credits(key, left);
         Some(found)
     }

@@ -24,6 +24,7 @@
 
 mod away;
 mod board;
+mod claim;
 mod current;
 mod head;
 mod heads;
@@ -37,6 +38,7 @@ use crate::write::router::Router;
 use crate::write::routes::Routes;
 pub(crate) use away::Fetch;
 use board::{Board, Match};
+pub(crate) use claim::InFlight;
 pub use current::CurrentDispatcher;
 pub use head::Head;
 use leasehold_backend::ReadyGroup;
@@ -90,6 +92,8 @@ impl WorkerSpec {
             floor: i64::MAX,
             place: None,
             round: None,
+            in_flight: None,
+            channel: None,
         }
     }
 }
@@ -192,11 +196,17 @@ impl DispatcherHandle {
         }
     }
 
+    fn in_flight_max(&self) -> Option<usize> {
+        let env = self.inner.router.get()?.env();
+        env.commit_allowance.is_reduced().then(|| env.changes_max())
+    }
+
     /// Matches what has gathered.
     fn match_all(&self, queued: bool) -> Vec<Match> {
         let Some(matching) = self.inner.matching.get() else { return Vec::new() };
         let mut board = self.board();
         board.match_queued &= !queued;
+        board.in_flight_max = self.in_flight_max();
         let matches = board.match_all(matching.claim_batch);
         board.round.take_if(|_| queued);
         board.announce();
@@ -342,10 +352,17 @@ impl DispatcherHandle {
     ) {
         let Some(matching) = self.inner.matching.get() else { return };
         let mut board = self.board();
+        board.in_flight_max = self.in_flight_max();
         let mut matches = board.match_all(matching.claim_batch);
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
         board.open(key, Box::new(spec), sink, credits);
-        matches.extend(std::iter::from_fn(|| board.match_guest(key, floors, matching.claim_batch)).flatten());
+        // A guest cannot wait for room, so its first claim needs none.
+        while let Some(found) = board.match_guest(key, floors, matching.claim_batch) {
+            matches.extend(found);
+            if !board.has_room() {
+                break;
+            }
+        }
         board.close(key);
         drop(board);
         self.ask(matches);
@@ -371,57 +388,11 @@ impl DispatcherHandle {
             self.gone(partition);
         }
     }
-
-    fn claim(&self, found: Match) -> (Box<ClaimRequest>, ClaimSink) {
-        let Match { partition, worker, request, sink: deliver } = found;
-        let report = Report { dispatcher: self.clone(), worker, partition, asked: request.max, got: 0 };
-        let sink: ClaimSink = Box::new(move |result| {
-            let mut report = report;
-            let tasks = match result {
-                Ok(tasks) => tasks,
-                Err(error) => {
-                    tracing::debug!(%partition, %error, "a claim failed");
-                    Vec::new()
-                }
-            };
-            report.got = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
-            if tasks.is_empty() {
-                return Vec::new();
-            }
-            match deliver.try_send(tasks) {
-                Ok(()) => Vec::new(),
-                Err(mpsc::error::TrySendError::Full(tasks) | mpsc::error::TrySendError::Closed(tasks)) => tasks,
-            }
-        });
-        (request, sink)
-    }
 }
 
 fn set(board: &mut Board, partition: Partition, heads: Vec<(ReadyGroup, Option<Head>)>) {
     for (group, head) in heads {
         board.set_head(partition, group, head);
-    }
-}
-
-/// Gives a worker back the credits of a claim that ended with less than it
-/// asked for. Dropped unanswered, because its partition has gone, it gives all
-/// of them back: a worker must not lose them with a partition.
-struct Report {
-    dispatcher: DispatcherHandle,
-    worker: WorkerKey,
-    partition: Partition,
-    asked: u32,
-    got: u32,
-}
-
-impl Drop for Report {
-    fn drop(&mut self) {
-        let left = self.asked.saturating_sub(self.got);
-        if left > 0 {
-            self.dispatcher.credit(self.worker, left);
-            // The head was wrong; the partition says it again.
-            self.dispatcher.tell(self.partition, PartitionMsg::Advertise);
-        }
     }
 }
 

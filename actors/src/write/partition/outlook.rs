@@ -18,7 +18,8 @@ impl State {
             || self.reconcilers.flows.next().is_some()
             || self.scanners.timers.is_reading();
         let leased = |id| Some((Arc::clone(self.commit.hot.execution(id)?), self.leases.table.promised_until(id)?));
-        let timers = [self.scanners.timers.next_due(), self.reconcilers.flows.next_due(), self.reconcilers.next_due()];
+        let timers =
+            [self.scanners.timers.next_due(usize::MAX), self.reconcilers.flows.next_due(), self.reconcilers.next_due()];
         Outlook {
             is_busy,
             version: (self.life, self.commit.last_staged),

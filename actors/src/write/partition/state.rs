@@ -52,6 +52,7 @@ impl State {
     /// The state of an actor that starts.
     pub(super) fn new(myself: ActorRef<PartitionMsg>, args: PartitionArgs) -> Self {
         let partition = args.taken.partition;
+        args.env.lives.insert(args.node);
         Self {
             reconcilers: Reconcilers::new(&args.env, &args.taken, &myself),
             _log: args.env.log.own(&args.taken, args.env.time.now()),

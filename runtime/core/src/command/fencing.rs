@@ -202,7 +202,7 @@ pub(super) fn validate_indexed(
         if on_lapse == OnLapse::Report {
             return Err(StateKind::LeaseExpired.into());
         }
-        leasing::mark_expired(view, &execution, context.now);
+        leasing::mark_expired(view, &execution, context.now)?;
         return Err(Rejection::keeping(StateKind::LeaseExpired));
     }
     if attempt_index.is_some_and(|index| index != execution.current_attempt_index()) {

@@ -218,7 +218,7 @@ fn withdraw_attempt(
             let lost_at = attempt.ended_at.take().map_or(now, |at| at.min(now));
             attempt.lifecycle = AttemptLifecycle::Started;
             next.lease = Some(lost_lease(attempt, lease, lost_at));
-            next.lease_reclaim_count = next.lease_reclaim_count.saturating_sub(1);
+            next.lease_reclaim_count = next.lease_reclaim_count.saturating_sub(next.costs_reclaim().into());
             if reclaim_reason == OwnershipState::LeaseRevoked.as_str() {
                 (next.lease_revoked_at, next.lease_revoke_reason) = (Some(lost_at), Some(reclaim_reason));
                 vector.lease_revoked()

@@ -11,7 +11,9 @@ use crate::ids::{
     AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseFence, LeaseId, RequestId, SuspensionId, WorkerId,
     WorkerInstanceId,
 };
-use crate::record::{Attempt, AttemptTimeout, Execution, Extension, Holder, Lease, Lineage, Pending, Record, Tag};
+use crate::record::{
+    Attempt, AttemptTimeout, ExcusedLapse, Execution, Extension, Holder, Lease, Lineage, Pending, Record, Tag,
+};
 use crate::state::{AttemptLifecycle, AttemptType, Park, SuspendedFor, TerminalOutcome};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -275,7 +277,7 @@ fn activate(
     next.clear_codec_fault();
     // Any other lease follows one that was given back, which ends a row of reclaims.
     let is_reclaim = matches!(what, LeaseFact::Reclaimed { .. });
-    next.lease_reclaim_count = if is_reclaim { next.lease_reclaim_count + 1 } else { 0 };
+    next.lease_reclaim_count = if is_reclaim { next.lease_reclaim_count + u32::from(next.costs_reclaim()) } else { 0 };
     let attempt_type = next.attempt.as_ref().map_or(AttemptType::Initial, |attempt| attempt.lineage.attempt_type());
     let claimed = ClaimedExecution {
         execution_id: next.id,
@@ -317,13 +319,19 @@ pub(super) fn tell_lease(view: &mut View<'_>, execution: &Execution, what: Lease
 }
 
 /// Marks a lapsed lease. The execution stays active and can be reclaimed.
-pub(super) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
+pub(super) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: TimestampMs) -> Result<(), EngineError> {
     let mut next = execution.clone();
+    if let Some(lease) = execution.lease.as_ref().filter(|lease| execution.is_lost_to_outage(lease)) {
+        next.set_extension(&ExcusedLapse(lease.lease_epoch))?;
+        // The worker has cancelled its handler at the lease's end, so that has not run out of time.
+        next.attempt_timeout.take_if(|_| execution.attempt_timeout_at() > Some(lease.expires_at));
+    }
     let vector = next.vector().lease_expired();
     next.transition_of_lease(vector, now);
     next.lease_expired_at = Some(now);
     tell_lease(view, &next, LeaseFact::Expired, now);
     view.put_execution(Arc::new(next));
+    Ok(())
 }
 
 /// Takes the lease off an execution that leaves the active phase and tells

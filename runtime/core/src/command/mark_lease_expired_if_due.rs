@@ -48,7 +48,7 @@ impl Decide for MarkLeaseExpired {
                 satisfied("not_yet_expired")
             }
             OwnershipState::Leased => {
-                leasing::mark_expired(view, &execution, context.now);
+                leasing::mark_expired(view, &execution, context.now)?;
                 Ok(MarkExpiredOutcome::MarkedExpired)
             }
         }

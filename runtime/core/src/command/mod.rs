@@ -35,6 +35,7 @@ pub mod flow;
 pub(crate) mod forwarded;
 mod gate;
 mod give_back;
+mod grant_grace;
 mod grants;
 mod hold_execution;
 mod keyring;
@@ -123,6 +124,7 @@ pub use flow::RecountFlow;
 #[doc(hidden)]
 pub use give_back::SettleDelivery;
 pub use give_back::{GiveBack, GivenBack};
+pub use grant_grace::GrantGrace;
 pub use grants::claim_execution::ClaimExecution;
 pub use grants::claim_resumed_execution::ClaimResumedExecution;
 pub use grants::issue_claim_grant::{GrantIssued, IssueClaimGrant};
@@ -286,6 +288,7 @@ commands! {
         ActInBulk => bool, "act_in_bulk", THREE;
         KeepBulk => Vec<std::sync::Arc<crate::record::bulk::BulkJob>>, "keep_bulk", THREE;
         SettleDelivery => bool, "settle_delivery", FOUR;
+        GrantGrace => (), "grant_grace", SIX;
         AdvanceJournal => (), "advance_journal", FOUR;
         StartHook => (), "start_hook", FIVE;
         SendMessages => Vec<Result<CreateOutcome, EngineError>>, "send_to_actor", FIVE;

@@ -49,6 +49,11 @@ impl Decide for Rebase {
         if let Some(AttemptTimeout::At(at)) = &mut next.attempt_timeout {
             shift(at);
         }
+        if let Some(mut grace) = next.grace().filter(|_| next.lease.is_some()) {
+            shift(&mut grace.until);
+            grace.excused_until.iter_mut().for_each(shift);
+            next.set_extension(&grace)?;
+        }
         if let Some(grant) = &mut next.grant {
             shift(&mut grant.created_at);
             shift(&mut grant.expires_at);

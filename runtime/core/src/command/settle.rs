@@ -70,7 +70,7 @@ impl Decide for Settle {
             let due = next_due(&execution).filter(|(at, _)| *at <= now);
             match (lease_lost_at, due) {
                 (Some(lost_at), due) if due.is_none_or(|(at, _)| lost_at <= at) => {
-                    leasing::mark_expired(view, &execution, now);
+                    leasing::mark_expired(view, &execution, now)?;
                     done.lease_expired = true;
                 }
                 (_, Some((_, DueKind::Delay))) => {

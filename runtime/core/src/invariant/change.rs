@@ -83,7 +83,7 @@ fn withdrawal(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Vi
     )?;
     rule(new.lease_epoch == old.lease_epoch, "the epoch moves only with a lease")?;
     rule(new.vector().is_eligible() || new.vector().is_reclaimable(), "a task that is given back can be claimed")?;
-    let reclaims = new.lease_reclaim_count + u32::from(new.vector().is_reclaimable());
+    let reclaims = new.lease_reclaim_count + u32::from(new.costs_reclaim());
     rule(
         (new.id, &new.spec, new.priority, new.retry_count, new.replay_count, reclaims)
             == (old.id, &old.spec, old.priority, old.retry_count, old.replay_count, old.lease_reclaim_count),
@@ -239,7 +239,8 @@ fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viol
     let starts_over = replayed || told(facts, |what| matches!(what, LeaseFact::Acquired { .. })).0 == 1;
     let starts_over = starts_over || (new.lease_reclaim_count == 0 && steps::stores_step(old, new));
     rule(
-        new.lease_reclaim_count == if starts_over { 0 } else { old.lease_reclaim_count + u32::from(reclaimed) },
+        new.lease_reclaim_count
+            == if starts_over { 0 } else { old.lease_reclaim_count + u32::from(reclaimed && old.costs_reclaim()) },
         "reclaims are counted one at a time",
     )?;
     rule(!reclaimed || new.total_attempt_count == old.total_attempt_count + 1, "a reclaim starts a new attempt")

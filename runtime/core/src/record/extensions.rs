@@ -83,6 +83,8 @@ tags! {
     HookStarted = 186 since FIVE,
     LimitName = 187 since FIVE,
     CodecFault = 190 since SIX,
+    Grace = 191 since SIX,
+    ExcusedLapse = 192 since SIX,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

@@ -12,6 +12,7 @@ mod execution;
 mod extensions;
 mod extras;
 pub mod flow;
+mod grace;
 mod grant;
 mod idempotency;
 mod intent;
@@ -43,6 +44,7 @@ pub use execution::{
 pub(crate) use extensions::Tag;
 pub use extensions::{Extension, Extensions};
 pub use extras::Extras;
+pub(crate) use grace::{ExcusedLapse, Grace};
 pub use grant::{Grant, GrantPurpose};
 pub use idempotency::{Idempotency, IdempotencyKey};
 #[doc(hidden)]

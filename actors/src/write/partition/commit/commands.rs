@@ -85,7 +85,7 @@ impl State {
         if !self.serves() {
             return;
         }
-        let Some((keys, blobs)) = self.scanners.loads.begin() else { return };
+        let Some((keys, blobs)) = self.scanners.loads.begin(&self.env) else { return };
         let (myself, life, wanted) = (self.myself.clone(), self.life, Wanted::new(self.partition, keys, blobs));
         let done = Box::new(move |Wanted { partition, keys, blobs, .. }: Wanted, result: StoreResult<Loaded>| {
             if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
@@ -226,7 +226,7 @@ impl State {
     /// out to be missing is asked for, and nothing is decided then.
     pub(crate) fn decide(&mut self, command: &Command) -> Tried {
         let moment = self.moment();
-        if !self.rebase_for(command, &moment) {
+        if !self.rebase_for(command, &moment) || !self.grant_grace_for(command, moment.now) {
             return Tried::Missing;
         }
         // Upkeep draws nothing, so that its timing cannot change the numbers that callers get.

@@ -50,7 +50,8 @@ impl State {
         }
         self.make_room();
         self.commit.isolation.durable(commit);
-        if self.commit.crowded.take_if(|crowded| *crowded <= commit).is_some() {
+        let has_room = self.commit.crowded.take_if(|crowded| *crowded <= commit).is_some();
+        if std::mem::take(&mut self.scanners.timers.awaits_room) || has_room {
             self.run_parked();
         }
     }

@@ -35,11 +35,10 @@ pub(super) struct Commit {
     /// The turn of a slot that has something, until the committer is told.
     unannounced: Option<u64>,
     pub durable: u64,
-    /// The commit of the latest staged change, and its bytes of payloads and results.
+    /// The commit of the latest staged change.
     pub last_staged: u64,
-    staged_bytes: usize,
-    /// A commit that has all the bytes it may have. Commands wait until it is durable.
-    crowded: Option<u64>,
+    /// A commit that has used up its allowance. Commands, claims and timers wait until it is durable.
+    pub crowded: Option<u64>,
     pub hot: Hot,
     pub ledger: Ledger,
     pub history: History,
@@ -61,7 +60,6 @@ impl Commit {
             unannounced: None,
             durable: 0,
             last_staged: 0,
-            staged_bytes: 0,
             crowded: None,
             hot: hot.in_store(env.options.partitions),
             ledger: Ledger::new(env, taken),

@@ -5,7 +5,6 @@ use crate::env::failure_log;
 use crate::write::commit_queue::{Client, CommitListener, Settled};
 use crate::write::messages::PartitionMsg;
 use crate::write::partition::state::State;
-use crate::write::slot::{COMMIT_BYTES, blob_bytes};
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::record::{Execution, Record};
 use leasehold_core::time::TimestampMs;
@@ -32,11 +31,8 @@ impl State {
         }
         let staged = self.commit.slot.stage(changes, time);
         let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
-        if std::mem::replace(&mut self.commit.last_staged, staged.commit) != staged.commit {
-            self.commit.staged_bytes = 0;
-        }
-        self.commit.staged_bytes += blob_bytes(&derived);
-        if self.commit.staged_bytes >= COMMIT_BYTES {
+        self.commit.last_staged = staged.commit;
+        if self.commit.slot.size() >= self.env.commit_allowance.size() {
             self.commit.crowded = Some(staged.commit);
         }
         self.commit.hot.stage(&derived, staged.commit);

@@ -15,6 +15,7 @@ use leasehold_core::index::queue;
 use leasehold_core::mailbox::ActorTask;
 use leasehold_core::record::Execution;
 use std::sync::Arc;
+use tokio::sync::mpsc::WeakSender;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -34,16 +35,18 @@ impl State {
     }
 
     /// A worker wants work.
-    fn claim(&mut self, request: Box<ClaimRequest>, sink: ClaimSink) {
+    fn claim(&mut self, mut request: Box<ClaimRequest>, sink: ClaimSink) {
         if self.is_lost() {
             sink(Err(self.unavailable()));
             return;
         }
         if !self.serves() || self.awaits_scan(&request) {
+            request.in_flight = None;
             self.parked.push_back(Parked::Claim(request, sink, Vec::new()));
             return;
         }
-        let candidates = self.scanners.ready.candidates(&request);
+        let mut candidates = self.scanners.ready.candidates(&request);
+        self.fit_into_load(&mut candidates);
         if candidates.is_empty() {
             self.deliver(sink, Vec::new(), &request);
             return;
@@ -72,7 +75,11 @@ impl State {
             self.claim(request, sink);
             return;
         }
-        let mut missing = self.want_lanes(&request);
+        if self.is_abandoned(&request, &candidates) {
+            self.scanners.ready.unreserve(&candidates, &self.commit.hot);
+            return self.deliver(sink, Vec::new(), &request);
+        }
+        let mut missing = self.want_lanes(&request) || self.commit.crowded.is_some();
         for id in &candidates {
             missing |= self.want_candidate(*id);
         }
@@ -108,7 +115,14 @@ impl State {
         // it.
         self.scanners.ready.mark_dirty(&later, &self.commit.hot);
         self.read_ahead(&candidates);
+        self.env.note_claims(tasks.len());
         self.hand_out(request, sink, tasks, commit);
+    }
+
+    /// Returns true if the poll of a claim has left. An admitted candidate is still claimed, to return its slot.
+    fn is_abandoned(&self, request: &ClaimRequest, candidates: &[Uuid]) -> bool {
+        let has_left = request.channel.as_ref().and_then(WeakSender::upgrade).is_some_and(|sink| sink.is_closed());
+        has_left && !candidates.iter().any(|id| self.leases.admissions.passes.contains_key(id))
     }
 
     fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> One {

@@ -4,6 +4,7 @@ mod admission;
 pub(super) mod claims;
 pub(super) mod fair;
 mod full_keys;
+mod grace;
 mod lanes;
 pub(super) mod table;
 mod tenure;
@@ -21,6 +22,8 @@ use uuid::Uuid;
 pub(super) struct Leases {
     pub table: LeaseTable,
     attempts: Presence,
+    /// The monotonic time at which the partition was last loaded.
+    pub loaded_at: Duration,
     /// Is issued at the first request.
     pub tenure: Option<Issued>,
     pub admissions: Admissions,
@@ -41,7 +44,13 @@ pub(super) struct Admissions {
 impl Leases {
     pub fn new(env: &Env) -> Self {
         let attempts = env.tree.enter(Role::Attempt, 0);
-        Self { table: LeaseTable::default(), attempts, tenure: None, admissions: Admissions::default() }
+        Self {
+            table: LeaseTable::default(),
+            attempts,
+            loaded_at: Duration::ZERO,
+            tenure: None,
+            admissions: Admissions::default(),
+        }
     }
 
     /// Shows the number of live leases in the tree.

@@ -28,6 +28,8 @@ pub struct LeaseEntry {
     pub durable_renewed_at: TimestampMs,
     /// When it lapses, as promised.
     pub promised_until: TimestampMs,
+    /// The end of its stored grace after an outage. No promise is shorter.
+    pub grace_until: Option<TimestampMs>,
     /// When a renewal answered from memory is stored at the latest.
     pub flush_at: Option<TimestampMs>,
     /// The commit that stores this expiry. A promise that rests on it waits for that commit.
@@ -84,6 +86,7 @@ impl LeaseTable {
                         durable_ttl_ms: lease.ttl_ms,
                         durable_renewed_at: lease.last_renewed_at,
                         promised_until,
+                        grace_until: execution.grace_until(),
                         flush_at,
                         stored_in: self.entries.get(&id).map_or(0, |entry| entry.stored_in),
                     },
@@ -115,8 +118,12 @@ impl LeaseTable {
         }
     }
 
-    fn place(&mut self, id: Uuid, entry: LeaseEntry) {
+    fn place(&mut self, id: Uuid, mut entry: LeaseEntry) {
         self.drop_entry(id);
+        if let Some(until) = entry.grace_until.filter(|until| *until >= entry.promised_until) {
+            entry.promised_until = until;
+            entry.flush_at = None;
+        }
         self.due.insert((entry.promised_until, id));
         if let Some(at) = entry.flush_at {
             self.flushes.insert((at, id));
@@ -178,9 +185,9 @@ impl LeaseTable {
         MemoryRenewal::Promised(promised_until)
     }
 
-    /// The next moment at which a lease lapses or a renewal must be stored.
-    pub fn next_due(&self) -> Option<TimestampMs> {
-        let lapse = self.due.first().map(|(at, _)| *at);
+    /// The next moment at which a lease lapses or a renewal must be stored. A turn reaches `limit` lapses.
+    pub fn next_due(&self, limit: usize, is_settling: impl Fn(Uuid) -> bool) -> Option<TimestampMs> {
+        let lapse = self.due.iter().take(limit).find(|(_, id)| !is_settling(*id)).map(|(at, _)| *at);
         let flush = self.flushes.first().map(|(at, _)| *at);
         [lapse, flush].into_iter().flatten().min()
     }
@@ -236,7 +243,7 @@ mod tests {
             let now = lease.last_renewed_at.plus(later_ms);
             let renewal = table.renew(execution.id.uuid(), &lease.fence(), lease.ttl_ms, now);
             assert_eq!(renewal, MemoryRenewal::Promised(now.plus(lease.ttl_ms)));
-            assert_eq!(table.next_due(), Some(lease.last_renewed_at.plus(due_ms)));
+            assert_eq!(table.next_due(1, |_| false), Some(lease.last_renewed_at.plus(due_ms)));
         }
     }
 }

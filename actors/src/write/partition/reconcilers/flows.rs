@@ -4,6 +4,7 @@
 //! The partition finds unfinished flows in its own commits and, during recovery, in the store. It runs one
 //! step at a time, so that other commands can run in between.
 
+use crate::env::allowance::ROW;
 use crate::write::partition::PartitionMsg;
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;
@@ -40,7 +41,7 @@ impl State {
         }
         // The end of the commit under way comes as a message and leads here
         // again.
-        if self.commit.slot.rows() >= self.env.options.commit_rows {
+        if self.commit.slot.rows() >= self.env.options.commit_rows.min(self.env.commit_allowance.size() / ROW) {
             return;
         }
         let Some(flow_id) = self.reconcilers.flows.next() else { return };

@@ -1,5 +1,7 @@
 //! Tracks the records and blobs that a partition lacks. One load is under way at a time.
 
+use crate::env::Env;
+use crate::env::allowance::ROW;
 use leasehold_core::record::{BlobKey, RecordKey};
 use std::collections::BTreeSet;
 
@@ -65,12 +67,13 @@ impl Loads {
     }
 
     /// Returns the keys of the next load, unless one is under way or nothing is wanted.
-    pub fn begin(&mut self) -> Option<(Vec<RecordKey>, Vec<BlobKey>)> {
+    pub fn begin(&mut self, env: &Env) -> Option<(Vec<RecordKey>, Vec<BlobKey>)> {
         if !self.loading.is_empty() || self.wanted.is_empty() {
             return None;
         }
-        self.loading.records = first(&mut self.wanted.records, LOAD_MAX);
-        self.loading.blobs = first(&mut self.wanted.blobs, LOAD_MAX - self.loading.records.len());
+        self.loading.records = first(&mut self.wanted.records, (env.loads.allowance.size() / ROW).clamp(1, LOAD_MAX));
+        self.loading.blobs =
+            first(&mut self.wanted.blobs, env.loads.blobs_max().min(LOAD_MAX - self.loading.records.len()));
         Some((self.loading.records.iter().cloned().collect(), self.loading.blobs.iter().copied().collect()))
     }
 

@@ -27,6 +27,16 @@ impl State {
         self.commit.hot.knows_blob(&payload_of(id)) && self.commit.hot.knows(&RecordKey::Execution(id))
     }
 
+    /// Drops the candidates of a claim whose payloads a slow store would need a second call for.
+    pub(crate) fn fit_into_load(&self, candidates: &mut Vec<Uuid>) {
+        let most = self.env.loads.blobs_max();
+        if candidates.len() > most {
+            let mut missing = candidates.iter().enumerate().filter(|(_, id)| !self.is_cached(**id));
+            let count = missing.nth(most).map_or(candidates.len(), |(place, _)| place);
+            candidates.truncate(count);
+        }
+    }
+
     /// Brings the record and the payload of a candidate into the cache. Returns true if its claim must wait.
     pub(crate) fn want_candidate(&mut self, id: Uuid) -> bool {
         if self.is_cached(id) {
@@ -70,7 +80,8 @@ impl State {
     /// Reads the next executions of a group, which have about so many bytes each.
     pub(crate) fn read_next(&mut self, group: &ReadyGroup, bytes: usize) {
         // The rest of the shelf is for the records behind them.
-        let depth = (self.scanners.backlog.share() * 3 / 5 / bytes).min(DEPTH_MAX);
+        let room = (self.scanners.backlog.share() * 3 / 5).min(self.env.loads.allowance.size());
+        let depth = (room / bytes).min(DEPTH_MAX);
         let (mut unasked, mut is_urgent) = (Vec::new(), false);
         for (place, (rank, id)) in self.scanners.ready.unreserved(group).take(depth).enumerate() {
             let read = self.scanners.backlog.get(id).map_or(Read::Unasked, |item| item.read);

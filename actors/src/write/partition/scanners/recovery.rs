@@ -23,7 +23,7 @@ use futures::FutureExt;
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::command::{Operation, Settle};
 use leasehold_core::error::EngineError;
-use leasehold_core::record::{Holder, Record, RecordKey};
+use leasehold_core::record::{Record, RecordKey};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -95,6 +95,7 @@ impl State {
         }
         self.commit.durable = self.commit.slot.commit() - 1;
         self.phase = Phase::Serving;
+        self.leases.loaded_at = self.env.clock.monotonic();
         self.commit.history.recover(&self.env, &self.commit.ledger, recovered.ended);
         self.recover_lanes(recovered.empty);
         self.env.tails.reload(self.partition);
@@ -116,7 +117,7 @@ impl State {
             self.scanners.timers.inherit(&execution);
             if let Some(lease) = self.leases.table.get(execution.id.uuid())
                 && self.env.backend.exclusive()
-                && matches!(lease.holder, Holder::Node(node) if node != self.node)
+                && self.is_of_another_engine(lease.holder)
             {
                 gone.push((execution.id, lease.fence.lease_epoch));
             }
@@ -148,6 +149,12 @@ impl State {
         self.leases.table = LeaseTable::default();
         // Due work is found again by the window; who watches looks again.
         self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Own(_)));
+        for parked in &mut self.parked {
+            // The load may take any time, and other partitions may be on other servers.
+            if let Parked::Claim(request, ..) = parked {
+                request.in_flight = None;
+            }
+        }
         for (id, ports) in std::mem::take(&mut self.commit.watchers) {
             self.parked.extend(ports.into_iter().map(|port| Parked::Watch(id, port)));
         }

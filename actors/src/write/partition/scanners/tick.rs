@@ -10,6 +10,7 @@ use crate::write::partition::state::State;
 use leasehold_core::command::{Operation, Settle, StoreRenewal};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::RecordKey;
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -17,9 +18,27 @@ use uuid::Uuid;
 /// stood still.
 const STALL: Duration = Duration::from_secs(1);
 
+/// The most timers of a node that have fired and are not durable, apart from one for each partition.
+const FIRED_MAX: usize = 1024;
+
 impl State {
+    /// Notes a stall if the alarm is overdue, because no report got in while the process stood still.
+    pub(crate) fn note_standstill(&self) {
+        let now = self.env.clock.monotonic();
+        if self.env.clock.is_real() && self.scanners.timers.alarm().is_some_and(|until| now > until + 2 * STALL) {
+            self.env.stalls.note(now);
+        }
+    }
+
+    /// Returns true if another timer may fire. Timers get half of the commits, so that their work can start meanwhile.
+    fn has_room_for_timer(&self) -> bool {
+        let is_within_share = || Arc::strong_count(&self.env.fired_timers) <= FIRED_MAX.min(self.env.changes_max() / 2);
+        self.commit.crowded.is_none() && (self.scanners.timers.fired.is_empty() || is_within_share())
+    }
+
     /// Something may be due.
     pub(crate) fn tick(&mut self) {
+        self.note_standstill();
         let monotonic = self.env.clock.monotonic();
         if let Some(until) = self.scanners.timers.take_alarm() {
             let late = monotonic.saturating_sub(until);
@@ -63,9 +82,17 @@ impl State {
     /// hang on which of them happened to be in memory; those only ask for what
     /// they will need.
     pub(crate) fn settle_all(&mut self, ids: Vec<Uuid>) {
+        if !self.serves() {
+            return;
+        }
         let mut later = Vec::new();
         for id in ids {
             if self.want(&[RecordKey::Execution(id)]) {
+                later.push(id);
+                continue;
+            }
+            if !self.has_room_for_timer() {
+                self.scanners.timers.awaits_room = true;
                 later.push(id);
                 continue;
             }
@@ -80,6 +107,9 @@ impl State {
                 Tried::Missing => {
                     later.push(id);
                     continue;
+                }
+                Tried::Decided(Ok(_), commit) if commit > self.commit.durable => {
+                    self.scanners.timers.fired.push_back((commit, self.env.fired_timers.clone()));
                 }
                 Tried::Decided(Ok(_), _) => {}
                 Tried::Decided(Err(error), _) => {
@@ -101,9 +131,10 @@ impl State {
         if !self.serves() || !self.env.options.automatic {
             return;
         }
+        let turn = self.env.options.due_turn;
         let timers = [
-            self.scanners.timers.next_due(),
-            self.leases.table.next_due(),
+            self.scanners.timers.next_due(turn),
+            self.leases.table.next_due(turn, |id| self.scanners.timers.is_settling(id)),
             self.reconcilers.flows.next_due(),
             self.reconcilers.next_due(),
         ];

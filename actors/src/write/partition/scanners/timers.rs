@@ -6,7 +6,8 @@ use leasehold_backend::{DueEntry, PAGE_MAX};
 use leasehold_core::index::{next_due, stored_due};
 use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -20,6 +21,10 @@ pub(crate) struct Timers {
     claimed: BTreeSet<Key>,
     /// Executions whose timer has fired, and whose records are being loaded.
     settling: HashSet<Uuid>,
+    /// The commits of fired timers that are not durable yet. Each holds a share of the node's count.
+    pub fired: VecDeque<(u64, Arc<()>)>,
+    /// True if due timers wait for the end of a commit.
+    pub awaits_room: bool,
     /// The task that sends the next tick, with its monotonic time.
     alarm: Option<(Duration, Task)>,
 }
@@ -42,6 +47,8 @@ impl Timers {
             stored: Window::unknown(capacity),
             claimed: BTreeSet::new(),
             settling: HashSet::new(),
+            fired: VecDeque::new(),
+            awaits_room: false,
             alarm: None,
         }
     }
@@ -85,6 +92,7 @@ impl Timers {
 
     pub fn durable(&mut self, commit: u64) {
         self.stored.durable(commit);
+        while self.fired.pop_front_if(|(staged_in, _)| *staged_in <= commit).is_some() {}
     }
 
     /// See [`Window::begin_scan`].
@@ -126,16 +134,20 @@ impl Timers {
         self.stored.iter().take_while(is_due).take(max).chain(claimed).map(|(_, id)| id)
     }
 
-    /// Returns the time of the first timer that has not fired.
-    pub fn next_due(&self) -> Option<TimestampMs> {
+    /// Returns the time of the first timer that has not fired, among those that a turn of `max` reaches.
+    pub fn next_due(&self, max: usize) -> Option<TimestampMs> {
         let waits = |(_, id): &Key| !self.settling.contains(id);
-        let firsts = [self.stored.iter().find(waits), self.claimed.iter().copied().find(waits)];
+        let firsts = [self.stored.iter().take(max).find(waits), self.claimed.iter().copied().take(max).find(waits)];
         firsts.into_iter().flatten().map(|(at, _)| at).min()
     }
 
     /// Returns false if the execution is being settled already.
     pub fn begin_settling(&mut self, id: Uuid) -> bool {
         self.settling.insert(id)
+    }
+
+    pub fn is_settling(&self, id: Uuid) -> bool {
+        self.settling.contains(&id)
     }
 
     pub fn end_settling(&mut self, id: Uuid) {

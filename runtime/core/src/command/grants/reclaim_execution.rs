@@ -130,7 +130,9 @@ pub(in crate::command) fn end_if_capped(
     now: TimestampMs,
 ) -> Option<u32> {
     let count = execution.lease_reclaim_count;
-    if count < execution.reclaim_cap(cap_argument) {
+    let cap = execution.reclaim_cap(cap_argument);
+    // A cap of 0 means at most once, whatever the cause.
+    if count < cap || (cap > 0 && !execution.costs_reclaim()) {
         return None;
     }
     let mut next = execution.clone();

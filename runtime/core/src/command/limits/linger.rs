@@ -10,7 +10,8 @@ use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::limits::Lingering;
-use crate::record::{Record, RecordKey, StoredCommand, Timer};
+use crate::record::{Execution, Record, RecordKey, StoredCommand, Timer};
+use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
@@ -63,15 +64,29 @@ pub(in crate::command) fn keep_slots(
     }
     for (execution, lingering) in ended {
         if lingering.until > context.now && view.format() >= Format::FOUR {
-            let free = FreeSlot { execution_id: execution.id, lease_epoch: lingering.lease_epoch };
-            let name = timer_name(free.execution_id, free.lease_epoch);
-            view.set_timer(Timer::new(lingering.until, &name, StoredCommand::of(&free)?));
             let mut next = Arc::unwrap_or_clone(execution);
-            next.set_extension(&lingering)?;
+            keep_slot(view, &mut next, lingering)?;
             view.put_execution(Arc::new(next));
         }
     }
     Ok(())
+}
+
+fn keep_slot(view: &mut View<'_>, next: &mut Execution, kept: Lingering) -> Result<(), EngineError> {
+    let free = FreeSlot { execution_id: next.id, lease_epoch: kept.lease_epoch };
+    view.set_timer(Timer::new(kept.until, &timer_name(next.id, kept.lease_epoch), StoredCommand::of(&free)?));
+    next.set_extension(&kept)
+}
+
+/// Keeps a kept slot at least until a time.
+pub(in crate::command) fn prolong_slot(
+    view: &mut View<'_>,
+    next: &mut Execution,
+    until: TimestampMs,
+) -> Result<(), EngineError> {
+    let Some(kept) = next.extension::<Lingering>()?.filter(|kept| kept.until < until) else { return Ok(()) };
+    view.cancel_timer(kept.until, &timer_name(next.id, kept.lease_epoch));
+    keep_slot(view, next, Lingering { until, ..kept })
 }
 
 /// Frees the kept slot of a worker that learns from `result` that its lease is over. A refusal keeps that change.

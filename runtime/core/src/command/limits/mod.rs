@@ -35,7 +35,7 @@ pub use define::{AdjustBudget, AdjustQuota, DefineBudget, DefineQuota, DeleteLim
 pub use keys::{AdjustKey, TakeKeySlots};
 #[doc(hidden)]
 pub use linger::FreeSlot;
-pub(super) use linger::{follow_answer, keep_slots};
+pub(super) use linger::{follow_answer, keep_slots, prolong_slot};
 #[doc(hidden)]
 pub use reservations::{EndReservations, TieLease};
 #[doc(hidden)]

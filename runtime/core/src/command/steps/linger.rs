@@ -40,6 +40,18 @@ pub(super) fn keep(
     Ok(())
 }
 
+/// Lets a lease that lingers do so at least until a time.
+pub(in crate::command) fn prolong_linger(
+    view: &mut View<'_>,
+    next: &mut Execution,
+    until: TimestampMs,
+) -> Result<(), EngineError> {
+    let linger = next.extension::<Linger>()?.filter(|linger| linger.until < until);
+    let Some((linger, attempt_id)) = linger.zip(next.current_attempt_id()) else { return Ok(()) };
+    let (lease_id, lease_epoch) = linger.lease;
+    keep(view, next, LeaseFence { lease_id, lease_epoch, attempt_id }, until)
+}
+
 /// Removes a lingering lease with its timer.
 pub(super) fn end(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
     if let Some(until) = next.lingers_until()? {

@@ -31,7 +31,7 @@ operations! {
         OrderShares GiveRound
         SettleLaneOrder EnlistWorker HeartbeatWorker MarkWorkerDead SweepWorkers ChangeRetention KeepFlow
         RemoveExecutions PurgeExecution RemoveFlow DismissReminders SaveSweep TrimLog Defer RunDeferred Flow Keyring
-        ReceivePosts StartHook NameLimit
+        ReceivePosts StartHook NameLimit GrantGrace
     }
     FlowCommand FlowReply {
         CreateFlow AddExecutionToFlow StageDependencyEdge ApplyDependencyToChild SetEdgeGroupPolicy ResolveDependency

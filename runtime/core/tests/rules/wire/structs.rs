@@ -83,6 +83,7 @@ structs! {
     SettleOutcome { promoted lease_expired expired grant_dropped suspension_expired waitpoints_closed }
     StoreRenewal { execution_id lease_epoch }
     RenewalStored { expires_at }
+    GrantGrace { execution_id outage_until is_held_up is_suspect }
     Rebase { execution_id by_ms }
     Rebased { moved }
     CreateWaitpoint { execution_id fence attempt_index waitpoint_id waitpoint_key expires_in_ms }

@@ -1,0 +1,131 @@
+//! Sizes the calls to a store by what it has lately done in about a second (ADR 0083).
+//!
+//! A size is in bytes, and a row counts as [`ROW`] bytes. Small calls show the store's distance, which shrinks nothing.
+
+use super::store_error::may_pass;
+use crate::shared::meters::lock;
+use leasehold_backend::StoreError;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// The size of a row without its payload.
+pub(crate) const ROW: usize = 512;
+
+/// The size of a usual change of one execution.
+pub(crate) const CHANGE: usize = 3 * ROW;
+
+/// The allowance while the store keeps up.
+const FULL: usize = 16 << 20;
+
+/// The time of a call up to this size is taken for the store's distance.
+const SMALL: usize = 16 * ROW;
+
+/// No quicker call is slow.
+const SLOW_MIN: Duration = Duration::from_secs(1);
+
+/// The most time that its size may add to a distant call. More would come near the stores' timeouts.
+const SPARE_MAX: Duration = Duration::from_millis(1500);
+
+/// The size of one call. A single change that is larger goes alone.
+pub(crate) struct Allowance {
+    size: AtomicUsize,
+    /// The time of recent small calls.
+    trip: Mutex<Duration>,
+}
+
+impl Default for Allowance {
+    fn default() -> Self {
+        Self { size: FULL.into(), trip: Mutex::default() }
+    }
+}
+
+/// Returns true for a call that has reached the store and run out of time.
+pub(crate) fn is_timeout(error: &StoreError, took: Duration) -> bool {
+    may_pass(error) && !error.is_unsent() && took >= SLOW_MIN
+}
+
+fn slow_after(trip: Duration) -> Duration {
+    (trip + trip.min(SPARE_MAX)).max(SLOW_MIN)
+}
+
+impl Allowance {
+    pub fn size(&self) -> usize {
+        self.size.load(Ordering::Relaxed)
+    }
+
+    /// Returns true from a slow call until the store has shown its full speed again.
+    pub fn is_reduced(&self) -> bool {
+        self.size() < FULL
+    }
+
+    /// Returns the size that one connection handles in a second.
+    pub fn per_second(&self) -> f64 {
+        self.size() as f64 / slow_after(*lock(&self.trip)).as_secs_f64()
+    }
+
+    /// Takes in a call that has ended.
+    pub fn note(&self, size: usize, took: Duration, failure: Option<&StoreError>) {
+        let mut trip = lock(&self.trip);
+        let before = self.size();
+        let slow = slow_after(*trip);
+        let after = match failure {
+            // Halves twice, because the call may have needed any time, and each try costs a timeout.
+            Some(error) if size > SMALL && is_timeout(error, took) => before.min(size / 4),
+            Some(_) => before,
+            None if size <= SMALL => {
+                // One call that has waited behind large ones must not make those look quick.
+                *trip = took.min((*trip + took) / 2);
+                scaled(size, slow, took).max(2 * SMALL).clamp(before + before / 16, 2 * before)
+            }
+            None if took > slow => before.min(size / 2),
+            None if before == FULL => FULL,
+            None => {
+                let fitting = scaled(size, slow.saturating_sub(*trip) * 3 / 4, took.saturating_sub(*trip));
+                fitting.clamp(before * 3 / 4, 2 * before)
+            }
+        };
+        self.size.store(after.min(FULL), Ordering::Relaxed);
+    }
+}
+
+/// Returns the size that fits into `time`, at the speed of a call.
+fn scaled(size: usize, time: Duration, took: Duration) -> usize {
+    (size as u128 * time.as_micros() / took.as_micros().max(1)).try_into().unwrap_or(FULL)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Makes calls that are as large as they may be, and returns the number of timeouts.
+    fn saturate(allowance: &Allowance, trip_ms: u64, row_us: u64) -> usize {
+        let call = |size: usize| {
+            let took = Duration::from_micros(1000 * trip_ms + row_us * (size / ROW) as u64);
+            let failure = (took.as_secs() >= 5).then(|| StoreError::busy("timeout"));
+            allowance.note(size, took, failure.as_ref());
+            failure.is_some()
+        };
+        (0..60).filter(|number| call(if *number < 4 { ROW } else { allowance.size() })).count()
+    }
+
+    #[test]
+    fn it_follows_the_store_down_and_up() {
+        let allowance = Allowance::default();
+        assert_eq!(saturate(&allowance, 1, 5000), 3);
+        assert!((100..200).contains(&(allowance.size() / ROW)), "{}", allowance.size() / ROW);
+        assert_eq!(saturate(&allowance, 1, 1), 0);
+        assert!(!allowance.is_reduced());
+    }
+
+    #[test]
+    fn neither_distance_nor_an_outage_shrinks_it() {
+        let allowance = Allowance::default();
+        assert_eq!(saturate(&allowance, 2500, 1), 0);
+        let down = StoreError::busy("down");
+        allowance.note(FULL, Duration::from_millis(1), Some(&down));
+        allowance.note(ROW, Duration::from_secs(7), Some(&down));
+        allowance.note(FULL, Duration::from_secs(3), Some(&down.unsent()));
+        assert!(!allowance.is_reduced());
+    }
+}

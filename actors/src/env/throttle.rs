@@ -1,0 +1,138 @@
+//! Admits new work at the rate of a slow store, and leaves room for the work that runs (ADR 0083).
+//!
+//! It is a leaky bucket, and acts only while the allowance of commits is reduced.
+
+use super::Env;
+use super::allowance::CHANGE;
+use crate::shared::meters::lock;
+use leasehold_core::command::Command;
+use leasehold_core::error::EngineError;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// New work may be so far ahead of the rate, so that it shares commits.
+const BURST: Duration = Duration::from_millis(50);
+
+/// A caller is refused at once if those before it need more than this time.
+const QUEUE_MAX: Duration = Duration::from_secs(2);
+
+/// Each claim makes so much new work count twice. Busy workers thus keep half of the store.
+const CLAIM_SHARE: usize = 8 * CHANGE;
+
+#[derive(Default)]
+pub(crate) struct Throttle {
+    bucket: Mutex<Bucket>,
+    /// Is held by the first caller in the queue.
+    turn: tokio::sync::Mutex<()>,
+    /// The size of the work in the queue.
+    queued: AtomicUsize,
+    committed: Notify,
+}
+
+#[derive(Default)]
+struct Bucket {
+    /// The admitted size that had not drained at the monotonic time `at`.
+    level: f64,
+    at: Duration,
+    /// The size that counts twice.
+    owed: usize,
+    /// The time at which the first caller in the queue came.
+    first_came: Duration,
+}
+
+struct Queued<'t>(&'t AtomicUsize, usize);
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(self.1, Ordering::Relaxed);
+    }
+}
+
+/// Returns about the size of the new work in a caller's command.
+pub(crate) fn new_work(command: &Command) -> usize {
+    match command {
+        Command::CreateExecution(create) => CHANGE + create.input_payload.len(),
+        Command::SendMessages(_) | Command::Flow(_) if command.grows() => CHANGE,
+        _ => 0,
+    }
+}
+
+impl Env {
+    /// Returns the number of executions that one commit of each committer may change.
+    pub(crate) fn changes_max(&self) -> usize {
+        (self.commit_allowance.size() * self.backend.committers() / CHANGE).max(1)
+    }
+
+    fn commit_rate(&self) -> f64 {
+        self.commit_allowance.per_second() * self.backend.committers().max(1) as f64
+    }
+
+    /// Sets a part of the rate aside for claimed work.
+    pub(crate) fn note_claims(&self, count: usize) {
+        if self.commit_allowance.is_reduced() {
+            let owed = &mut lock(&self.throttle.bucket).owed;
+            *owed = (*owed + count * CLAIM_SHARE).min(self.changes_max() * CLAIM_SHARE);
+        }
+    }
+
+    /// Wakes the queue, because a commit has changed the rate. An idle store has nothing left to drain.
+    pub(crate) fn note_commit(&self) {
+        if self.stalls.is_idle() {
+            lock(&self.throttle.bucket).level = 0.0;
+        }
+        self.throttle.committed.notify_waiters();
+    }
+
+    /// Waits until the store has room for new work of this size.
+    ///
+    /// A burst waits its turn. Only a queue that has stood for `permit_wait` refuses further callers.
+    pub(crate) async fn admit_new_work(&self, size: usize) -> Result<(), EngineError> {
+        let Throttle { bucket, queued, .. } = &self.throttle;
+        let came = self.clock.monotonic();
+        let ahead = queued.fetch_add(size, Ordering::Relaxed);
+        let _queued = Queued(queued, size);
+        let is_standing = came > lock(bucket).first_came + self.options.permit_wait;
+        if !is_standing || ahead as f64 <= self.commit_rate() * QUEUE_MAX.as_secs_f64() {
+            tokio::select! {
+                biased;
+                () = self.take_turn(size, came) => return Ok(()),
+                () = self.clock.sleep(self.options.command_deadline / 2) => {}
+            }
+        }
+        let retry_after_ms = Some(QUEUE_MAX.as_millis() as u64);
+        Err(EngineError::ResourceExhausted { pool: "store_writes", max: self.changes_max() as u64, retry_after_ms })
+    }
+
+    async fn take_turn(&self, size: usize, came: Duration) {
+        let Throttle { bucket, turn, committed, .. } = &self.throttle;
+        let _turn = turn.lock().await;
+        lock(bucket).first_came = came;
+        while self.commit_allowance.is_reduced() {
+            let committed = committed.notified();
+            let Some(wait) = lock(bucket).add(size, self.commit_rate(), self.clock.monotonic()) else { return };
+            tokio::select! {
+                biased;
+                () = committed => {}
+                () = self.clock.sleep(wait) => {}
+            }
+        }
+    }
+}
+
+impl Bucket {
+    /// Adds new work, or returns the time until the bucket is empty.
+    fn add(&mut self, size: usize, rate: f64, now: Duration) -> Option<Duration> {
+        self.level = (self.level - rate * now.saturating_sub(self.at).as_secs_f64()).max(0.0);
+        self.at = now;
+        let wait = Duration::from_secs_f64(self.level / rate);
+        if wait > BURST {
+            return Some(wait);
+        }
+        let paid = self.owed.min(size);
+        self.owed -= paid;
+        self.level += (size + paid) as f64;
+        None
+    }
+}

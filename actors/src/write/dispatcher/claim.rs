@@ -1,0 +1,76 @@
+//! Turns a match into a claim, and returns to the board what that claim leaves unused.
+
+use super::board::Match;
+use super::{DispatcherHandle, WorkerKey};
+use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
+use leasehold_core::partition::Partition;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+impl DispatcherHandle {
+    pub(super) fn claim(&self, found: Match) -> (Box<ClaimRequest>, ClaimSink) {
+        let Match { partition, worker, mut request, sink: deliver, is_counted } = found;
+        request.channel = Some(deliver.downgrade());
+        request.in_flight = is_counted.then(|| Arc::new(InFlight { dispatcher: self.clone(), count: request.max }));
+        let report = Report { dispatcher: self.clone(), worker, partition, asked: request.max, got: 0 };
+        let sink: ClaimSink = Box::new(move |result| {
+            let mut report = report;
+            let tasks = match result {
+                Ok(tasks) => tasks,
+                Err(error) => {
+                    tracing::debug!(%partition, %error, "a claim failed");
+                    Vec::new()
+                }
+            };
+            report.got = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
+            if tasks.is_empty() {
+                return Vec::new();
+            }
+            match deliver.try_send(tasks) {
+                Ok(()) => Vec::new(),
+                Err(mpsc::error::TrySendError::Full(tasks) | mpsc::error::TrySendError::Closed(tasks)) => tasks,
+            }
+        });
+        (request, sink)
+    }
+}
+
+/// Gives a worker back the credits of a claim that ended with less than it
+/// asked for. Dropped unanswered, because its partition has gone, it gives all
+/// of them back: a worker must not lose them with a partition.
+struct Report {
+    dispatcher: DispatcherHandle,
+    worker: WorkerKey,
+    partition: Partition,
+    asked: u32,
+    got: u32,
+}
+
+impl Drop for Report {
+    fn drop(&mut self) {
+        let left = self.asked.saturating_sub(self.got);
+        if left > 0 {
+            self.dispatcher.credit(self.worker, left);
+            // The head was wrong; the partition says it again.
+            self.dispatcher.tell(self.partition, PartitionMsg::Advertise);
+        }
+    }
+}
+
+/// Counts the executions of a claim against the board's bound while it lives.
+pub(crate) struct InFlight {
+    dispatcher: DispatcherHandle,
+    count: u32,
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.dispatcher.change(|board| board.in_flight = board.in_flight.saturating_sub(self.count as usize));
+    }
+}
+
+impl std::fmt::Debug for InFlight {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("InFlight").field(&self.count).finish()
+    }
+}

@@ -1,0 +1,55 @@
+//! Gives an overdue lease its grace after a load or a stall, before anything else is decided about it (ADR 0082).
+
+use crate::write::partition::parked::Tried;
+use crate::write::partition::state::State;
+use leasehold_core::command::{Command, GrantGrace, Operation, Subject};
+use leasehold_core::decision::Context;
+use leasehold_core::format::Format;
+use leasehold_core::record::{Holder, RecordKey};
+use leasehold_core::time::TimestampMs;
+use uuid::Uuid;
+
+impl State {
+    /// Returns true for a worker that runs or ran inside another engine.
+    pub(crate) fn is_of_another_engine(&self, holder: Holder) -> bool {
+        matches!(holder, Holder::Node(node) if !self.env.lives.contains(&node))
+    }
+
+    /// Stages the grace that the subject of a command is owed. Returns false while records are missing.
+    pub(crate) fn grant_grace_for(&mut self, command: &Command, now: TimestampMs) -> bool {
+        let Subject::Execution(id) = command.subject() else { return true };
+        let Some(grant) = self.owed_grace(id.uuid(), now) else { return true };
+        match self.decide_at(&grant.into_command(), now, 0.0) {
+            Tried::Missing => return false,
+            Tried::Decided(Ok(_), _) => {}
+            Tried::Decided(Err(error), _) => tracing::error!(execution = %id, %error, "a lease got no grace"),
+        }
+        true
+    }
+
+    fn owed_grace(&self, id: Uuid, now: TimestampMs) -> Option<GrantGrace> {
+        let env = &self.env;
+        let execution = self.commit.hot.execution(id)?;
+        let context = Context { now, random: 0.0, promised_until: self.leases.table.promised_until(id) };
+        if !GrantGrace::is_overdue(execution, &context) || !env.options.automatic || env.format.in_force() < Format::SIX
+        {
+            return None;
+        }
+        let is_suspect = execution.lease.as_ref().is_some_and(|lease| self.is_of_another_engine(lease.holder));
+        if is_suspect && env.cluster.is_none() {
+            // Only in a cluster could it still report.
+            return None;
+        }
+        self.note_standstill();
+        let monotonic = env.clock.monotonic();
+        let stall = env.stalls.recent(monotonic);
+        let ago = monotonic.saturating_sub(stall.unwrap_or_default().max(self.leases.loaded_at));
+        let grant = GrantGrace {
+            execution_id: execution.id,
+            outage_until: now.minus(ago.as_millis() as u64),
+            is_held_up: self.commit.hot.staged_in(&[RecordKey::Execution(id)]) > self.commit.durable,
+            is_suspect,
+        };
+        grant.applies_to(execution, now).then_some(grant)
+    }
+}

@@ -1,0 +1,53 @@
+//! Keeps the extra time that a lease gets after an outage of the engine (ADR 0082).
+
+use super::{Execution, Extension, Lease, Tag};
+use crate::ids::LeaseEpoch;
+use crate::state::OwnershipState;
+use crate::time::TimestampMs;
+
+/// The latest grace of a lease.
+#[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
+pub(crate) struct Grace {
+    pub lease_epoch: LeaseEpoch,
+    pub until: TimestampMs,
+    /// The sum of the graces that the lease has had in a row.
+    pub total_ms: u64,
+    /// The end of the outage, if the lease ran out during it and its holder is not to blame.
+    pub excused_until: Option<TimestampMs>,
+}
+
+impl Extension for Grace {
+    const TAG: u16 = Tag::Grace as u16;
+}
+
+/// A lease that an outage has cost its holder. It outlasts the next lease, whose claim may be undone.
+#[derive(bincode::Encode, bincode::Decode)]
+pub(crate) struct ExcusedLapse(pub LeaseEpoch);
+
+impl Extension for ExcusedLapse {
+    const TAG: u16 = Tag::ExcusedLapse as u16;
+}
+
+impl Execution {
+    /// Returns the grace of the latest lease. A damaged one counts as none, so the lease still ends.
+    pub(crate) fn grace(&self) -> Option<Grace> {
+        self.extension::<Grace>().ok()?.filter(|grace| grace.lease_epoch == self.lease_epoch)
+    }
+
+    /// Returns the time before which the live lease does not lapse, and none of the execution's timers fires.
+    pub fn grace_until(&self) -> Option<TimestampMs> {
+        let is_leased = self.vector().ownership_state() == OwnershipState::Leased;
+        is_leased.then(|| self.grace())?.map(|grace| grace.until)
+    }
+
+    /// Returns true if its lease ran out during an outage, and has not been renewed since.
+    pub(crate) fn is_lost_to_outage(&self, lease: &Lease) -> bool {
+        self.grace().and_then(|grace| grace.excused_until) >= Some(lease.expires_at)
+    }
+
+    /// Returns true if the next claim counts against `max_reclaim_count`.
+    pub(crate) fn costs_reclaim(&self) -> bool {
+        let excused = self.extension().ok().flatten().map(|ExcusedLapse(epoch)| epoch);
+        self.lease.as_ref().is_some_and(|lost| Some(lost.lease_epoch) != excused)
+    }
+}
