@@ -126,6 +126,8 @@ impl Plan {
             }
             "surplus_readers" => {
                 plan.costs = Costs::of_trip(ms(150.0, 500.0));
+                // So far away, four connections cannot read each head alone within a lease. Valkey pipelines its reads.
+                plan.is_joint = true;
                 plan.callers = Some(Callers { submit_every, read_load: 4.0, patience: Duration::from_secs(30) });
                 plan.outage = Some(Outage { of: Absent::Store, from: WINDOW, length: ms(6000.0, 20_000.0) });
             }
