@@ -9,7 +9,7 @@ use super::protocol::{Claim, Claimed, ClaimedBefore, Leased};
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
 use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, claims_wait, give_back};
-use crate::write::dispatcher::{Fetch, Needs, WorkerKey};
+use crate::write::dispatcher::{Fetch, Needs};
 use futures::future::join_all;
 use leasehold_contract::{Assignment, CREDITS_MAX, EngineError, EngineResult};
 use leasehold_core::format::Format;
@@ -121,7 +121,7 @@ pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<
     let until = clock.monotonic() + claims_wait(&engine.env, IMMEDIATE_CLAIMS_WAIT, claim.worker.lease_ttl_ms);
     for peer in engine.env.cluster.iter().flat_map(|cluster| cluster.peers()) {
         let (sink, tasks) = mpsc::channel(1);
-        let mut inbox = PollInbox::new(engine.router.clone(), engine.node.dispatcher.get(), WorkerKey::NONE, tasks);
+        let mut inbox = PollInbox::new(engine.router.clone(), engine.node.dispatcher.get(), tasks);
         let (owned, claim) = (engine.clone(), claim.clone());
         // The task outlives a caller that hangs up, and then returns what it has claimed.
         engine.env.tasks.spawn(Role::Peer, async move { drop(fetch(&owned, &peer, claim, sink).await) });
@@ -152,11 +152,16 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
     }
     router.read_lanes(&claim.worker.lanes).ended(clock).await;
     let (sink, tasks) = mpsc::channel(claim.credits as usize);
-    let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), WorkerKey::NONE, tasks);
+    let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), tasks);
     let lease_ttl_ms = claim.worker.lease_ttl_ms;
-    dispatcher.claim_for_guest(claim.worker, sink, claim.credits, &claim.floors.unwrap_or_default());
-    inbox.first().await;
-    member.within(claims_wait(member.env(), CLAIMS_WAIT, lease_ttl_ms), inbox.claimed()).await;
+    dispatcher.claim_for_guest(
+        claim.worker,
+        sink,
+        claim.credits,
+        &claim.floors.unwrap_or_default(),
+        inbox.room.clone(),
+    );
+    inbox.collect(CLAIMS_WAIT, lease_ttl_ms).await;
     Ok(Claimed::new(inbox.take(), dispatcher.needs()))
 }
 

@@ -3,6 +3,7 @@
 //! A stall counts for all partitions, because a worker's batch waits for the slowest of them.
 
 use crate::shared::meters::lock;
+use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -18,23 +19,23 @@ pub(crate) struct Stalls(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
-    /// For each commit in flight, the time from which it stalls.
-    limits: Vec<Duration>,
+    /// For each commit in flight, the time from its start until it stalls.
+    commits: Vec<Range<Duration>>,
     last: Option<Duration>,
 }
 
 /// Counts a commit as in flight while it lives.
 pub(crate) struct InFlight<'s> {
     stalls: &'s Stalls,
-    limit: Duration,
+    expected: Range<Duration>,
 }
 
 impl Stalls {
     /// Begins a commit on a store whose recent ones took `usual`.
     pub fn begin(&self, now: Duration, usual: Duration) -> InFlight<'_> {
-        let limit = now + STALL_MIN.max(2 * usual);
-        lock(&self.0).limits.push(limit);
-        InFlight { stalls: self, limit }
+        let expected = now..now + STALL_MIN.max(2 * usual);
+        lock(&self.0).commits.push(expected.clone());
+        InFlight { stalls: self, expected }
     }
 
     /// Notes that the store has failed, or that the process has stood still.
@@ -45,19 +46,19 @@ impl Stalls {
     /// Returns the end of a recent stall, or `now` during one.
     pub fn recent(&self, now: Duration) -> Option<Duration> {
         let known = lock(&self.0);
-        let is_stalled = known.limits.iter().any(|limit| *limit <= now);
+        let is_stalled = known.commits.iter().any(|expected| expected.end <= now);
         if is_stalled { Some(now) } else { known.last.filter(|last| now < *last + AFTERMATH) }
     }
 
-    /// Returns true if no commit is in flight.
-    pub fn is_idle(&self) -> bool {
-        lock(&self.0).limits.is_empty()
+    /// Returns the start of the oldest commit in flight.
+    pub fn oldest(&self) -> Option<Duration> {
+        lock(&self.0).commits.iter().map(|expected| expected.start).min()
     }
 }
 
 impl InFlight<'_> {
     pub fn end(self, now: Duration) {
-        if now >= self.limit {
+        if now >= self.expected.end {
             self.stalls.note(now);
         }
     }
@@ -65,9 +66,9 @@ impl InFlight<'_> {
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        let limits = &mut lock(&self.stalls.0).limits;
-        if let Some(index) = limits.iter().position(|limit| *limit == self.limit) {
-            limits.swap_remove(index);
+        let commits = &mut lock(&self.stalls.0).commits;
+        if let Some(index) = commits.iter().position(|expected| *expected == self.expected) {
+            commits.swap_remove(index);
         }
     }
 }

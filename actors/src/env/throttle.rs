@@ -79,7 +79,7 @@ impl Env {
 
     /// Wakes the queue, because a commit has changed the rate. An idle store has nothing left to drain.
     pub(crate) fn note_commit(&self) {
-        if self.stalls.is_idle() {
+        if self.stalls.oldest().is_none() {
             lock(&self.throttle.bucket).level = 0.0;
         }
         self.throttle.committed.notify_waiters();

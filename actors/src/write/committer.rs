@@ -12,7 +12,7 @@
 //! # Failures
 //!
 //! * *Busy*: retries the same batch a few times with growing pauses, for at most a sixth of the command deadline.
-//!   A batch that was too large for the store's timeout is sent again in pieces.
+//!   A batch that was too large for the store's timeout is not sent again.
 //! * *Permanent*: halves the batch until the faulty part is alone. That part fails and the others commit.
 //! * *Full*: fails the parts that add executions. Their partitions refuse the creates and decide the other
 //!   commands again. The remaining parts are sent again, and halved if they still do not fit.
@@ -138,13 +138,10 @@ impl Committer {
                     }
                 }
                 Err(cause @ StoreError::Busy { .. }) => {
-                    // The next pieces would fare the same, each after a timeout of its own.
-                    let allowance = self.env.commit_allowance.size();
-                    let is_too_large = is_timeout(&cause, took) && jobs.len() > 1 && size > allowance;
-                    jobs.extend(stack.drain(..).rev().flat_map(|round| round.jobs));
-                    let round = Round { jobs, tries };
-                    let again = if is_too_large { Some(round) } else { self.pause(round, &cause, give_up_at).await };
-                    stack.extend(again.into_iter().flat_map(|round| round.pieces(allowance)).rev());
+                    // Its partitions stage a batch that was too large again in smaller ones, without its stale claims.
+                    let is_too_large = is_timeout(&cause, took) && size > self.env.commit_allowance.size();
+                    let tries = if is_too_large { BUSY_TRIES } else { tries };
+                    stack.extend(self.pause(Round { jobs, tries }, &cause, give_up_at).await);
                 }
                 Err(error @ StoreError::Unknown { .. }) => {
                     self.env.store_health.note(&error);
@@ -284,25 +281,6 @@ fn failure_of(answer: &Result<Vec<PartOutcome>, StoreError>) -> Option<&StoreErr
         _ => None,
     });
     answer.as_ref().err().or(of_part)
-}
-
-impl Round {
-    /// Cuts it into rounds that each fit into an allowance, or have one part.
-    fn pieces(self, allowance: usize) -> Vec<Self> {
-        let mut pieces = Vec::<Self>::new();
-        let mut room = 0;
-        for job in self.jobs {
-            let size = size_of(&job.part.changes);
-            if let Some(last) = pieces.last_mut().filter(|_| size <= room) {
-                last.jobs.push(job);
-            } else {
-                pieces.push(Self { jobs: vec![job], tries: self.tries });
-                room = allowance;
-            }
-            room = room.saturating_sub(size);
-        }
-        pieces
-    }
 }
 
 impl Job {

@@ -6,8 +6,9 @@
 
 use crate::env::Env;
 use crate::supervision::Role;
-use crate::write::dispatcher::{DispatcherHandle, WorkerKey};
+use crate::write::dispatcher::{DispatcherHandle, WorkerKey, WorkerSpec};
 use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
+use crate::write::poll_room::PollRoom;
 use crate::write::router::Router;
 use futures::future::try_join_all;
 use leasehold_contract::{Assignment, EngineResult};
@@ -21,6 +22,9 @@ use tokio::sync::{mpsc, oneshot};
 /// Bytes of payloads, tags, suspensions and steps in the answer to one poll.
 const POLL_BYTES_MAX: usize = 16 << 20;
 
+/// The least that one node of a cluster may add to an answer. It holds the largest payload.
+const NODE_BYTES_MIN: usize = 2 << 20;
+
 /// The time that a poll waits for its claims in flight, on a fast store.
 pub(crate) const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
@@ -31,17 +35,21 @@ pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
 const CLAIM_COMMITS: u32 = 6;
 
 /// The longest wait on a slow store. A poll may wait twice, and released workers allow it 30 s beyond `max_wait`.
-const CLAIMS_WAIT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const CLAIMS_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Returns the time to wait for claims in flight: at least `least`, and on a slow store up to a third of their lease.
 ///
 /// A claim that comes later is given back. That costs another commit, so a slow store would get ever more to do.
 pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Duration {
-    let most = Duration::from_millis(lease_ttl_ms / 3).min(CLAIMS_WAIT_MAX);
     // Claims then also wait for their turn, behind any number of calls.
     let has_queues = env.commit_allowance.is_reduced() || env.loads.allowance.is_reduced();
-    let expected = if has_queues { most } else { env.pace.commit_time() * CLAIM_COMMITS };
-    expected.min(most).max(least)
+    let running = env.stalls.oldest().map_or(Duration::ZERO, |sent| env.clock.monotonic().saturating_sub(sent));
+    let expected = if has_queues { Duration::MAX } else { env.pace.commit_time().max(running) * CLAIM_COMMITS };
+    expected.min(longest_wait(lease_ttl_ms)).max(least)
+}
+
+fn longest_wait(lease_ttl_ms: u64) -> Duration {
+    Duration::from_millis(lease_ttl_ms / 3).min(CLAIMS_WAIT_MAX)
 }
 
 /// Counts the leading tasks that fit into the answer to one poll.
@@ -65,17 +73,23 @@ pub(crate) struct PollInbox {
     tasks: mpsc::Receiver<Vec<Assignment>>,
     /// Tasks received so far. Any that are not taken return to the queue.
     held: Vec<Assignment>,
+    pub room: PollRoom,
 }
 
 impl PollInbox {
     /// An inbox for what the dispatcher finds for a worker.
-    pub(crate) fn new(
-        router: Router,
-        dispatcher: DispatcherHandle,
-        worker: WorkerKey,
-        tasks: mpsc::Receiver<Vec<Assignment>>,
-    ) -> Self {
-        Self { router, dispatcher, worker, tasks, held: Vec::new() }
+    pub(crate) fn new(router: Router, dispatcher: DispatcherHandle, tasks: mpsc::Receiver<Vec<Assignment>>) -> Self {
+        let nodes = 1 + router.env().cluster.iter().flat_map(|cluster| cluster.peers()).count();
+        let room = PollRoom::new((POLL_BYTES_MAX / nodes).max(NODE_BYTES_MIN));
+        Self { router, dispatcher, worker: WorkerKey::NONE, tasks, held: Vec::new(), room }
+    }
+
+    /// Puts a worker's credits on the board.
+    pub(crate) fn open(router: Router, dispatcher: DispatcherHandle, spec: WorkerSpec, credits: u32) -> Self {
+        let (sink, tasks) = mpsc::channel(credits as usize);
+        let mut inbox = Self::new(router, dispatcher, tasks);
+        inbox.worker = inbox.dispatcher.open_within(Some(inbox.room.clone()), spec, sink, credits);
+        inbox
     }
 
     /// Waits for the first tasks, or until the dispatcher is gone.
@@ -92,6 +106,39 @@ impl PollInbox {
         }
     }
 
+    /// Acts as [`Self::claimed`] for a time that follows the store. Without a task it first waits longer for one.
+    pub(crate) async fn collect(&mut self, mut least: Duration, lease_ttl_ms: u64) {
+        self.dispatcher.close(self.worker);
+        let router = self.router.clone();
+        let clock = &router.env().clock;
+        let most = longest_wait(lease_ttl_ms);
+        if self.held.is_empty() {
+            let began = clock.monotonic();
+            tokio::select! {
+                biased;
+                () = self.first() => least = least.max(most.min(2 * clock.monotonic().saturating_sub(began))),
+                () = clock.sleep(most) => self.room.close(),
+            }
+        }
+        let began = clock.monotonic();
+        // A claim that is decided in the last two thirds would come too late.
+        let room = self.room.clone();
+        let time_is_up = async {
+            for bound in [(most / 3).max(IMMEDIATE_CLAIMS_WAIT), Duration::MAX] {
+                let until = || began + claims_wait(router.env(), least, lease_ttl_ms).min(bound);
+                while clock.monotonic() < until() {
+                    clock.sleep_until(until()).await;
+                }
+                room.close();
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.claimed() => {}
+            () = time_is_up => {}
+        }
+    }
+
     /// Takes the tasks that have come and fit into one answer. All others are given back.
     pub(crate) fn take(mut self) -> Vec<Assignment> {
         let mut tasks = self.empty();
@@ -102,6 +149,7 @@ impl PollInbox {
 
     fn empty(&mut self) -> Vec<Assignment> {
         self.dispatcher.close(self.worker);
+        self.room.close();
         self.tasks.close();
         while let Ok(more) = self.tasks.try_recv() {
             self.held.extend(more);

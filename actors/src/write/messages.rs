@@ -61,10 +61,10 @@ pub struct ClaimRequest {
     pub place: Option<Arc<Place>>,
     /// Its share in the matching that it came from, until it has reached its partition.
     pub(crate) round: Option<Round>,
-    /// Its place among the claims in flight, which a slow store bounds.
-    pub(crate) in_flight: Option<Arc<crate::write::dispatcher::InFlight>>,
-    /// The channel of its worker, which closes when a poll leaves.
-    pub(crate) channel: Option<tokio::sync::mpsc::WeakSender<Vec<Assignment>>>,
+    /// Its place among the claims in flight, which a slow store bounds. Dropping it frees the place.
+    pub(crate) in_flight: Option<Arc<dyn std::fmt::Debug + Send + Sync>>,
+    /// The room in the answer to its poll.
+    pub(crate) room: Option<crate::write::poll_room::PollRoom>,
 }
 
 /// A key of a quota policy that has refused a claim.

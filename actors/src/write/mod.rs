@@ -20,6 +20,7 @@ pub(crate) mod messages;
 mod owner_reads;
 pub mod partition;
 pub mod permits;
+mod poll_room;
 pub mod router;
 pub mod routes;
 pub mod slot;

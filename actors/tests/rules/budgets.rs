@@ -219,7 +219,7 @@ async fn a_reservation_ends_with_its_lease_and_a_late_settlement_counts() {
             "lapse" => node.pass(10).await,
             "crash" => {
                 node.crash().await;
-                node.pass(10).await;
+                node.pass(14).await;
             }
             "complete" => drop(node.engine.complete_execution(completion(&task)).await.unwrap()),
             "cancel" => drop(node.engine.cancel_execution(cancellation(id)).await.unwrap()),

@@ -30,7 +30,8 @@ async fn a_poll_takes_sixteen_mebibytes_and_leaves_the_rest_to_the_next() {
 
 #[tokio::test]
 async fn a_commit_takes_no_more_once_it_has_sixteen_mebibytes() {
-    for partitions in [1, 10] {
+    // A further partition joins only if all of its four payloads fit.
+    for (partitions, fitting) in [(1, 16), (10, 12)] {
         let fixture = Fixture::with(|options| options.partitions.num_flow_partitions = partitions).await;
         settle().await;
         fixture.plan.next_commit(CommitFault::DelayAfter(1000));
@@ -41,7 +42,7 @@ async fn a_commit_takes_no_more_once_it_has_sixteen_mebibytes() {
         for partition in 0..partitions {
             stored += fixture.store_view().list_executions(Partition::flow(partition), None, 100).await.unwrap().len();
         }
-        assert_eq!(stored, 16, "{partitions} partitions");
+        assert_eq!(stored, fitting, "{partitions} partitions");
         fixture.pass(1).await;
         assert!(created.await.unwrap().unwrap().iter().all(Result::is_ok));
     }

@@ -42,14 +42,14 @@ impl Fixture {
             }
             Outage::SilentStore => self.backend.wire().stall(std::time::Duration::from_mins(3)),
             Outage::LateCommit => self.plan.next_commit(CommitFault::DelayBefore(180_000)),
-            Outage::FullDisk => self.plan.no_room(true),
+            Outage::FullDisk => (0..10_000).for_each(|_| self.plan.next_commit(CommitFault::Full)),
         }
         let engine = self.engine.clone();
         let other = CreateExecution { lane_id: "other".parse().unwrap(), ..self.create_args(self.id()) };
         spawn(async move { engine.create_execution(other).await });
         settle().await;
         self.pass(180).await;
-        self.plan.no_room(false);
+        self.plan.calm();
     }
 
     async fn offered(&self) -> Option<Task> {
@@ -136,6 +136,7 @@ async fn repeated_takeovers_give_three_graces_and_revive_nothing() {
     let task = node.run_under("{}").await;
     for _ in 0..3 {
         node.crash().await;
+        node.pass(1).await;
         assert!(node.offered().await.is_none());
     }
     for _ in 0..2 {

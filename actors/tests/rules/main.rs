@@ -41,6 +41,7 @@ mod steps;
 mod stranded;
 mod streams;
 mod supervision;
+mod throttle;
 mod upkeep;
 mod waits;
 mod work;

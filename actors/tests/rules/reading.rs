@@ -180,8 +180,8 @@ async fn timers_and_leases_beyond_the_first_page_are_found_after_a_restart() {
         }
         assert_eq!(claim_all(&fixture).await, 300);
         fixture.crash().await;
-        // The delays end, and the leases lapse.
-        fixture.pass(12).await;
+        // The delays end, and the leases lapse after their grace.
+        fixture.pass(14).await;
         assert_eq!(claim_all(&fixture).await, 1310);
     }
 }

@@ -47,7 +47,7 @@ struct History {
     outcome: Option<TerminalOutcome>,
     replays: u32,
     /// The times of those in a row.
-    reclaims: Vec<TimestampMs>,
+    reclaims: Vec<(TimestampMs, LeaseEpoch)>,
     /// The times of those since the last replay.
     retries: Vec<TimestampMs>,
     priority: Option<i32>,
@@ -193,7 +193,7 @@ impl History {
         });
         let follows = match (what, last) {
             (LeaseFact::Reclaimed { old_lease_epoch }, Some(last)) => {
-                self.reclaims.push(event.at);
+                self.reclaims.push((event.at, *old_lease_epoch));
                 *old_lease_epoch == last.told.lease_epoch && (last.expired || last.revoked) && !last.released
             }
             (LeaseFact::Reclaimed { .. }, None) => false,
@@ -253,7 +253,8 @@ impl History {
     /// A stored result ends a row of reclaims. It has no event, so only its time places it among them.
     fn compare_reclaims(&self, stored: &Stored, entries: &[StepEntry], assumptions: Assumptions, report: &mut Report) {
         let (all, counted) = (self.reclaims.len(), stored.execution.lease_reclaim_count as usize);
-        let count = |is_later: &dyn Fn(TimestampMs) -> bool| self.reclaims.iter().filter(|at| is_later(**at)).count();
+        let count =
+            |is_later: &dyn Fn(TimestampMs) -> bool| self.reclaims.iter().filter(|(at, _)| is_later(*at)).count();
         let is_reset = |entry: &&StepEntry| entry.kind == EntryKind::Result || entry.floor.is_some();
         let after = |last: Option<&StepEntry>| match last {
             None => all..=all,
@@ -266,7 +267,10 @@ impl History {
         let is_cut_off = matches!(self.outcome, Some(TerminalOutcome::Cancelled | TerminalOutcome::Expired));
         let end = stored.execution.completed_at.filter(|_| is_cut_off);
         let before_end = entries.iter().filter(is_reset).rfind(|entry| end.is_none_or(|end| entry.at < end));
-        let told = *after(entries.iter().rfind(is_reset)).start()..=*after(before_end).end();
+        // The record names only the last lapse that an outage has caused. Earlier ones may have been such too.
+        let excused = stored.execution.last_excused_lapse();
+        let unexcused = self.reclaims.iter().filter(|(_, lost)| Some(*lost) > excused).count();
+        let told = unexcused.min(*after(entries.iter().rfind(is_reset)).start())..=*after(before_end).end();
         let id = stored.execution.id;
         report.ensure(told.contains(&counted), id, Rule::ReclaimCount, || format!("{told:?} told, {counted} counted"));
     }

@@ -5,7 +5,9 @@ use crate::cluster::protocol::Claim;
 use crate::engine::EngineHandle;
 use crate::services::actors::task_of;
 use crate::services::executions::reads::in_record;
-use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, claims_wait, count_fitting, redeliver};
+use crate::write::delivery::{
+    CLAIMS_WAIT, CLAIMS_WAIT_MAX, IMMEDIATE_CLAIMS_WAIT, PollInbox, count_fitting, redeliver,
+};
 use crate::write::dispatcher::WorkerSpec;
 use crate::write::partition;
 use crate::write::task_steps::of_task;
@@ -21,7 +23,6 @@ use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 /// The time that a marked repeat has to find its leases. A stalled partition must not keep a worker from the others.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);
@@ -73,13 +74,11 @@ impl EngineHandle {
         }
         reads.ordered(clock).await;
         let dispatcher = self.node.dispatcher.get();
-        let (sink, tasks) = mpsc::channel(credits as usize);
         let guest = self.env.cluster.as_ref().map(|_| spec.clone());
         let offered = max_wait.is_zero().then(|| spec.capabilities.clone());
-        let worker = dispatcher.open(spec, sink, credits);
         // Leaving in any way closes the inbox; what was claimed for it and not
         // taken is given back.
-        let mut inbox = PollInbox::new(self.router.clone(), dispatcher.clone(), worker, tasks);
+        let mut inbox = PollInbox::open(self.router.clone(), dispatcher.clone(), spec, credits);
         let given_up = async {
             clock.sleep_until(until).await;
             if let Some(offered) = &offered {
@@ -94,14 +93,11 @@ impl EngineHandle {
             () = given_up => {}
         }
         let least = if max_wait.is_zero() { IMMEDIATE_CLAIMS_WAIT } else { CLAIMS_WAIT };
-        tokio::select! {
-            biased;
-            () = inbox.claimed() => {}
-            () = clock.sleep(claims_wait(&self.env, least, lease_ttl_ms)) => {}
-        }
+        inbox.collect(least, lease_ttl_ms).await;
+        let has_time = clock.monotonic() < until + CLAIMS_WAIT_MAX;
         match (inbox.take(), guest) {
             // The news of work that was answered before this poll may still be on its way.
-            (tasks, Some(worker)) if tasks.is_empty() => {
+            (tasks, Some(worker)) if tasks.is_empty() && has_time => {
                 Ok(Box::pin(demand::claim_elsewhere(self, Claim { worker, credits, searches: false, floors: None }))
                     .await)
             }

@@ -9,6 +9,7 @@ use super::{WorkerKey, WorkerSpec};
 use crate::write::gather::Round;
 use crate::write::line::Line;
 use crate::write::messages::{ClaimRequest, FullKey};
+use crate::write::poll_room::PollRoom;
 
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Assignment;
@@ -31,6 +32,7 @@ struct Worker {
     spec: Box<WorkerSpec>,
     sink: mpsc::Sender<Vec<Assignment>>,
     credits: u32,
+    room: Option<PollRoom>,
     /// The most credits that it has had.
     size: u32,
     /// True if its last claim went to another node.
@@ -180,12 +182,13 @@ impl Board {
         spec: Box<WorkerSpec>,
         sink: mpsc::Sender<Vec<Assignment>>,
         credits: u32,
+        room: Option<PollRoom>,
     ) {
         if self.over {
             // Whoever waits finds the sink closed.
             return;
         }
-        self.workers.insert(key, Worker { spec, sink, credits: 0, size: 0, was_away: false });
+        self.workers.insert(key, Worker { spec, sink, room, credits: 0, size: 0, was_away: false });
         self.credit(key, credits);
     }
 
@@ -234,7 +237,7 @@ impl Board {
         for key in order {
             let mut fetches = Vec::new();
             while let Some(worker) = self.workers.get(&key).filter(|worker| worker.credits > 0 && self.has_room()) {
-                if worker.sink.is_closed() {
+                if worker.sink.is_closed() || worker.room.as_ref().is_some_and(PollRoom::is_closed) {
                     self.close(key);
                     break;
                 }
@@ -338,6 +341,7 @@ impl Board {
                 floor,
                 place: portion.has_limit.then(|| Arc::new(self.line.enter(portion.rank))),
                 round: self.round.clone(),
+                room: worker.room.clone(),
                 ..spec.request(Some(turn.group.clone()), portion.count)
             }),
             sink: worker.sink.clone(),

@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 impl DispatcherHandle {
     pub(super) fn claim(&self, found: Match) -> (Box<ClaimRequest>, ClaimSink) {
         let Match { partition, worker, mut request, sink: deliver, is_counted } = found;
-        request.channel = Some(deliver.downgrade());
-        request.in_flight = is_counted.then(|| Arc::new(InFlight { dispatcher: self.clone(), count: request.max }));
+        request.in_flight =
+            is_counted.then(|| Arc::new(InFlight { dispatcher: self.clone(), count: request.max }) as _);
         let report = Report { dispatcher: self.clone(), worker, partition, asked: request.max, got: 0 };
         let sink: ClaimSink = Box::new(move |result| {
             let mut report = report;
@@ -58,7 +58,7 @@ impl Drop for Report {
 }
 
 /// Counts the executions of a claim against the board's bound while it lives.
-pub(crate) struct InFlight {
+struct InFlight {
     dispatcher: DispatcherHandle,
     count: u32,
 }

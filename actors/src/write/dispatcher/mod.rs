@@ -34,11 +34,11 @@ mod rounds;
 use crate::shared::watched::Changes;
 use crate::write::gather::Gather;
 use crate::write::messages::{ClaimRequest, ClaimSink, FullKey, PartitionMsg};
+use crate::write::poll_room::PollRoom;
 use crate::write::router::Router;
 use crate::write::routes::Routes;
 pub(crate) use away::Fetch;
 use board::{Board, Match};
-pub(crate) use claim::InFlight;
 pub use current::CurrentDispatcher;
 pub use head::Head;
 use leasehold_backend::ReadyGroup;
@@ -93,7 +93,7 @@ impl WorkerSpec {
             place: None,
             round: None,
             in_flight: None,
-            channel: None,
+            room: None,
         }
     }
 }
@@ -249,11 +249,22 @@ impl DispatcherHandle {
 
     /// A worker comes; tasks arrive on `sink`.
     pub fn open(&self, spec: WorkerSpec, sink: mpsc::Sender<Vec<Assignment>>, credits: u32) -> WorkerKey {
+        self.open_within(None, spec, sink, credits)
+    }
+
+    /// The same for a poll, which leaves the board when its room is closed.
+    pub(crate) fn open_within(
+        &self,
+        room: Option<PollRoom>,
+        spec: WorkerSpec,
+        sink: mpsc::Sender<Vec<Assignment>>,
+        credits: u32,
+    ) -> WorkerKey {
         if let Some(router) = self.inner.router.get() {
             router.read_lanes(&spec.lanes);
         }
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
-        self.change_for(key, |board| board.open(key, Box::new(spec), sink, credits));
+        self.change_for(key, |board| board.open(key, Box::new(spec), sink, credits, room));
         key
     }
 
@@ -349,13 +360,14 @@ impl DispatcherHandle {
         sink: mpsc::Sender<Vec<Assignment>>,
         credits: u32,
         floors: &Floors,
+        room: PollRoom,
     ) {
         let Some(matching) = self.inner.matching.get() else { return };
         let mut board = self.board();
         board.in_flight_max = self.in_flight_max();
         let mut matches = board.match_all(matching.claim_batch);
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
-        board.open(key, Box::new(spec), sink, credits);
+        board.open(key, Box::new(spec), sink, credits, Some(room));
         // A guest cannot wait for room, so its first claim needs none.
         while let Some(found) = board.match_guest(key, floors, matching.claim_batch) {
             matches.extend(found);

@@ -33,7 +33,7 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn once_a_node_has_seen_slow_commits_its_polls_waste_no_claim() {
+async fn polls_waste_no_claim_on_slow_commits() {
     for (owners, door, has_quota) in [(1, 0, false), (1, 0, true), (2, 0, true), (2, 2, false)] {
         let mut cluster = Cluster::of(owners).await;
         if door == owners {
@@ -48,28 +48,19 @@ async fn once_a_node_has_seen_slow_commits_its_polls_waste_no_claim() {
             node.engine.create_execution(CreateExecution { policy_json, ..node.create_args(id) }).await.unwrap();
         }
         cluster.slow_down(2200);
-        cluster.count_polled(door, 0).await;
-        cluster.pass(12_000).await;
-        let wasted = cluster.undelivered().await;
-        assert!(wasted > 0, "the first poll cannot know");
-        for max_wait_ms in [2000, 0, 0, 2000] {
+        for max_wait_ms in [0, 2000, 0, 2000] {
             assert!(cluster.count_polled(door, max_wait_ms).await > 0, "{owners} {door} {has_quota}");
         }
         cluster.pass(5000).await;
-        assert_eq!(cluster.undelivered().await, wasted, "{owners} {door} {has_quota}");
+        assert_eq!(cluster.undelivered().await, 0, "{owners} {door} {has_quota}");
     }
 }
 
 #[tokio::test]
-async fn the_wait_for_a_claim_is_bounded_and_shrinks_with_the_store() {
-    for (quick_commits, lease_ttl_ms, wait_ms) in [(0, 600_000, 10_000), (0, 9000, 3000), (20, 600_000, 1000)] {
+async fn the_wait_for_a_claim_is_bounded() {
+    for (lease_ttl_ms, wait_ms) in [(600_000, 20_000), (9000, 6000)] {
         let cluster = Cluster::of(1).await;
-        cluster.slow_down(5000);
-        cluster.time(cluster.create(0, 0)).await;
-        cluster.nodes[0].plan.calm();
-        for _ in 0..quick_commits {
-            cluster.create(0, 0).await;
-        }
+        cluster.create(0, 0).await;
         cluster.slow_down(60_000);
         let poll = PollTasks { lease_ttl_ms, ..cluster.nodes[0].poll(4, 0) };
         let (tasks, ms) = cluster.time(cluster.engine(0).poll_tasks(poll)).await;

@@ -45,9 +45,13 @@ impl Execution {
         self.grace().and_then(|grace| grace.excused_until) >= Some(lease.expires_at)
     }
 
+    /// Returns the last lease whose lapse used no reclaim.
+    pub fn last_excused_lapse(&self) -> Option<LeaseEpoch> {
+        self.extension().ok()?.map(|ExcusedLapse(epoch)| epoch)
+    }
+
     /// Returns true if the next claim counts against `max_reclaim_count`.
     pub(crate) fn costs_reclaim(&self) -> bool {
-        let excused = self.extension().ok().flatten().map(|ExcusedLapse(epoch)| epoch);
-        self.lease.as_ref().is_some_and(|lost| Some(lost.lease_epoch) != excused)
+        self.lease.as_ref().is_some_and(|lost| Some(lost.lease_epoch) != self.last_excused_lapse())
     }
 }

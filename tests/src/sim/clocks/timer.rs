@@ -40,6 +40,8 @@ pub(super) struct Timer {
     length_ms: u64,
     /// The monotonic time at which it was set or renewed, and the restarts until then.
     set_at_ms: u64,
+    /// The same, without renewals.
+    began_at_ms: u64,
     restarts: u64,
     handle: Option<Handle>,
 }
@@ -76,7 +78,16 @@ impl Timer {
             execution_deadline_at: (kind == Kind::Deadline).then_some(date),
         };
         stage.engine.create_execution(create).await?;
-        let mut timer = Self { id, kind, date, length_ms, set_at_ms, restarts: stage.restarts, handle: None };
+        let mut timer = Self {
+            id,
+            kind,
+            date,
+            length_ms,
+            set_at_ms,
+            began_at_ms: stage.elapsed_ms(),
+            restarts: stage.restarts,
+            handle: None,
+        };
         if timer.is_date() {
             return Ok(timer);
         }
@@ -95,6 +106,15 @@ impl Timer {
         }
         timer.handle = (kind == Kind::Lease).then_some(handle);
         Ok(timer)
+    }
+
+    /// Returns the time that a new owner leaves to the holder of its lease.
+    fn grace_ms(&self) -> u64 {
+        match self.kind {
+            Kind::Lease => self.length_ms + 5000,
+            Kind::AttemptTimeout => 35_000,
+            Kind::Delay | Kind::Deadline | Kind::Backoff => 0,
+        }
     }
 
     fn is_date(&self) -> bool {
@@ -122,9 +142,12 @@ impl Timer {
                 watched && lately.iter().all(|at| *at >= self.date),
             )
         } else {
+            let is_inherited = self.began_at_ms < serving_since_ms;
             let end_ms = self.set_at_ms + self.length_ms;
             let latest_ms =
                 if serving_since_ms <= self.set_at_ms { end_ms } else { serving_since_ms + 2 * self.length_ms };
+            // A renewal does not shorten a grace.
+            let latest_ms = latest_ms.max(serving_since_ms + if is_inherited { self.grace_ms() } else { 0 });
             (self.restarts == stage.restarts && now_ms < end_ms, now_ms > latest_ms + LENGTH_SLACK_MS)
         };
         match self.has_fired(stage).await {

@@ -28,7 +28,7 @@ pub(in super::super) fn worker() -> WorkerSpec {
 
 fn open(board: &mut Board, key: u64, credits: u32) -> Sink {
     let (sender, receiver) = mpsc::channel(1);
-    board.open(WorkerKey(key), Box::new(worker()), sender, credits);
+    board.open(WorkerKey(key), Box::new(worker()), sender, credits, None);
     receiver
 }
 

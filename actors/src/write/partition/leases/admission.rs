@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The time for which an admission waits for the records of its claim.
+/// The time for which an admission waits for the records of its claim, on a fast store.
 const PASS_LIFE: Duration = Duration::from_secs(5);
 
 /// A claim without a dispatcher passes at most so many refused candidates.
@@ -74,7 +74,8 @@ impl State {
 
     fn ruled(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
         let Some((request, sink, mut candidates)) = self.leases.admissions.claims.remove(&number) else { return };
-        let (mut resting, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + PASS_LIFE);
+        let life = PASS_LIFE + 2 * self.env.pace.commit_time();
+        let (mut resting, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + life);
         let mut full_key = None;
         for (execution_id, ruling) in rulings {
             let id = execution_id.uuid();

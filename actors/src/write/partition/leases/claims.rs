@@ -6,6 +6,7 @@ use crate::write::partition::commit::release::Release;
 use crate::write::partition::parked::{Parked, Tried};
 use crate::write::partition::state::State;
 use crate::write::partition::{ClaimRequest, ClaimSink};
+use crate::write::poll_room::PollRoom;
 use crate::write::task_steps::of_task;
 use leasehold_contract::{Assignment, Task, TaskTerms};
 use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, Operation, Reply};
@@ -15,7 +16,6 @@ use leasehold_core::index::queue;
 use leasehold_core::mailbox::ActorTask;
 use leasehold_core::record::Execution;
 use std::sync::Arc;
-use tokio::sync::mpsc::WeakSender;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -69,13 +69,18 @@ impl State {
 
     /// Leases candidates whose records and payloads are here; waits for the
     /// others.
-    pub(crate) fn claim_candidates(&mut self, mut request: Box<ClaimRequest>, sink: ClaimSink, candidates: Vec<Uuid>) {
+    pub(crate) fn claim_candidates(
+        &mut self,
+        mut request: Box<ClaimRequest>,
+        sink: ClaimSink,
+        mut candidates: Vec<Uuid>,
+    ) {
         if candidates.is_empty() || !self.serves() {
             // Parked before the partition was loaded: choose now.
             self.claim(request, sink);
             return;
         }
-        if self.is_abandoned(&request, &candidates) {
+        if request.room.as_ref().is_some_and(PollRoom::is_closed) {
             self.scanners.ready.unreserve(&candidates, &self.commit.hot);
             return self.deliver(sink, Vec::new(), &request);
         }
@@ -87,6 +92,9 @@ impl State {
             self.scanners.ready.reserve(&candidates, &self.commit.hot);
             self.parked.push_back(Parked::Claim(request, sink, candidates));
             return;
+        }
+        if let Some(room) = request.room.take() {
+            self.take_room(&room, &mut candidates);
         }
         let unruled = self.unruled(&candidates);
         if !unruled.is_empty() {
@@ -119,10 +127,11 @@ impl State {
         self.hand_out(request, sink, tasks, commit);
     }
 
-    /// Returns true if the poll of a claim has left. An admitted candidate is still claimed, to return its slot.
-    fn is_abandoned(&self, request: &ClaimRequest, candidates: &[Uuid]) -> bool {
-        let has_left = request.channel.as_ref().and_then(WeakSender::upgrade).is_some_and(|sink| sink.is_closed());
-        has_left && !candidates.iter().any(|id| self.leases.admissions.passes.contains_key(id))
+    /// Drops the candidates that a poll has no room for. The others keep theirs, also while they wait for a limit.
+    fn take_room(&mut self, room: &PollRoom, candidates: &mut Vec<Uuid>) {
+        let fits = |id: &&Uuid| room.take(self.commit.hot.payload(**id).map_or(0, bytes::Bytes::len));
+        let dropped = candidates.split_off(candidates.iter().take_while(fits).count());
+        self.scanners.ready.unreserve(&dropped, &self.commit.hot);
     }
 
     fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> One {
