@@ -28,7 +28,7 @@ impl Patience {
 
 /// Returns the present time of a call. An idle node knows it from its heartbeats.
 fn call_time(env: &Env) -> Duration {
-    env.pace.commit_time().max(env.meters.totals().heartbeat_times.last())
+    env.pace.call_time().max(env.meters.totals().heartbeat_times.last())
 }
 
 /// Returns the most partitions of one move.

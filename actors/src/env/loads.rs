@@ -7,6 +7,7 @@
 
 use super::Env;
 use super::allowance::{Allowance, ROW, is_timeout};
+use super::pace::Pace;
 use super::store_error::may_pass;
 use crate::shared::meters::lock;
 use crate::supervision::Role;
@@ -38,6 +39,7 @@ pub(crate) type Done = Box<dyn FnOnce(Wanted, StoreResult<Loaded>) + Send>;
 pub(crate) struct JointLoads {
     queue: Mutex<Queue>,
     pub allowance: Allowance,
+    pub pace: Pace,
     /// The length of recent blobs. It stands in for those that are still to be read.
     blob_bytes: AtomicUsize,
 }
@@ -69,6 +71,7 @@ impl JointLoads {
         let has_blobs = wanted.iter().any(|wanted| !wanted.blobs.is_empty());
         let size = match result {
             Ok(all) => {
+                self.pace.note(took);
                 let lengths = all.iter().flat_map(|loaded| &loaded.blobs).flatten().map(bytes::Bytes::len);
                 if let Some(longest) = lengths.clone().max() {
                     self.blob_bytes.store(longest.max(self.blob_bytes.load(Ordering::Relaxed) / 2), Ordering::Relaxed);

@@ -217,7 +217,7 @@ pub struct Env {
     pub(crate) outbound: tokio::sync::watch::Sender<()>,
     /// The cause while the store fails.
     pub(crate) store_health: StoreHealth,
-    /// The present speed of the store.
+    /// The present speed of commits.
     pub(crate) pace: pace::Pace,
     /// The size of a commit.
     pub(crate) commit_allowance: allowance::Allowance,

@@ -1,22 +1,22 @@
-//! Estimates the time of a commit, so that waits for the store follow its speed.
+//! Estimates the time of a call, so that waits for the store follow its speed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The time of the slowest recent commit. It rises at once, and each quicker commit takes a quarter off.
+/// The time of the slowest recent call. It rises at once, and each quicker call takes a quarter off.
 #[derive(Default)]
 pub(crate) struct Pace {
     ms: AtomicU64,
 }
 
 impl Pace {
-    /// Notes a commit that has succeeded. Of two at the same moment one may be lost, which an estimate can bear.
+    /// Notes a call that has succeeded. Of two at the same moment one may be lost, which an estimate can bear.
     pub fn note(&self, took: Duration) {
         let faded = self.ms.load(Ordering::Relaxed) * 3 / 4;
         self.ms.store(faded.max(took.as_millis() as u64), Ordering::Relaxed);
     }
 
-    pub fn commit_time(&self) -> Duration {
+    pub fn call_time(&self) -> Duration {
         Duration::from_millis(self.ms.load(Ordering::Relaxed))
     }
 }

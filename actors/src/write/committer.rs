@@ -95,7 +95,7 @@ impl Committer {
                 jobs.insert(partition, Job { partition, commit, client, part });
             }
             if !jobs.is_empty() {
-                let in_flight = env.stalls.begin(env.clock.monotonic(), env.pace.commit_time());
+                let in_flight = env.stalls.begin(env.clock.monotonic(), env.pace.call_time());
                 self.commit(jobs.into_values().collect()).await;
                 in_flight.end(self.env.clock.monotonic());
                 self.env.note_commit();

@@ -44,7 +44,8 @@ pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Dura
     // Claims then also wait for their turn, behind any number of calls.
     let has_queues = env.commit_allowance.is_reduced() || env.loads.allowance.is_reduced();
     let running = env.stalls.oldest().map_or(Duration::ZERO, |sent| env.clock.monotonic().saturating_sub(sent));
-    let expected = if has_queues { Duration::MAX } else { env.pace.commit_time().max(running) * CLAIM_COMMITS };
+    let slowest = env.pace.call_time().max(env.loads.pace.call_time()).max(running);
+    let expected = if has_queues { Duration::MAX } else { slowest * CLAIM_COMMITS };
     expected.min(longest_wait(lease_ttl_ms)).max(least)
 }
 

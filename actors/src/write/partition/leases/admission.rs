@@ -74,7 +74,7 @@ impl State {
 
     fn ruled(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
         let Some((request, sink, mut candidates)) = self.leases.admissions.claims.remove(&number) else { return };
-        let life = PASS_LIFE + 2 * self.env.pace.commit_time();
+        let life = PASS_LIFE + 2 * self.env.pace.call_time();
         let (mut resting, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + life);
         let mut full_key = None;
         for (execution_id, ruling) in rulings {
