@@ -27,16 +27,20 @@ const SLOW_MIN: Duration = Duration::from_secs(1);
 /// The most time that its size may add to a distant call. More would come near the stores' timeouts.
 const SPARE_MAX: Duration = Duration::from_millis(1500);
 
+/// A reduction ends after so many heartbeats in which it has bounded nothing.
+const UNUSED_BEATS_MAX: usize = 12;
+
 /// The size of one call. A single change that is larger goes alone.
 pub(crate) struct Allowance {
     size: AtomicUsize,
+    unused_beats: AtomicUsize,
     /// The time of recent small calls.
     trip: Mutex<Duration>,
 }
 
 impl Default for Allowance {
     fn default() -> Self {
-        Self { size: FULL.into(), trip: Mutex::default() }
+        Self { size: FULL.into(), unused_beats: 0.into(), trip: Mutex::default() }
     }
 }
 
@@ -54,7 +58,7 @@ impl Allowance {
         self.size.load(Ordering::Relaxed)
     }
 
-    /// Returns true from a slow call until the store has shown its full speed again.
+    /// Returns true from a slow call until the store has shown its full speed, or has kept up for a while.
     pub fn is_reduced(&self) -> bool {
         self.size() < FULL
     }
@@ -62,6 +66,18 @@ impl Allowance {
     /// Returns the size that one connection handles in a second.
     pub fn per_second(&self) -> f64 {
         self.size() as f64 / slow_after(*lock(&self.trip)).as_secs_f64()
+    }
+
+    /// Notes that the reduction is still needed.
+    pub fn confirm(&self) {
+        self.unused_beats.store(0, Ordering::Relaxed);
+    }
+
+    /// Takes in a heartbeat. Without it a light load would never end a reduction.
+    pub fn beat(&self) {
+        if self.unused_beats.fetch_add(1, Ordering::Relaxed) >= UNUSED_BEATS_MAX {
+            self.size.store(FULL, Ordering::Relaxed);
+        }
     }
 
     /// Takes in a call that has ended.
@@ -85,6 +101,9 @@ impl Allowance {
                 fitting.clamp(before * 3 / 4, 2 * before)
             }
         };
+        if size >= after / 4 {
+            self.confirm();
+        }
         self.size.store(after.min(FULL), Ordering::Relaxed);
     }
 }
@@ -115,6 +134,18 @@ mod tests {
         assert_eq!(saturate(&allowance, 1, 5000), 3);
         assert!((100..200).contains(&(allowance.size() / ROW)), "{}", allowance.size() / ROW);
         assert_eq!(saturate(&allowance, 1, 1), 0);
+        assert!(!allowance.is_reduced());
+    }
+
+    #[test]
+    fn a_reduction_lasts_only_while_it_is_used() {
+        let allowance = Allowance::default();
+        for _ in 0..2 {
+            saturate(&allowance, 1, 5000);
+            (0..UNUSED_BEATS_MAX).for_each(|_| allowance.beat());
+            assert!(allowance.is_reduced());
+        }
+        allowance.beat();
         assert!(!allowance.is_reduced());
     }
 

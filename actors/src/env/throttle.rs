@@ -5,7 +5,8 @@
 use super::Env;
 use super::allowance::CHANGE;
 use crate::shared::meters::lock;
-use leasehold_core::command::Command;
+use leasehold_core::command::flow::FlowCommand;
+use leasehold_core::command::{Command, CreateExecution};
 use leasehold_core::error::EngineError;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -52,15 +53,18 @@ impl Drop for Queued<'_> {
 
 /// Returns about the size of the new work in a caller's command.
 pub(crate) fn new_work(command: &Command) -> usize {
+    let size = |create: &CreateExecution| CHANGE + create.input_payload.len();
     match command {
-        Command::CreateExecution(create) => CHANGE + create.input_payload.len(),
-        Command::SendMessages(_) | Command::Flow(_) if command.grows() => CHANGE,
+        Command::CreateExecution(create) => size(create),
+        Command::SendMessages(send) => send.creates.iter().map(size).sum(),
+        Command::Flow(FlowCommand::BuildFlow(build)) => build.nodes.iter().map(|node| size(&node.create)).sum(),
+        Command::Flow(_) if command.grows() => CHANGE,
         _ => 0,
     }
 }
 
 impl Env {
-    /// Returns the number of executions that one commit of each committer may change.
+    /// Returns the number of executions that may change at once. Further committers would share one disk, and do not count.
     pub(crate) fn changes_max(&self) -> usize {
         (self.commit_allowance.size() * self.backend.committers() / CHANGE).max(1)
     }
@@ -102,7 +106,7 @@ impl Env {
             }
         }
         let retry_after_ms = Some(QUEUE_MAX.as_millis() as u64);
-        Err(EngineError::ResourceExhausted { pool: "store_writes", max: self.changes_max() as u64, retry_after_ms })
+        Err(EngineError::ResourceExhausted { pool: "write queue", max: self.changes_max() as u64, retry_after_ms })
     }
 
     async fn take_turn(&self, size: usize, came: Duration) {
@@ -112,6 +116,7 @@ impl Env {
         while self.commit_allowance.is_reduced() {
             let committed = committed.notified();
             let Some(wait) = lock(bucket).add(size, self.commit_rate(), self.clock.monotonic()) else { return };
+            self.commit_allowance.confirm();
             tokio::select! {
                 biased;
                 () = committed => {}

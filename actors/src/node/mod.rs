@@ -346,6 +346,8 @@ impl NodeState {
                 if !self.args.env.backend.is_full() {
                     self.args.env.store_health.beat();
                 }
+                self.args.env.commit_allowance.beat();
+                self.args.env.loads.allowance.beat();
                 self.renewed(sent);
                 self.retake(myself, node);
                 life::advertise(&self.args.routes);

@@ -199,7 +199,7 @@ fn is_a_move(error: &EngineError) -> bool {
 
 /// Returns true if a node has refused a read for which its store has no capacity.
 fn is_surplus(error: &EngineError) -> bool {
-    matches!(error.root(), EngineError::ResourceExhausted { pool: "reads", .. })
+    matches!(error.root(), EngineError::ResourceExhausted { pool: "read queue", .. })
 }
 
 fn read(call: &Call, Response { status, bytes }: Response, map: &Map) -> EngineResult<Option<Answer>> {

@@ -187,7 +187,7 @@ def test_a_surplus_read_is_sent_again_after_the_advised_pause(mock_server):
 
     def answer(path, body):
         times.append(time.monotonic())
-        return busy("reads", 200) if len(times) == 1 else (200, {"server_time_ms": 7})
+        return busy("read queue", 200) if len(times) == 1 else (200, {"server_time_ms": 7})
 
     assert Client(mock_server(answer)).call("server_time_ms") == {"server_time_ms": 7}
     assert times[1] - times[0] >= 0.2

@@ -13,6 +13,7 @@ use crate::write::partition;
 use crate::write::task_steps::of_task;
 use bytes::Bytes;
 use futures::future::join_all;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use leasehold_backend::urgency;
 use leasehold_contract::{Assignment, EngineResult, Leases, PollTasks, Reads, RenewLease, Task, TaskTerms, Work};
 use leasehold_core::command::ClaimedExecution;
@@ -26,6 +27,9 @@ use std::time::Duration;
 
 /// The time that a marked repeat has to find its leases. A stalled partition must not keep a worker from the others.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);
+
+/// The tasks of an unanswered poll that are read at once.
+const RECOVERY_READS: usize = 8;
 
 /// Describes the sender of a poll to the dispatcher.
 pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {
@@ -173,7 +177,14 @@ impl EngineHandle {
             leased = demand::leased_anywhere(self, request_id) => leased.executions,
             () = self.env.clock.sleep(LOOKUP_MAX) => Vec::new(),
         };
-        let found = async { redeliver(&self.router, self.tasks_of(ids, request_id, worker, most).await?).await };
+        // On a distant store, reading all of them could take longer than their leases.
+        let reads = stream::iter(ids).map(|id| self.tasks_of(vec![id], request_id, worker, 1).boxed());
+        let reads = reads.buffered(RECOVERY_READS).take(most).take_until(self.env.clock.sleep(CLAIMS_WAIT_MAX));
+        let found = async {
+            let mut tasks = reads.try_concat().await?;
+            tasks.truncate(count_fitting(&tasks));
+            redeliver(&self.router, tasks).await
+        };
         let tasks = found.await.unwrap_or_else(|error| {
             tracing::debug!(%error, "the tasks of an unanswered poll were not recovered");
             Vec::new()

@@ -299,7 +299,7 @@ def _is_a_move(refusal: Refused) -> bool:
 
 def _is_surplus(refusal: Refused) -> bool:
     """Returns true if a node has refused a read for which its store has no capacity."""
-    return refusal.status == 429 and (refusal.envelope.get("facts") or {}).get("subject") == "reads"
+    return refusal.status == 429 and (refusal.envelope.get("facts") or {}).get("subject") == "read queue"
 
 
 def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_write: bool) -> LeaseholdError:

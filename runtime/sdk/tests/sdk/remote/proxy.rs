@@ -404,7 +404,7 @@ async fn a_poll_whose_answer_is_lost_is_repeated_and_gets_its_task() {
 #[tokio::test]
 async fn a_surplus_read_is_sent_again_after_the_advised_pause() {
     use leasehold_contract::Maintenance;
-    let body = r#"{"error":"busy","code":"resource_exhausted","retry_after_ms":200,"facts":{"subject":"reads"}}"#;
+    let body = r#"{"error":"busy","code":"resource_exhausted","retry_after_ms":200,"facts":{"subject":"read queue"}}"#;
     let busy = format!("HTTP/1.1 429 No\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     let rig = Rig::start().await;
     let (url, reads) = listen(&rig, "/v1/time HTTP", busy.leak());
