@@ -1,5 +1,6 @@
 //! Pending waitpoints that nobody uses.
 
+use super::GRACE_MS;
 use crate::case::Case;
 use crate::states::{LEASED, suspended};
 use leasehold_core::ids::{ExecutionId, WaitpointId};
@@ -82,9 +83,9 @@ pub async fn a_waitpoint_that_ran_out_while_no_engine_ran_is_closed(case: &mut C
     let held = case.leased().await;
     let id = held.execution.execution_id;
     let out = case.pending(&held, SHORT_MS).await.waitpoint_id;
-    let still = case.pending(&held, 3 * SHORT_MS).await.waitpoint_id;
+    let still = case.pending(&held, 3 * SHORT_MS + GRACE_MS).await.waitpoint_id;
     case.kill_for(2 * SHORT_MS).await;
-    case.pass(5).await;
+    case.pass(GRACE_MS + 5).await;
     assert!(closed_at(case, id, out).await.is_some());
     assert_eq!(closed_at(case, id, still).await, None);
     case.pass(SHORT_MS).await;

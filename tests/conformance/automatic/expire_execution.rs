@@ -1,5 +1,6 @@
 //! Attempts and executions that run out of time.
 
+use super::GRACE_MS;
 use crate::case::Case;
 use crate::states::ended;
 use leasehold_contract::ClaimExecution;
@@ -82,7 +83,7 @@ pub async fn an_interrupted_attempt_uses_up_no_time(case: &mut Case) {
 pub async fn a_timeout_goes_on_under_the_next_engine(case: &mut Case) {
     let id = case.leased_under(r#"{"timeout_policy":{"attempt_timeout_ms":10000}}"#).await.execution.execution_id;
     case.kill_for(4000).await;
-    case.pass(5999).await;
+    case.pass(GRACE_MS - 1).await;
     assert_eq!(case.engine.read_execution_state(id).await, Ok(Some(PublicState::Active)));
     expires(case, id, 1).await;
 }

@@ -17,3 +17,6 @@ pub mod submit_flow;
 pub mod suspend;
 pub mod wait_children;
 pub mod write_steps;
+
+/// The time that the next engine leaves to the holder of a usual lease.
+const GRACE_MS: u64 = 35_000;

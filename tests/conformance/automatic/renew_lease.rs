@@ -1,5 +1,6 @@
 //! Renewals keep a lease valid, also across a restart of the engine.
 
+use super::GRACE_MS;
 use crate::case::Case;
 use crate::signals::{listen, soon, told};
 use crate::states::LEASED;
@@ -65,8 +66,9 @@ pub async fn an_inherited_lease_lapses_one_time_to_live_after_what_was_stored(ca
 pub async fn takeover_after_takeover_keeps_nobody_alive(case: &mut Case) {
     let held = case.leased().await.execution;
     let id = held.execution_id;
-    let due = held.lease_expires_at.plus(TTL_MS);
-    for _ in 0..5 {
+    // The third grace is the last. It counts from the eleventh takeover.
+    let due = case.now().plus(11 * TTL_MS / 3 + GRACE_MS);
+    for _ in 0..14 {
         case.pass(TTL_MS / 3).await;
         case.kill().await;
     }
@@ -78,8 +80,9 @@ pub async fn takeover_after_takeover_keeps_nobody_alive(case: &mut Case) {
 pub async fn a_lease_that_ended_while_no_engine_ran_is_found_lapsed(case: &mut Case) {
     let held = case.leased().await.execution;
     case.kill_for(2 * TTL_MS).await;
+    case.pass(GRACE_MS).await;
     let tasks = soon(case, case.engine.poll_tasks(case.poll())).await.unwrap();
-    assert_eq!((tasks[0].claimed.execution_id, tasks[0].lease_reclaim_count), (held.execution_id, 1));
+    assert_eq!((tasks[0].claimed.execution_id, tasks[0].lease_reclaim_count), (held.execution_id, 0));
 }
 
 pub async fn a_holder_goes_on_renewing_with_the_next_engine(case: &mut Case) {
