@@ -131,6 +131,18 @@ async fn renewals_do_not_put_off_a_timeout_beyond_the_grace() {
 }
 
 #[tokio::test]
+async fn a_handler_that_is_given_back_times_out_only_if_it_ran_too_long() {
+    for (timeout_ms, state) in [(5000, PublicState::Expired), (60_000, PublicState::Resumable)] {
+        let mut node = Fixture::new().await;
+        let task = node.run_under(&format!(r#"{{"timeout_policy":{{"attempt_timeout_ms":{timeout_ms}}}}}"#)).await;
+        node.suffer(Outage::Crash).await;
+        let mut args = GiveBack::new(task.claimed.execution_id, task.claimed.fence());
+        args.started = true;
+        assert_eq!(node.engine.give_back(args).await.unwrap().public_state, state);
+    }
+}
+
+#[tokio::test]
 async fn repeated_takeovers_give_three_graces_and_revive_nothing() {
     let mut node = Fixture::new().await;
     let task = node.run_under("{}").await;

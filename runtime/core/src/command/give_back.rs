@@ -2,6 +2,7 @@
 //!
 //! Only the lease epoch stays raised, so the fence that was given back proves nothing.
 
+use super::expire_execution::{ExpirePhase, expire};
 pub use super::fencing::GiveBack;
 use super::fencing::{self, Held, OnLapse, Override, Source};
 use super::flow::{FlowView, Halt, On, member_step};
@@ -49,6 +50,13 @@ impl Decide for GiveBack {
             return Ok(GivenBack { public_state });
         }
         let held = held(view, context, self.execution_id, self.fence)?;
+        // Only a grace has put this timeout off. A new start would give the handler its whole time again.
+        let ran_until = context.now.min(held.lease.expires_at);
+        let has_overrun = held.execution.attempt_timeout_at().is_some_and(|at| at <= ran_until);
+        if self.started && has_overrun && held.execution.grace_until().is_some() {
+            expire(view, &held.execution, ExpirePhase::AttemptTimeout, context)?;
+            return Ok(GivenBack { public_state: view.execution(self.execution_id)?.vector().public_state() });
+        }
         let mut next = (*held.execution).clone();
         if self.started || has_written(&next)? || (began_attempt(&next)? && has_traces(view, &next)) {
             leasing::cut_off(view, &mut next, Attempt::GIVEN_BACK, Park::Eligible, context.now);
