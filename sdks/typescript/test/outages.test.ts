@@ -153,7 +153,8 @@ test("an older server gets polls without an id", async () => {
 test("a surplus read is sent again after the advised pause", async () => {
   const times: number[] = [];
   const url = await mock((_, response) => {
-    const [status, body] = times.push(performance.now()) === 1 ? busy("read queue", 200) : [200, '{"server_time_ms":7}'];
+    const [status, body] =
+      times.push(performance.now()) === 1 ? busy("read queue", 200) : [200, '{"server_time_ms":7}'];
     response.writeHead(status).end(body);
   });
   expect(await new Client({ url }).call("server_time_ms", {})).toEqual({ server_time_ms: 7 });
