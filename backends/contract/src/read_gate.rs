@@ -2,7 +2,8 @@
 //!
 //! * Callers get only some of the places, so an [urgent](crate::urgency) read never waits in their queue.
 //! * A needed read passes that queue too, but takes a place of the callers. So no flood from outside stops the engine.
-//! * A burst waits. New callers are refused at once only while a queue of many callers has stood for a second.
+//! * A burst waits. New callers are refused at once only behind many others, whose queue has stood for a second or
+//!   holds more than the store answers in five.
 //!   The reads of one task count as one caller, so a fan-out is no crowd, and is not cut off halfway.
 //! * A read that has its place outlasts its caller. After a stall each caller gets its place just before it gives up.
 //!   If it took its connection along, the next one would have to log in first, and would fare the same.
@@ -26,6 +27,9 @@ const FEW_CALLERS: usize = 12;
 /// The most reads of callers that wait.
 const QUEUE_MAX: usize = 16_384;
 
+/// The longest expected wait that a new caller joins. After a longer one it might have left.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
 /// The gate in front of the reading connections to one server.
 pub struct ReadGate {
     clock: Arc<dyn Clock>,
@@ -35,9 +39,31 @@ pub struct ReadGate {
     caller_places: Arc<Semaphore>,
     /// A read that is not needed either takes one of these before that.
     turns: Arc<Semaphore>,
+    turn_count: u32,
     queue: Mutex<Queue>,
-    /// Counts the reads that have succeeded.
-    answers: Arc<AtomicU64>,
+    answers: Arc<Answers>,
+}
+
+/// The reads that have succeeded.
+#[derive(Default)]
+struct Answers {
+    count: AtomicU64,
+    /// The moving average of their times.
+    usual_us: AtomicU64,
+}
+
+impl Answers {
+    fn note(&self, took: Duration) {
+        self.count.fetch_add(1, Relaxed);
+        let usual = self.usual_us.load(Relaxed);
+        // One costly read, or one stall, must not make a quick store look slow.
+        let took = (took.as_micros() as u64).min(4 * usual + 1000);
+        self.usual_us.store((3 * usual + took) / 4, Relaxed);
+    }
+
+    fn usual(&self) -> Duration {
+        Duration::from_micros(self.usual_us.load(Relaxed))
+    }
 }
 
 /// The reads that wait for a turn.
@@ -49,10 +75,12 @@ struct Queue {
 }
 
 impl Queue {
-    fn refuses(&self, caller: Option<task::Id>, now: Duration) -> bool {
+    /// Each read in the queue delays a new one by `pace`.
+    fn refuses(&self, caller: Option<task::Id>, now: Duration, pace: Duration) -> bool {
+        let is_long = pace * self.arrivals.len() as u32 > WAIT_MAX;
         let stands = self.arrivals.first_key_value().is_some_and(|(_, oldest)| now >= *oldest + STANDING);
         let is_one_too_many = self.reads_by_caller.len() >= FEW_CALLERS && !self.reads_by_caller.contains_key(&caller);
-        stands && is_one_too_many || self.arrivals.len() >= QUEUE_MAX
+        (stands || is_long) && is_one_too_many || self.arrivals.len() >= QUEUE_MAX
     }
 }
 
@@ -87,6 +115,7 @@ impl ReadGate {
             places: Arc::new(Semaphore::new(places.max(1))),
             caller_places: Arc::new(Semaphore::new(caller_places.max(1))),
             turns: Arc::new(Semaphore::new(caller_places.max(1))),
+            turn_count: caller_places.max(1) as u32,
             queue: Mutex::default(),
             answers: Arc::default(),
         }
@@ -106,11 +135,15 @@ impl ReadGate {
         let caller_place = if is_urgent { None } else { Some(self.wait_for(&self.caller_places).await?) };
         let place = self.wait_for(&self.places).await?;
         let answers = Arc::clone(&self.answers);
+        let clock = Arc::clone(&self.clock);
         let mut begun = Begun(None);
         let call = begun.0.insert(Box::pin(async move {
             let _places = (place, caller_place, turn);
+            let sent = clock.monotonic();
             let result = read.await;
-            answers.fetch_add(result.is_ok().into(), Relaxed);
+            if result.is_ok() {
+                answers.note(clock.monotonic().saturating_sub(sent));
+            }
             result
         }));
         let result = call.await;
@@ -127,7 +160,7 @@ impl ReadGate {
         let caller = task::try_id();
         let now = self.clock.monotonic();
         let mut queue = self.queue();
-        if queue.refuses(caller, now) {
+        if queue.refuses(caller, now, self.answers.usual() / self.turn_count) {
             return Err(StoreError::surplus());
         }
         let number = queue.tickets;
@@ -140,14 +173,14 @@ impl ReadGate {
     async fn wait_for(&self, places: &Arc<Semaphore>) -> StoreResult<OwnedSemaphorePermit> {
         let mut place = pin!(Arc::clone(places).acquire_owned());
         loop {
-            let answers = self.answers.load(Relaxed);
+            let answers = self.answers.count.load(Relaxed);
             tokio::select! {
                 biased;
                 Ok(place) = &mut place => return Ok(place),
                 // The block spares a read that need not wait its timer.
                 () = async { self.clock.sleep(self.patience).await } => {}
             }
-            if self.answers.load(Relaxed) == answers {
+            if self.answers.count.load(Relaxed) == answers {
                 return Err(StoreError::busy("every connection for reads is in use").unsent());
             }
         }

@@ -5,7 +5,9 @@ use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use leasehold_backend::prelude::*;
 use leasehold_backend::urgency;
-use leasehold_contract::{EngineResult, Executions, ListSteps, Maintenance, Reads, Streams, Suspension, Work};
+use leasehold_contract::{
+    EngineResult, Executions, ListFindings, ListSteps, Maintenance, Reads, Stats, Streams, Suspension, Work,
+};
 use leasehold_core::ids::ExecutionId;
 use leasehold_memory::{Costs, MemoryStore, READERS};
 use std::time::Duration;
@@ -58,6 +60,48 @@ async fn a_burst_is_served_and_later_callers_are_refused_while_it_stands() {
     assert_eq!(node.engine.store_trouble(), None);
     assert!(within(&node, 60, spawn(try_join_all(burst))).await.unwrap().iter().all(Result::is_ok));
     within(&node, 20, reader(&node, id)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_burst_is_refused_at_once_beyond_what_the_store_answers_in_five_seconds() {
+    let (node, id) = far().await;
+    within(&node, 20, spawn(try_join_all(crowd(&node, id)))).await.unwrap();
+    let burst: Vec<_> = (0..200).map(|_| reader(&node, id)).collect();
+    settle().await;
+    let (refused, waiting): (Vec<_>, Vec<_>) = burst.into_iter().partition(JoinHandle::is_finished);
+    assert!((60..70).contains(&waiting.len()), "{}", waiting.len());
+    for refusal in try_join_all(refused).await.unwrap() {
+        assert_eq!(refusal.unwrap_err().code(), "resource_exhausted");
+    }
+    assert!(within(&node, 24, spawn(try_join_all(waiting))).await.unwrap().iter().all(Result::is_ok));
+}
+
+#[tokio::test]
+async fn one_stall_of_a_near_store_does_not_cut_the_next_burst_off() {
+    let node = Fixture::new().await;
+    let id = node.create().await;
+    node.backend.wire().stall(Duration::from_secs(3));
+    within(&node, 13, reader(&node, id)).await.unwrap();
+    node.backend.wire().stall(Duration::from_millis(100));
+    let burst = try_join_all((0..1000).map(|_| reader(&node, id)));
+    assert!(within(&node, 3, spawn(burst)).await.unwrap().iter().all(Result::is_ok));
+}
+
+#[tokio::test]
+async fn a_far_store_that_answers_is_slow_and_a_silent_one_fails() {
+    let store = MemoryStore::new().with_joint_reads();
+    let node = Fixture::over(store, |options| options.partitions.num_flow_partitions = 64).await;
+    node.engine.list_findings(ListFindings::default()).await.unwrap();
+    settle().await;
+    let codes = async || {
+        let engine = node.engine.clone();
+        let page = within(&node, 21, spawn(async move { engine.list_findings(ListFindings::default()).await })).await;
+        page.unwrap().items.into_iter().map(|found| found.code).collect::<Vec<_>>()
+    };
+    node.backend.wire().set_costs(Costs::of_trip(Duration::from_millis(TRIP_MS)));
+    assert_eq!(codes().await, ["store_slow"]);
+    node.backend.wire().stall(Duration::from_secs(60));
+    assert_eq!(codes().await, ["store_failing"]);
 }
 
 #[tokio::test]
