@@ -244,7 +244,7 @@ async fn retention(server: &Server) -> Option<Finding> {
     {
         Ok(rules) => rules,
         Err(error) if is_out_of_reach(&error) => return None,
-        Err(error) => return Some(Finding::failure(CHECK, error.to_string(), remedy_of(&error))),
+        Err(error) => return Some(of_failed_read(CHECK, &error)),
     };
     if let Some(cause) = &rules.trouble {
         let detail = format!("removal has stopped: {}", output::printable(cause));
@@ -265,6 +265,16 @@ async fn retention(server: &Server) -> Option<Finding> {
             format!("the store only grows; to delete old entries, run {}", commands.join(" and ")),
         )
     })
+}
+
+/// Describes a failed read from a server that answers. A slow store is no failure, since a restart would not help.
+fn of_failed_read(check: &'static str, error: &CliError) -> Finding {
+    let is_late = matches!(error, CliError::Client(ClientError::Late { .. }));
+    if is_late || error.refusal().is_some_and(|refusal| refusal.status == StatusCode::TOO_MANY_REQUESTS) {
+        let remedy = "check the store's disk, locks and load, and the network to it";
+        return Finding::warning(check, "not checked, because the store is too slow", remedy);
+    }
+    Finding::failure(check, error.to_string(), remedy_of(error))
 }
 
 fn remedy_of(error: &CliError) -> &'static str {
@@ -297,4 +307,17 @@ async fn clock(server: &Server) -> Finding {
 fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_read_is_a_warning_and_a_broken_one_a_failure() {
+        let url = || "http://127.0.0.1:1".to_owned();
+        let verdict = |error: ClientError| of_failed_read("schedules", &error.into()).verdict;
+        assert_eq!(verdict(ClientError::Late { url: url() }), Verdict::Warning);
+        assert_eq!(verdict(ClientError::Unreachable { url: url(), reason: "reset".to_owned() }), Verdict::Failure);
+    }
 }

@@ -1,6 +1,6 @@
 //! Warns of schedules that rest because the clock has stepped back, and repeats the server's warnings about others.
 
-use super::{Finding, in_time, is_out_of_reach, remedy_of};
+use super::{Finding, in_time, is_out_of_reach, of_failed_read};
 use crate::error::CliError;
 use crate::output;
 use crate::server::Server;
@@ -25,7 +25,7 @@ pub(super) async fn finding(server: &Server) -> Option<Finding> {
         let page = match in_time(server, Box::pin(server.ask(server.engine.list_schedules(args.clone())))).await {
             Ok(page) => page,
             Err(error) if is_out_of_reach(&error) => return None,
-            Err(error) => return Some(Finding::failure(CHECK, error.to_string(), remedy_of(&error))),
+            Err(error) => return Some(of_failed_read(CHECK, &error)),
         };
         schedules.extend(page.items);
         args.cursor = page.next;

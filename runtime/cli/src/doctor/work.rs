@@ -31,7 +31,8 @@ pub(super) async fn findings(server: &Server) -> Vec<Finding> {
     };
     let listed = page.items.iter().map(|found| {
         let detail = format!("{}: {} {}", found.code, found.summary, found.detail);
-        Finding::warning(CHECK, detail, found.command.clone().unwrap_or_default())
+        let remedy = found.command.as_deref().filter(|command| *command != "leasehold doctor");
+        Finding::warning(CHECK, detail, remedy.unwrap_or_default())
     });
     let all: Vec<_> = listed.chain(gaps(&page).map(|gap| Finding::warning(CHECK, gap, ""))).collect();
     if all.is_empty() { vec![Finding::ok(CHECK, WELL)] } else { all }

@@ -20,6 +20,7 @@ use leasehold_contract::{EngineResult, EngineStats, Finding, FindingPage, ListFi
 use leasehold_core::ids::Namespace;
 use leasehold_core::search::Filter;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::Duration;
 use words::{counted, finding};
 
@@ -30,6 +31,9 @@ const LISTED_MAX: usize = 100;
 
 /// The time that each check has.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// The time after which open checks get a ping beside them. It tells a slow store from a silent one.
+const PING_AFTER: Duration = Duration::from_secs(1);
 
 /// The time from a scrape to the checks. The first scrape starts the census, which gets this lead.
 const LEAD: Duration = Duration::from_secs(5);
@@ -90,21 +94,29 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         in_time(engine, restarts::check(scope).boxed()),
         in_time(engine, progress::check(scope).boxed()),
     ];
-    let (mut page, mut fault) = (of_nodes(scope), None);
-    for (subject, checked) in subjects.into_iter().zip(join_all(checks).await) {
-        match checked {
-            Ok(part) => {
+    let (outcomes, has_answered) = beside_ping(engine, join_all(checks)).await;
+    let mut page = of_nodes(scope);
+    let mut fault = None;
+    let mut is_slow = false;
+    for (subject, outcome) in subjects.into_iter().zip(outcomes) {
+        match outcome {
+            Some(Ok(part)) => {
                 page.items.extend(part.items);
                 page.unchecked.extend(part.unchecked);
+                continue;
             }
-            Err(cause) => {
-                page.unchecked.push(format!("{subject} could not be checked."));
-                fault.get_or_insert(cause);
-            }
+            Some(Err(error)) => fault = fault.or_else(|| Some(error.to_string())),
+            None if has_answered => is_slow = true,
+            None => fault = fault.or_else(|| Some(format!("no answer within {} s", PATIENCE.as_secs()))),
         }
+        page.unchecked.push(format!("{subject} could not be checked."));
     }
-    // A slow store explains a check that has not ended.
-    let fault = fault.filter(|_| page.items.iter().all(|found| found.code != progress::STORE_SLOW));
+    if page.items.iter().any(|found| found.code == progress::STORE_SLOW) {
+        // A slow store explains a check that has not ended.
+        fault = None;
+    } else if is_slow {
+        page.items.push(progress::of_slow_store(scope, &format!("A check takes over {} s", PATIENCE.as_secs())));
+    }
     // The router refuses creates before any call to a full store could fail.
     let full = engine.env.backend.is_full().then(|| "it is full, and takes no new work".to_owned());
     if let Some(cause) = engine.store_trouble().or(full).or(fault) {
@@ -115,15 +127,33 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
     Ok(page)
 }
 
+/// Returns the outcome of the checks, and true if the store has answered a ping while they were open.
+async fn beside_ping<T>(engine: &EngineHandle, checks: impl Future<Output = T>) -> (T, bool) {
+    let mut has_answered = false;
+    let ping = async {
+        engine.env.clock.sleep(PING_AFTER).await;
+        // It must not wait behind the reads of the checks.
+        has_answered = urgency::marked(true, engine.env.backend.ping()).await.is_ok();
+        std::future::pending::<Infallible>().await
+    };
+    let outcome = tokio::select! {
+        biased;
+        outcome = checks => outcome,
+        never = ping => match never {},
+    };
+    (outcome, has_answered)
+}
+
+/// Returns `None` for a check that has not ended in time.
 async fn in_time(
     engine: &EngineHandle,
     check: BoxFuture<'_, EngineResult<FindingPage>>,
-) -> Result<FindingPage, String> {
+) -> Option<EngineResult<FindingPage>> {
     tokio::select! {
         biased;
         // A refusal as surplus would be shown as a failing store.
-        checked = urgency::needed(check) => checked.map_err(|error| error.to_string()),
-        () = engine.env.clock.sleep(PATIENCE) => Err(format!("no answer within {} s", PATIENCE.as_secs())),
+        checked = urgency::needed(check) => Some(checked),
+        () = engine.env.clock.sleep(PATIENCE) => None,
     }
 }
 

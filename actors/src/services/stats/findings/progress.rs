@@ -64,8 +64,12 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
 
 fn slow_store(scope: Scope<'_>, nodes: &[Progress]) -> Option<Finding> {
     let (ms, call) = nodes.iter().map(|node| &node.slowest).max().filter(|(ms, _)| *ms >= SLOW_MS)?;
-    let detail = format!("A {call} takes {ms} ms. Check the store's disk, locks and load, and the network to it.");
-    Some(finding(STORE_SLOW, Severity::Warning, "The store is slow.".to_owned(), scope.of_server(detail), &["doctor"]))
+    Some(of_slow_store(scope, &format!("A {call} takes {ms} ms")))
+}
+
+pub(super) fn of_slow_store(scope: Scope<'_>, evidence: &str) -> Finding {
+    let detail = format!("{evidence}. Check the store's disk, locks and load, and the network to it.");
+    finding(STORE_SLOW, Severity::Warning, "The store is slow.".to_owned(), scope.of_server(detail), &["doctor"])
 }
 
 fn stalled_lanes(nodes: &[Progress]) -> BTreeMap<&LaneId, Backlog> {
