@@ -9,7 +9,7 @@ from collections import Counter
 import pytest
 from conftest import PATIENCE, eventually, forward, journal, serve, working
 
-from leasehold import Actor, Client, ExecutionFailed, Permanent, Wait, Worker
+from leasehold import Actor, AsyncClient, Client, ExecutionFailed, Permanent, Unreachable, Wait, Worker
 
 
 def busy(subject, ms):
@@ -29,7 +29,7 @@ def url(tmp_path_factory):
 
 
 @pytest.mark.parametrize("fault", [(502, b""), busy("store", 50)], ids=["proxy", "full"])
-def test_finished_work_is_reported_after_its_lease_has_run_out(url, mock_server, fault):
+def test_finished_work_is_reported_after_its_lease_has_run_out(url, mock_server, fault, caplog):
     is_down, runs, lane = threading.Event(), Counter(), f"outage-{fault[0]}"
 
     def answer(path, body):
@@ -96,6 +96,8 @@ def test_finished_work_is_reported_after_its_lease_has_run_out(url, mock_server,
         waiting = tasks.pop("wait")
         eventually(lambda: waiting.status()["public_state"] == "suspended")
         assert [task.result(PATIENCE) for task in tasks.values()] == list(tasks)
+    for kind, effect in ("long", "is cancelled"), ("result", "is kept until the server answers"):
+        assert any(f"{tasks[kind].id} has lapsed" in line and line.endswith(effect) for line in caplog.messages)
     assert sorted(journal(tasks["steps"])) == ["result quiet", "result talk"]
     assert [name for name, count in runs.items() if count > 1] == ["long"]
 
@@ -191,3 +193,18 @@ def test_a_surplus_read_is_sent_again_after_the_advised_pause(mock_server):
 
     assert Client(mock_server(answer)).call("server_time_ms") == {"server_time_ms": 7}
     assert times[1] - times[0] >= 0.2
+
+
+def test_a_late_answer_does_not_advise_starting_a_server(mock_server):
+    has_left = threading.Event()
+    transport = AsyncClient(mock_server(lambda *_: (200, has_left.wait(PATIENCE))))._transport
+
+    async def read():
+        try:
+            await transport.call("server_time_ms", {}, deadline=0.1)
+        finally:
+            has_left.set()
+            await transport.close()
+
+    with pytest.raises(Unreachable, match="in time; run `leasehold doctor`"):
+        asyncio.run(read())

@@ -68,6 +68,8 @@ test.for<Reply>([[502, ""], busy("store", 50)])("finished work outlasts %i and i
   isDown = true;
   outage.resolve();
   await until(() => expect(w.lines.filter((line) => line.includes("has lapsed"))).toHaveLength(6));
+  expect(w.lines.join("\n")).toMatch(/\[long .* Its handler is cancelled\./);
+  expect(w.lines.join("\n")).toMatch(/\[result .* Its outcome is kept until the server answers\./);
   isDown = false;
   await expect(failure!.result()).rejects.toThrow("failed: failure");
   await until(async () => expect((await waiting!.status()).public_state).toBe("suspended"));

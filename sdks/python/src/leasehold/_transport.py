@@ -307,6 +307,8 @@ def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_wri
         return cause
     if cause.was_sent and is_write:
         return OutcomeUnknown(f"{operation} got no answer from {url} ({cause}), and may have taken effect")
+    if cause.was_sent and cause.is_late:
+        return Unreachable(f"{operation} got no answer from {url} in time; run `leasehold doctor` to find the cause")
     remedy = "start one with `leasehold dev`, or correct LEASEHOLD_URL"
     if any(name.lower() in ("http_proxy", "https_proxy") for name in os.environ):
         remedy += ", or pass proxy=, because HTTP_PROXY is not read"

@@ -192,9 +192,8 @@ export class Keeper {
       if ("warning" in note) return logger.warn(note.warning);
       if ("open" in note) return note.open.forEach((key) => void this.#renew(key, note));
       const lease = this.#leases.get(note.key);
-      if (note.cause) lease?.log.warn(`The lease has lapsed, because no renewal has succeeded: ${note.cause}`);
       if (note.refusal) lease?.learn(note.refusal);
-      else lease?.lapse();
+      else lease?.lapse(note.cause!);
     });
     thread.on("error", (error) => logger.error(`The thread that renews leases has failed: ${messageOf(error)}`));
     thread.on("exit", () => (this.#thread = undefined));

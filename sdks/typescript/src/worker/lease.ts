@@ -223,10 +223,12 @@ export class Lease {
   }
 
   /** Stops a running handler, because the lease has run out without an answer. */
-  lapse(): void {
+  lapse(cause: string): void {
     this.hasLapsed = true;
     if (this.returnedAt === undefined || this.parking?.hasBodies) this.cancel("lease_lost");
     this.frames.release();
+    const effect = this.reason ? "Its handler is cancelled" : "Its outcome is kept until the server answers";
+    this.log.warn(`The lease has lapsed, because the server has confirmed no renewal (${cause}). ${effect}.`);
   }
 
   /**

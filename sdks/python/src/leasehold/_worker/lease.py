@@ -183,6 +183,8 @@ class Lease:
         while self.on_lapse:
             self.on_lapse.pop()()
         self._interrupt_if_lapsed()
+        effect = "Its handler is cancelled" if self.reason else "Its outcome is kept until the server answers"
+        self.log.warning("the lease of %s has lapsed, because the server has confirmed no renewal. %s", self.id, effect)
 
     def go_on(self) -> None:
         """Notes that a call which could have ended the lease has not."""
