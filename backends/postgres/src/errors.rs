@@ -158,6 +158,11 @@ pub(crate) fn of_write(failed: &Failed) -> StoreError {
     }
 }
 
+/// Returns true if the server has ended a statement that waited too long for a lock.
+pub(crate) fn is_lock_timeout(error: &StoreError) -> bool {
+    matches!(error, StoreError::Busy { message } if message.ends_with("[55P03]"))
+}
+
 /// The error in one line; the server's detail says which row it is about.
 pub(crate) fn text_of(error: &sqlx::Error) -> String {
     let Some(answer) = error.as_database_error().and_then(|error| error.try_downcast_ref::<PgDatabaseError>()) else {

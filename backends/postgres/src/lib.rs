@@ -92,6 +92,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use texts::Texts;
+use tokio::sync::RwLock;
 use wire::Purpose;
 use write::{Packs, Shapes, Standings};
 
@@ -113,6 +114,9 @@ pub struct PostgresBackend {
     has_heads: AtomicBool,
     packs: Arc<Packs>,
     shapes: Shapes,
+    /// Is shared by this store's takeovers and unpacking, which lock the rows of its commits.
+    /// A commit that has waited too long for a row takes it alone, and tries again.
+    upkeep: Arc<RwLock<()>>,
 }
 
 impl std::fmt::Debug for PostgresBackend {
@@ -155,6 +159,7 @@ impl PostgresBackend {
             shapes: Shapes::default(),
             has_heads: false.into(),
             packs: Arc::default(),
+            upkeep: Arc::default(),
         })
     }
 

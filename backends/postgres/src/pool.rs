@@ -217,8 +217,7 @@ pub(crate) struct Transaction<'p> {
 impl Transaction<'_> {
     /// Gives each later statement without values this much time, until the transaction ends.
     pub(crate) async fn allow(&mut self, time: std::time::Duration) -> StoreResult<()> {
-        let ms = time.as_millis();
-        self.run_plain(&format!("SET LOCAL statement_timeout = {ms}; SET LOCAL lock_timeout = {ms}")).await?;
+        self.run_plain(&set_limits(time, time)).await?;
         self.held.wire.extra_time = time;
         Ok(())
     }
@@ -233,17 +232,26 @@ impl Transaction<'_> {
     }
 
     pub(crate) async fn commit(self) -> StoreResult<()> {
-        self.end("COMMIT").await.map(drop)
+        self.end("COMMIT", Duration::ZERO).await.map(drop)
     }
 
-    /// Runs statements without values and commits, in one message.
-    pub(crate) async fn commit_with(self, text: &str) -> StoreResult<Vec<Row>> {
-        self.end(&format!("{text}; COMMIT")).await
+    /// Runs statements without values and commits, in one message. They get a multiple of the usual time limits.
+    pub(crate) async fn commit_with(self, text: &str, factor: u32) -> StoreResult<Vec<Row>> {
+        let usual = self.pool.dialer.timeouts;
+        let limits = set_limits(usual.statement * factor, usual.lock * factor);
+        self.end(&format!("{limits}; {text}; COMMIT"), usual.statement * (factor - 1)).await
     }
 
-    async fn end(mut self, text: &str) -> StoreResult<Vec<Row>> {
-        let rows = self.held.wire.commit(text).await.map_err(|failed| errors::of_write(&failed))?;
+    async fn end(mut self, text: &str, extra_time: Duration) -> StoreResult<Vec<Row>> {
+        let rows = self.held.wire.commit(text, extra_time).await.map_err(|failed| errors::of_write(&failed))?;
         self.pool.put_back(self.held.wire);
         Ok(rows)
     }
+}
+
+/// Returns the statements that set the server's time limits until the transaction ends.
+fn set_limits(statement: Duration, lock: Duration) -> String {
+    // The server reads 0 as no limit.
+    let [statement, lock] = [statement, lock].map(|time| time.as_millis().max(1));
+    format!("SET LOCAL statement_timeout = {statement}; SET LOCAL lock_timeout = {lock}")
 }

@@ -6,7 +6,7 @@
 
 use crate::PostgresBackend;
 use crate::row::Row;
-use crate::write::{number, unpack};
+use crate::write::{COMMITTERS, number, unpack};
 use leasehold_backend::sql::Column;
 use leasehold_backend::{Owner, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
@@ -92,8 +92,10 @@ impl Taker {
             IF (SELECT commit_seq < 0 AND NOT dead FROM @nodes WHERE node = '{node}') THEN {}; END IF; END $$",
             unpack::in_takeover(&owned)
         );
+        let _upkeep = store.upkeep.read().await;
         let transaction = store.ownership_transaction().await?;
-        let rows = transaction.commit_with(&store.texts().qualified(&text)).await;
+        // It waits for the commit of each committer in turn. With the limits of one it would never end on a slow server.
+        let rows = transaction.commit_with(&store.texts().qualified(&text), COMMITTERS as u32).await;
         store.standings().forget();
         // The row of the lock has no columns.
         rows?.iter().filter(|row| !row.0.is_empty()).map(taken).collect()

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-/// The bounds of every wait. All of them stay below the time a node owns its
-/// partitions without a heartbeat, so that a call that hangs is over before
-/// somebody else takes what it was about.
+/// The bounds of every wait. The defaults stay below a node's lease, so that a commit that hangs is over before
+/// another node takes its partitions. A takeover gets four times `lock` and `statement`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     /// For a connection to be made. 3 s.

@@ -81,7 +81,7 @@ impl Wire {
         }
         self.begin().await?;
         let rows = self.run(text, binds).await?;
-        self.commit("COMMIT").await?;
+        self.commit("COMMIT", Duration::ZERO).await?;
         Ok(rows)
     }
 
@@ -108,11 +108,13 @@ impl Wire {
         self.send_plain(text).await
     }
 
-    /// Sends statements without values, of which the last is `COMMIT`.
-    pub(crate) async fn commit(&mut self, text: &str) -> Result<Vec<Row>, Failed> {
+    /// Sends statements without values, of which the last is `COMMIT`. Their answer may take `extra_time` longer.
+    pub(crate) async fn commit(&mut self, text: &str, extra_time: Duration) -> Result<Vec<Row>, Failed> {
         self.phase = Phase::Committing;
+        self.extra_time = extra_time;
+        let rows = self.send_plain(text).await;
         self.extra_time = Duration::ZERO;
-        self.send_plain(text).await
+        rows
     }
 
     async fn send(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<Row>, Failed> {

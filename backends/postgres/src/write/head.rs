@@ -10,7 +10,7 @@ use leasehold_core::partition::Partition;
 use std::collections::BTreeSet;
 
 /// The most committers of a node.
-pub(super) const COMMITTERS: usize = 4;
+pub(crate) const COMMITTERS: usize = 4;
 
 /// The heads of a node, as the schema makes them. The last is that of `unpack`.
 pub(super) const HEADS: usize = COMMITTERS + 1;

@@ -18,6 +18,10 @@
 //! is read again. If the fence has changed, the batch is sent again without the lost partitions. Otherwise
 //! the error is returned. A node that is dead, unknown or out of sequence has all its parts refused. The
 //! committer resolves an unknown outcome through `landed`.
+//!
+//! On a slow server the store's own takeover or unpacking can hold a row for longer than the lock timeout. A failed
+//! commit would need a takeover, which would fail the next commit. So after a lock timeout the batch is sent once
+//! more, while neither runs.
 
 mod audit;
 mod form;
@@ -32,6 +36,7 @@ mod statement;
 pub(crate) mod unpack;
 mod values;
 
+pub(crate) use head::COMMITTERS;
 pub(crate) use packs::Packs;
 pub(crate) use rows::number;
 pub(crate) use shapes::Shapes;
@@ -39,8 +44,9 @@ pub(crate) use standing::Standings;
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
+use crate::errors::is_lock_timeout;
 use crate::stats::{Counters, RecordedCommit};
-use head::{Advance, COMMITTERS};
+use head::Advance;
 use leasehold_backend::{Batch, Commits, PartOutcome, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
@@ -92,8 +98,9 @@ impl Commits for PostgresBackend {
         if standing.as_ref().is_some_and(|stands| stands.has_heads) {
             planned = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
         }
+        let mut alone = None;
         for _ in 0..TRIES_MAX {
-            let Some(stands) = standing else {
+            let Some(stands) = standing.clone() else {
                 self.place().lost_by(batch.node);
                 return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
             };
@@ -118,6 +125,10 @@ impl Commits for PostgresBackend {
                     |partition| if refused.contains(partition) { PartOutcome::Refused } else { PartOutcome::Applied };
                 return Ok(batch.parts.iter().map(|part| outcome(&part.expected.partition)).collect());
             };
+            if alone.is_none() && is_lock_timeout(&error) {
+                alone = Some(self.upkeep.write().await);
+                continue;
+            }
             if !matches!(error, StoreError::Corrupt(_) | StoreError::Permanent { .. }) {
                 return Err(error);
             }

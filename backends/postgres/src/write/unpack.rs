@@ -21,6 +21,7 @@ use leasehold_core::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::sync::RwLock;
 
 /// The longest time for which a claim stays out of its row.
 const AGE_MAX: Duration = Duration::from_secs(1);
@@ -69,6 +70,7 @@ pub(super) fn start(store: &PostgresBackend) {
         packs: Arc::clone(&store.packs),
         standings: Arc::clone(&store.standings),
         counters: Arc::clone(&store.counters),
+        upkeep: Arc::clone(&store.upkeep),
         // It waits for no row of a commit, so the two cannot deadlock.
         text: store.texts().made_of(rest, 0, || template("?::int4[]", "FOR UPDATE SKIP LOCKED", rest)),
     };
@@ -79,6 +81,7 @@ struct ByAge {
     packs: Arc<Packs>,
     standings: Arc<Standings>,
     counters: Arc<Counters>,
+    upkeep: Arc<RwLock<()>>,
     text: Arc<str>,
 }
 
@@ -121,6 +124,7 @@ impl ByAge {
             binds
         };
         let mut passed_over = BTreeSet::new();
+        let _upkeep = self.upkeep.read().await;
         // Without a row the head is behind, so the node commits no more.
         if let Some(row) = pool.repeatable(&self.text, binds).await?.first() {
             let column = Column::of(row, "heads", &node);

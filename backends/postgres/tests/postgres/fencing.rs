@@ -3,7 +3,7 @@
 //! A second connection holds a row, so that a call of the store gets stuck
 //! behind it at a known place; the server says when it is.
 
-use crate::support::{Place, engine};
+use crate::support::{Place, engine, engine_impatient};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{PartOutcome, StoreError};
 use leasehold_core::partition::Partition;
@@ -190,4 +190,36 @@ async fn idle_connections_that_were_cut_cost_no_read_and_no_heartbeat() {
     assert!(engine.store.heartbeat_node(engine.node, 10_000).await.unwrap().is_some());
     engine.store.list_executions(Partition::flow(1), None, 1).await.unwrap();
     assert_eq!(engine.store.take_partitions(engine.node, 5, &[Partition::flow(1)], 0).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_slow_takeover_has_four_times_the_limits_and_fails_no_commit_of_its_node() {
+    let place = Place::fresh();
+    let mut engine = engine_impatient(&place).await;
+    let id = engine.id(2);
+    let changes = vec![engine.create(id)];
+    let batch = engine.batch(changes);
+    // The takeover holds the heads for twenty times the lock timeout of a commit.
+    let mut raw = place.raw().await;
+    let schema = &place.schema;
+    let slow = format!(
+        "CREATE TABLE limits (seen text); \
+         CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(1); \
+         INSERT INTO {schema}.limits SELECT current_setting('lock_timeout') || ' ' || current_setting('statement_timeout'); \
+         RETURN NULL; END $$; \
+         CREATE TRIGGER slow AFTER UPDATE ON partitions EXECUTE FUNCTION slow()"
+    );
+    run(&mut raw, slow).await;
+    let store = Arc::clone(&engine.store);
+    let node = engine.node;
+    let take = tokio::spawn(async move { store.take_partitions(node, 99, &[Partition::flow(1)], 0).await });
+    let sleeps = "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND strpos(query, $1) > 0)";
+    let mut is_asleep = false;
+    while !is_asleep && !take.is_finished() {
+        is_asleep = sqlx::query_scalar(sleeps).bind(schema).fetch_one(&mut raw).await.unwrap();
+    }
+    assert_eq!(engine.store.commit(&batch).await.unwrap(), [PartOutcome::Applied]);
+    assert_eq!(take.await.unwrap().unwrap().len(), 1);
+    let seen: String = sqlx::query_scalar("SELECT seen FROM limits").fetch_one(&mut raw).await.unwrap();
+    assert_eq!(seen, "200ms 20s");
 }
