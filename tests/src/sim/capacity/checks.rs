@@ -2,6 +2,8 @@
 
 use super::plan::{NODE_LEASE, Plan, WINDOW};
 use super::trial::History;
+use super::worker::GATHER;
+use crate::harness::act::TTL_MS;
 use leasehold_memory::READERS;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,14 +16,16 @@ fn ensure(holds: bool, found: String) -> Verdict {
 
 /// A task ends within 20 trips of the one before, beyond the time of its handler and the wait for its submit.
 ///
-/// The time of an outage does not count, nor does a node's lease after it.
+/// The time of an outage does not count, nor does a node's lease after it. A claim that the outage has cut off
+/// may be stored without a holder. Its task then also waits for the lapse, which takes up to two leases.
 pub fn progress(plan: &Plan, history: &History) -> Verdict {
     let submit_every = plan.callers.map(|callers| callers.submit_every).unwrap_or_default();
-    let bound = 20 * plan.loaded_trip() + plan.work + submit_every;
+    let bound = 20 * plan.loaded_trip() + plan.work + submit_every + GATHER;
     let mut last = Duration::ZERO;
     for &end in &history.ends {
+        let lapse = Duration::from_millis(if history.reclaimed_ends.contains(&end) { 2 * TTL_MS } else { 0 });
         let excused =
-            plan.outage.map(|outage| end.min(outage.end() + NODE_LEASE).saturating_sub(last.max(outage.from)));
+            plan.outage.map(|outage| end.min(outage.end() + NODE_LEASE + lapse).saturating_sub(last.max(outage.from)));
         if end > last + excused.unwrap_or_default() + bound {
             return Err(format!("no task ends from {last:?} to {end:?}, and the bound is {bound:?}"));
         }

@@ -162,8 +162,10 @@ impl Plan {
     pub fn loaded_trip(&self) -> Duration {
         // A task is its record, its event and its payload.
         let task = 2 * self.costs.row_written + self.costs.mebibyte * self.payload_bytes as u32 / (1 << 20);
-        let full = self.costs.trip + task * self.slots as u32;
-        full.min(Duration::from_secs(1)).max(self.costs.trip + task)
+        // The store rounds each way up to a whole millisecond.
+        let trip = Duration::from_millis((self.costs.trip.as_millis() as u64).next_multiple_of(2));
+        let full = trip + task * self.slots as u32;
+        full.min(Duration::from_secs(1)).max(trip + task)
     }
 
     pub fn read_every(&self, callers: &Callers) -> Duration {

@@ -27,7 +27,7 @@ use uuid::Uuid;
 
 pub const LANE: &str = "work";
 
-/// The timeout of the SDKs for a submit or a poll.
+/// The timeout of the SDKs for a submit, a poll or a report.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(Uuid::from_u128(1));
@@ -51,6 +51,8 @@ pub struct History {
     pub starts: Vec<(Duration, ExecutionId)>,
     /// The times at which reports got their final answers.
     pub ends: Vec<Duration>,
+    /// Those of tasks whose earlier claim has never reached the worker.
+    pub reclaimed_ends: Vec<Duration>,
     /// The submitted tasks without such an answer.
     pub open: BTreeSet<ExecutionId>,
     pub reads: Vec<Read>,

@@ -17,16 +17,17 @@ const POLL_WAIT: Duration = Duration::from_secs(2);
 /// The pause before a call is repeated.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The timeout of a report or a renewal.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause before a poll. The slots that one commit frees thus share it.
+pub const GATHER: Duration = Duration::from_millis(1);
+
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks the first node for as many tasks as slots are free, without end.
 pub async fn poll(trial: Rc<Trial>) {
     let slots = Arc::new(Semaphore::new(trial.plan.slots));
     loop {
         drop(slots.acquire().await);
-        // The slots that one commit frees share a poll.
-        pause(Duration::from_millis(1)).await;
+        pause(GATHER).await;
         let poll = PollTasks {
             lanes: vec![LaneId::new(LANE)],
             worker_id: WorkerId::new("worker"),
@@ -63,7 +64,8 @@ async fn run_and_report(trial: &Trial, held: &ClaimedExecution) {
     pause(trial.plan.work).await;
     loop {
         let args = completion(held);
-        let answer = trial.nodes.call(0, REPORT_TIMEOUT, |engine| async move { engine.complete_execution(args).await });
+        let answer =
+            trial.nodes.call(0, REQUEST_TIMEOUT, |engine| async move { engine.complete_execution(args).await });
         match trial.noted(answer.await) {
             Err(error) if error.is_retryable() || matches!(error, EngineError::Timeout { .. }) => pause(RETRY).await,
             _ => break,
@@ -71,6 +73,7 @@ async fn run_and_report(trial: &Trial, held: &ClaimedExecution) {
     }
     let mut history = trial.history();
     history.ends.push(trial.now());
+    history.reclaimed_ends.extend((held.attempt_index.0 > 0).then(|| trial.now()));
     history.open.remove(&held.execution_id);
 }
 
@@ -78,6 +81,6 @@ async fn renew(trial: &Trial, held: &ClaimedExecution) {
     loop {
         pause(Duration::from_millis(TTL_MS / 3)).await;
         let args = renewal(held);
-        drop(trial.nodes.call(0, REPORT_TIMEOUT, |engine| async move { engine.renew_lease(args).await }).await);
+        drop(trial.nodes.call(0, RENEWAL_TIMEOUT, |engine| async move { engine.renew_lease(args).await }).await);
     }
 }
