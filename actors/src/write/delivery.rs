@@ -71,6 +71,8 @@ pub(crate) struct PollInbox {
     router: Router,
     dispatcher: DispatcherHandle,
     worker: WorkerKey,
+    /// The credits that it has put on the board.
+    credits: u32,
     tasks: mpsc::Receiver<Vec<Assignment>>,
     /// Tasks received so far. Any that are not taken return to the queue.
     held: Vec<Assignment>,
@@ -82,13 +84,14 @@ impl PollInbox {
     pub(crate) fn new(router: Router, dispatcher: DispatcherHandle, tasks: mpsc::Receiver<Vec<Assignment>>) -> Self {
         let nodes = 1 + router.env().cluster.iter().flat_map(|cluster| cluster.peers()).count();
         let room = PollRoom::new((POLL_BYTES_MAX / nodes).max(NODE_BYTES_MIN));
-        Self { router, dispatcher, worker: WorkerKey::NONE, tasks, held: Vec::new(), room }
+        Self { router, dispatcher, worker: WorkerKey::NONE, credits: 0, tasks, held: Vec::new(), room }
     }
 
     /// Puts a worker's credits on the board.
     pub(crate) fn open(router: Router, dispatcher: DispatcherHandle, spec: WorkerSpec, credits: u32) -> Self {
         let (sink, tasks) = mpsc::channel(credits as usize);
         let mut inbox = Self::new(router, dispatcher, tasks);
+        inbox.credits = credits;
         inbox.worker = inbox.dispatcher.open_within(Some(inbox.room.clone()), spec, sink, credits);
         inbox
     }
@@ -109,7 +112,7 @@ impl PollInbox {
 
     /// Acts as [`Self::claimed`] for a time that follows the store. Without a task it first waits longer for one.
     pub(crate) async fn collect(&mut self, mut least: Duration, lease_ttl_ms: u64) {
-        self.dispatcher.close(self.worker);
+        let spent = self.dispatcher.withdraw(self.worker).map_or(0, |left| self.credits.saturating_sub(left));
         let router = self.router.clone();
         let clock = &router.env().clock;
         let most = longest_wait(lease_ttl_ms);
@@ -123,20 +126,27 @@ impl PollInbox {
         }
         let began = clock.monotonic();
         // A claim that is decided in the last two thirds would come too late.
-        let room = self.room.clone();
-        let time_is_up = async {
-            for bound in [(most / 3).max(IMMEDIATE_CLAIMS_WAIT), Duration::MAX] {
-                let until = || began + claims_wait(router.env(), least, lease_ttl_ms).min(bound);
-                while clock.monotonic() < until() {
-                    clock.sleep_until(until()).await;
-                }
-                room.close();
+        let deciding = (most / 3).max(IMMEDIATE_CLAIMS_WAIT);
+        loop {
+            // The few that have come do not show how long a large claim takes, least of all at another node.
+            let are_few = 2 * self.held.len() < spent as usize;
+            let wait = claims_wait(router.env(), if are_few { least.max(most) } else { least }, lease_ttl_ms);
+            let waited = clock.monotonic().saturating_sub(began);
+            if waited >= wait.min(deciding) {
+                self.room.close();
             }
-        };
-        tokio::select! {
-            biased;
-            () = self.claimed() => {}
-            () = time_is_up => {}
+            if waited >= wait {
+                return;
+            }
+            let next = if waited < deciding { wait.min(deciding) } else { wait };
+            tokio::select! {
+                biased;
+                more = self.tasks.recv() => match more {
+                    Some(more) => self.held.extend(more),
+                    None => return,
+                },
+                () = clock.sleep_until(began + next) => {}
+            }
         }
     }
 

@@ -215,9 +215,12 @@ impl Board {
         }
     }
 
-    pub(super) fn close(&mut self, key: WorkerKey) {
+    /// Removes a worker, and returns its unspent credits.
+    pub(super) fn close(&mut self, key: WorkerKey) -> Option<u32> {
+        let left = self.workers.get(&key)?.credits;
         self.set_credits(key, 0);
         self.workers.remove(&key);
+        Some(left)
     }
 
     /// The end: the sinks of all workers are let go.

@@ -276,7 +276,12 @@ impl DispatcherHandle {
     /// A worker leaves; tasks already claimed for it are given back when its
     /// sink is closed.
     pub fn close(&self, worker: WorkerKey) {
-        self.board().close(worker);
+        self.withdraw(worker);
+    }
+
+    /// Acts as [`Self::close`], and returns the credits that the worker has not spent if it was on the board.
+    pub(crate) fn withdraw(&self, worker: WorkerKey) -> Option<u32> {
+        self.board().close(worker)
     }
 
     /// Sums the credits of fleets and waiting polls for each lane. A credit counts in every lane of its worker.

@@ -84,14 +84,14 @@ pub fn surplus_is_refused(plan: &Plan, history: &History) -> Verdict {
 
 /// Twice the slots give at least 0.8 of the goodput.
 ///
-/// One timeout and its login do not count, because only a call that was too large shows the size that fits.
+/// One timeout and its login for each node do not count, because only a call that was too large shows the size that fits.
 pub fn more_is_not_less(plan: &Plan, more: &History, fewer: &History) -> Verdict {
     let time = |history: &History| history.ends.last().filter(|_| history.open.is_empty()).copied();
     let (Some(with_more), Some(with_fewer)) = (time(more), time(fewer)) else {
         return Err(format!("{} tasks are left, and {} with half the slots", more.open.len(), fewer.open.len()));
     };
-    let has_probed = more.traffic.timeouts > fewer.traffic.timeouts;
-    let excused = if has_probed { plan.costs.timeout + plan.costs.login } else { Duration::ZERO };
+    let probes = more.traffic.timeouts.saturating_sub(fewer.traffic.timeouts).min(plan.nodes);
+    let excused = (plan.costs.timeout + plan.costs.login) * probes as u32;
     let found = format!("the backlog takes {with_more:?}, and {with_fewer:?} with half the slots");
     ensure(4 * with_more.saturating_sub(excused) <= 5 * with_fewer, found)
 }

@@ -14,6 +14,9 @@ pub const NODE_LEASE: Duration = Duration::from_secs(15);
 /// The time over which goodput is measured.
 pub const WINDOW: Duration = Duration::from_secs(8);
 
+/// A backlog fills the slots so many times. With fewer, a trial would time its first call and no rate.
+const ROUNDS: usize = 3;
+
 /// The part of the system that is away. All nodes share that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absent {
@@ -111,12 +114,12 @@ impl Plan {
             "large_payloads" => {
                 plan.costs.mebibyte = ms(100.0, 1000.0);
                 plan.payload_bytes = dice.pick(&[300 << 10, 900 << 10]);
-                plan.backlog = 40;
+                plan.backlog = ROUNDS * plan.slots;
             }
             "many_slots" => {
                 plan.costs.row_written = ms(5.0, 40.0);
                 plan.slots = 192;
-                plan.backlog = 288;
+                plan.backlog = ROUNDS * plan.slots;
             }
             "due_delays" => {
                 plan.costs.row_written = ms(5.0, 40.0);
