@@ -92,6 +92,12 @@ test("transfers keep their sum", async () => {
   await expect(Promise.all(opposite.map((run) => run.result()))).rejects.toMatchObject({ category: "deadlock" });
   expect(new Set(await cents("f", "g"))).toEqual(new Set([95, 105]));
 
+  // Nobody waits for a tell, so in a deadlock it gives way and runs again.
+  const [f, g] = await cents("f", "g");
+  await Promise.all([wallet("f").tell.offer({ to: "g", cents: 1 }), wallet("g").tell.offer({ to: "f", cents: 3 })]);
+  await engine.advance({ minutes: 1 });
+  expect(await cents("f", "g")).toEqual([f + 2, g - 2]);
+
   engine.stub(Wallet, {
     transfer(me, { to, cents }) {
       me.tell(Wallet.at(to)).credit(cents);

@@ -8,6 +8,7 @@ export {
   type Method,
   method,
   type MethodOptions,
+  type TellOptions,
 } from "./actors/actor.js";
 export type { ActorHandle, AskOptions, SendOptions, Snapshot } from "./actors/handle.js";
 export type { Me, MethodHandlers, ReminderTime } from "./actors/me.js";
@@ -67,7 +68,7 @@ export type { Spawned, Spawning, SpawnOptions } from "./steps/children.js";
 export type { Branch, Won } from "./steps/choice.js";
 export type { RunOptions, Step } from "./steps/run.js";
 export type { StepName, Steps } from "./steps/steps.js";
-export { type Resumed, type Signal, Wait, type Waitpoint, type WaitRules } from "./steps/wait.js";
+export { type QuorumRules, type Resumed, type Signal, Wait, type Waitpoint, type WaitRules } from "./steps/wait.js";
 export type { Amounts, Context, Reservation } from "./worker/context.js";
 export { currentContext, currentStep, currentSteps } from "./worker/current.js";
 export type { Handler, Middleware } from "./worker/handle.js";

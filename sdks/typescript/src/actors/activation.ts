@@ -39,6 +39,8 @@ export class Activation {
   /** The reminders that have got a time, but no method yet. */
   readonly unfinished = new Set<string>();
   readonly #tells: Request[] = [];
+  /** The addresses of its tells. */
+  readonly #told = new Set<string>();
   #reminders: Wire["ReminderChange"][] = [];
   #forgetsAll?: true;
   #tellsItself = false;
@@ -113,6 +115,16 @@ export class Activation {
     this.#checkPlace("tells");
     this.#tells.push(request);
     this.#tellsItself ||= this.#isOwn(to);
+    if (to) this.#told.add(`${to.actor.name}/${to.key}`);
+  }
+
+  /** Warns of an ask that arrives before an earlier tell of this run. */
+  checkAsk({ actor, key }: AnyAddress): void {
+    if (!this.#told.has(`${actor.name}/${key}`)) return;
+    this.lease.host.warnOnce(
+      `${this.kind} asks a key of ${actor.name} that it has told before. The ask arrives first, because tells leave ` +
+        "when the method ends; ask both times if their order matters.",
+    );
   }
 
   remind(change: Wire["ReminderChange"]): void {

@@ -24,6 +24,12 @@ const RESERVED = "ask submit tell state watch readToken key remind forget delete
 /** The options of one message. Its mailbox is that of its actor. */
 export type MessageOptions = Omit<Policy, "orderedBy" | "mailbox" | "spread">;
 
+/** The options of a tell or an ask, from a client, a step or a method. */
+export interface TellOptions extends MessageOptions {
+  /** A second message of this method with this key to this actor is dropped, and has the outcome of the first. */
+  idempotencyKey?: string;
+}
+
 /** The options of `method`. They override those of its actor. */
 export interface MethodOptions extends MessageOptions, StepSettings {
   /** Promises to touch nothing but `me`, so that waiting messages run in batches. */
@@ -142,6 +148,11 @@ function schemaOf(state: object): Schema {
   return { "~standard": { version: 1, vendor: "leasehold.defaults", validate } };
 }
 
+/** Returns the lane of the messages that name none. */
+export function laneOf({ name }: AnyActor): string {
+  return `${name.slice(0, name.indexOf(":") + 1)}leasehold.actors`;
+}
+
 export function taskOf({ name, state, tasks }: AnyActor, method: string): Task {
   const found = state ? tasks.get(method) : toTask(`${name}.${method}`);
   if (found && typeof method === "string") return found;
@@ -170,7 +181,7 @@ export function message(
   { actor, key }: AnyAddress,
   method: string,
   argument: unknown,
-  options: MessageOptions,
+  { idempotencyKey, ...options }: TellOptions,
   log: Logger,
   codec: Codec,
 ): Request {
@@ -178,7 +189,11 @@ export function message(
   const made = posted(request(task, argument, childPolicy(options), log, codec), codec);
   if (made.policy?.mailbox) throw new TypeError("A message has its actor's mailbox; leave orderedBy out");
   if (made.input_payload !== undefined) throw new TypeError(`The argument of ${task.kind} is bytes; send JSON`);
-  const mailbox = { name: actor.name, key, actor: true, on_failure: options.onFailure ?? task.policy.onFailure };
+  if (idempotencyKey !== undefined && (typeof idempotencyKey !== "string" || !idempotencyKey)) {
+    throw new TypeError("idempotencyKey needs a text as key");
+  }
+  const on_failure = options.onFailure ?? task.policy.onFailure;
+  const mailbox = { name: actor.name, key, actor: true, on_failure, idempotency_key: idempotencyKey };
   return { ...made, policy: { ...made.policy, mailbox } };
 }
 

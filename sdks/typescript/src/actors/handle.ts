@@ -5,12 +5,16 @@ import type { Answer, Wire } from "../api/types.js";
 import { ENDED, Execution, type Link, type WaitOptions } from "../client/execution.js";
 import { watch, watchPath } from "../client/follow.js";
 import type { LimitCheck } from "../client/limits.js";
+import { checkWithin, type Create, warnOfDifference } from "../client/submit.js";
 import { decodeAnswer } from "../codec/calls.js";
 import { ANSWERS } from "../codec/places.js";
 import { decode, withValue } from "../core/codec.js";
-import { ExecutionFailed, REJECTED } from "../core/errors.js";
+import { ExecutionFailed, Refused, REJECTED } from "../core/errors.js";
+import type { Request } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
+import type { Transaction } from "../database/drivers.js";
+import { createWithin } from "../database/inbox.js";
 import { currentActivation } from "./activation.js";
 import {
   type AnyAddress,
@@ -18,10 +22,11 @@ import {
   type ByName,
   type Calls,
   calls,
+  laneOf,
   message,
-  type MessageOptions,
   type OutOf,
   taskOf,
+  type TellOptions,
 } from "./actor.js";
 import { read, storedOf } from "./state.js";
 
@@ -33,14 +38,18 @@ const WAIT_MS = 100;
 /** The life of the random key that makes any send safe to repeat. */
 const REPEAT_WINDOW_MS = 3_600_000;
 
+const STORED_ERROR = "this is the stored error of an earlier call with this idempotencyKey; a new key tries again";
+
 /** The options of a client's message to an actor. */
-export interface SendOptions extends MessageOptions {
-  /** A second message of this method with this key to this actor is dropped, and has the outcome of the first. */
-  idempotencyKey?: string;
+export interface SendOptions extends TellOptions {
+  /** Throws a `Refused` with the code `idempotency_conflict` if the key stands for a message that differs. */
+  refuseDifferent?: boolean;
+  /** An open transaction on the server's own database. The message exists only if that commits. */
+  within?: Transaction;
 }
 
 /** The options of an ask. Here `timeout` limits the wait, by default to 60 s, and cancels nothing. */
-export type AskOptions = Omit<SendOptions, "timeout"> & WaitOptions;
+export type AskOptions = Omit<SendOptions, "timeout" | "within"> & WaitOptions;
 
 /** An item of `watch`. The `version` is new with each change. Without one, `state` is the default. */
 export interface Snapshot<State> {
@@ -77,6 +86,27 @@ interface Send extends Item {
 }
 
 type Sent = Wire["SentMessage"];
+
+type Verb = "ask" | "submit" | "tell";
+
+/** Returns the JSON of an item of `send_to_actor`. */
+function itemOf(made: Request, verb: Verb, method: string, key: string | undefined): string {
+  const { execution_kind, policy: { mailbox, ...policy } = {}, ...rest } = made;
+  return JSON.stringify({
+    ...rest,
+    method,
+    ask: verb !== "tell",
+    on_failure: mailbox?.on_failure,
+    idempotency_key: key ?? crypto.randomUUID(),
+    policy: { dedup_window_ms: key === undefined ? REPEAT_WINDOW_MS : undefined, ...policy },
+  });
+}
+
+/** Returns the refusal that a submit gets from the server. A duplicate has stored nothing, so the client can decide. */
+function conflict(key: string, { id, differs }: Execution): Refused {
+  const fault = `The key ${JSON.stringify(key)} stands for ${id}, which differs in ${differs.join(", ")}`;
+  return new Refused(`${fault}; give another message another key.`, "idempotency_conflict", 409, { id, differs });
+}
 
 /** The actors of one client. */
 export class Actors {
@@ -124,58 +154,74 @@ export class Actors {
 
   async #ask(to: AnyAddress, method: string, argument: unknown, options: AskOptions): Promise<unknown> {
     const { timeout = { seconds: 60 }, signal, ...rest } = options;
+    if ((rest as SendOptions).within) {
+      throw new TypeError("An ask within a transaction would wait for its own commit; use submit or tell");
+    }
     signal?.throwIfAborted();
-    const {
-      execution,
-      public_state: state,
-      result,
-      category,
-      reason,
-    } = await this.#send(to, "ask", method, argument, rest, toMs(timeout, "timeout"));
-    if (!state || !ENDED.includes(state)) return execution.result({ timeout, signal });
-    if (state === "completed") return decode(JSON.stringify(result), taskOf(to.actor, method).output, "the result");
-    throw new ExecutionFailed(execution.id, state, category?.replace(REJECTED, "") ?? state, reason ?? "");
+    const { execution, sent } = await this.#send(to, "ask", method, argument, rest, toMs(timeout, "timeout"));
+    const { public_state: state, result, category, reason } = sent ?? {};
+    try {
+      if (!state || !ENDED.includes(state)) return await execution.result({ timeout, signal });
+      if (state !== "completed") {
+        throw new ExecutionFailed(execution.id, state, category?.replace(REJECTED, "") ?? state, reason ?? "");
+      }
+      return await decode(JSON.stringify(result), taskOf(to.actor, method).output, "the result");
+    } catch (error) {
+      if (!(error instanceof ExecutionFailed && execution.duplicate)) throw error;
+      throw new ExecutionFailed(error.id, error.state, error.category, error.reason, STORED_ERROR);
+    }
   }
 
   async #send(
     to: AnyAddress,
-    verb: "ask" | "submit" | "tell",
+    verb: Verb,
     method: string,
     argument: unknown,
-    { idempotencyKey, ...options }: SendOptions,
+    options: SendOptions,
     waitMs = 0,
-  ) {
+  ): Promise<{ execution: Execution; sent?: Sent }> {
     currentActivation()?.checkSend(to, verb === "ask", this.namespace);
-    const {
-      execution_kind,
-      policy: { mailbox, ...policy } = {},
-      ...rest
-    } = message(to, method, argument, options, this.link.logger, this.link.connection.codec);
-    const isKeyed = idempotencyKey !== undefined;
-    const body = JSON.stringify({
-      ...rest,
-      method,
-      ask: verb !== "tell",
-      on_failure: mailbox?.on_failure,
-      idempotency_key: idempotencyKey ?? crypto.randomUUID(),
-      policy: {
-        dedup_window_ms: isKeyed ? undefined : REPEAT_WINDOW_MS,
-        trace_context: traceContext(this.telemetry),
-        ...policy,
-      },
-    });
+    const { idempotencyKey, refuseDifferent, within, ...own } = options;
+    const { connection, logger } = this.link;
+    const task = taskOf(to.actor, method);
+    const made = message(to, method, argument, own, logger, connection.codec);
+    made.policy = { trace_context: traceContext(this.telemetry), ...made.policy };
+    if (within) {
+      checkWithin(task, options);
+      const create = await connection.forInbox(this.#create(to, verb, made, idempotencyKey));
+      return { execution: new Execution(this.link, await createWithin(within, create), task.output) };
+    }
+    const sent = await this.#post(to, itemOf(made, verb, method, idempotencyKey), waitMs);
+    await this.limits.check(made.policy);
+    // This spelling needs no quotes in a shell.
+    const id = sent.execution_id.replace(/^\{fp:(\d+)\}:/, "fp$1-");
+    if (idempotencyKey === undefined) return { sent, execution: new Execution(this.link, id, task.output) };
+    const execution = new Execution(this.link, id, task.output, sent.duplicate, sent.differs);
+    if (refuseDifferent && execution.differs.length > 0) throw conflict(idempotencyKey, execution);
+    warnOfDifference(logger, task.kind, idempotencyKey, execution);
+    return { sent, execution };
+  }
+
+  /** Returns the create that the server makes of a send. */
+  #create(to: AnyAddress, verb: Verb, made: Request, idempotency_key?: string): Create {
+    const mailbox = made.policy!.mailbox!;
+    const on_failure = mailbox.on_failure ?? (verb === "tell" ? "pause" : "skip");
+    return {
+      ...made,
+      namespace: this.namespace,
+      lane_id: made.lane_id ?? laneOf(to.actor),
+      idempotency_key,
+      policy: { ...made.policy, mailbox: { ...mailbox, on_failure } },
+    };
+  }
+
+  /** Sends an item behind this client's earlier ones to the same actor. */
+  #post(to: AnyAddress, body: string, waitMs: number): Promise<Sent> {
     const key = `${to.actor.name}/${to.key}`;
-    const sent = await this.#lines.join(key, (line) => {
+    return this.#lines.join(key, (line) => {
       if (!this.#batchers.has(line)) this.#batchers.set(line, this.#batcher(to));
       return this.#batchers.get(line)!.add({ key, line, waitMs, body: () => body });
     });
-    await this.limits.check(policy);
-    // This spelling needs no quotes in a shell.
-    const id = sent.execution_id.replace(/^\{fp:(\d+)\}:/, "fp$1-");
-    return {
-      ...sent,
-      execution: new Execution(this.link, id, taskOf(to.actor, method).output, isKeyed && sent.duplicate),
-    };
   }
 
   #batcher(to: AnyAddress): Batcher<Send, Sent> {

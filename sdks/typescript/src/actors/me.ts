@@ -15,13 +15,15 @@ import {
   type MessageOptions,
   type OutOf,
   posted,
+  type TellOptions,
 } from "./actor.js";
 
 /**
  * The time of `me.remind`. `after` and `at` replace the reminder of this name. `within` keeps an earlier time, so that
  * steady traffic does not put it off. `every` repeats it, and keeps its rhythm if the period is the same.
+ * With both `at` and `every`, it repeats from that time on.
  */
-export type ReminderTime = { after: Duration } | { at: Date } | { within: Duration } | { every: Duration };
+export type ReminderTime = { after: Duration } | { at: Date } | { within: Duration } | { every: Duration; at?: Date };
 
 /** The actor in one of its methods. All changes are stored together when that returns, and dropped if it throws. */
 export interface Me<State = unknown, M = unknown> {
@@ -29,13 +31,15 @@ export interface Me<State = unknown, M = unknown> {
   state: State;
   /** The key of this actor: `"ann"` for `Cart.at("ann")`. */
   readonly key: string;
-  /** The server's time at the start of this attempt. */
+  /** The server's time at this message's first run. Only a retry after an error before any step has a new one. */
   readonly now: Date;
+  /** The server's time at which this message was stored. Judge by it whether a bid or an answer has come in time. */
+  readonly sentAt: Date;
   /** The `ctx` of this message, for its stream, its budgets and its log. */
   readonly ctx: Context;
   /** Sends a message to this actor or to another, as `me.tell(Wallet.at(key)).credit(5)`, or starts a task. */
-  tell(): Calls<M, MessageOptions, void>;
-  tell<Theirs>(to: Address<unknown, Theirs>): Calls<Theirs, MessageOptions, void>;
+  tell(): Calls<M, TellOptions, void>;
+  tell<Theirs>(to: Address<unknown, Theirs>): Calls<Theirs, TellOptions, void>;
   tell<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, options?: Policy): void;
   /** Sends this actor a message later, as `me.remind("idle", { after: { days: 1 } }).clear()`. */
   remind(name: string, time: ReminderTime): Calls<M, MessageOptions, void>;
@@ -56,16 +60,20 @@ export type MethodHandlers<State, M> = {
 
 function timeOf(time: ReminderTime): Partial<Wire["ReminderChange"]> {
   const [word = "", ...more] = Object.keys(time ?? {});
-  if (more.length > 0 || !["after", "at", "within", "every"].includes(word)) {
-    throw new TypeError("remind takes one of after, at, within and every, as { after: { days: 1 } }");
+  if (more.length === 1 && "every" in time && "at" in time) {
+    return { ...timeOf({ every: time.every }), ...(time.at !== undefined && timeOf({ at: time.at })) };
   }
-  if ("at" in time) return { at: epochMs(time.at, "at") };
-  return { [`${word}_ms`]: toMs(ifNegative(Object.values<Duration>(time)[0] ?? {}, 0), word) };
+  if (more.length > 0 || !["after", "at", "within", "every"].includes(word)) {
+    throw new TypeError("remind takes one of after, at, within and every, as { after: { days: 1 } }, or at with every");
+  }
+  if ("at" in time) return { at: epochMs(time.at!, "at") };
+  return { [`${word}_ms`]: toMs(ifNegative(Object.values(time as Record<string, Duration>)[0] ?? {}, 0), word) };
 }
 
 /** A follower has no `ctx`, because it has no lease. If it needs one, it is left out and runs as the next front. */
-export function meOf(activation: Activation, ctx?: Context): Me {
+export function meOf(activation: Activation, sentAt: number | null | undefined, ctx?: Context): Me {
   const { address, draft, lease } = activation;
+  const { now } = lease.task.actor!;
   const tell = (to: AnyAddress | TaskLike = address, payload?: unknown, options: Policy = {}) => {
     if (typeof to === "string" || !("actor" in to)) {
       return activation.tell(posted(request(to, payload, childPolicy(options), lease.log, lease.codec), lease.codec));
@@ -84,14 +92,17 @@ export function meOf(activation: Activation, ctx?: Context): Me {
       return ctx;
     },
     key: address.key,
-    now: new Date(lease.task.actor!.now),
+    now: new Date(now),
+    // A server of 0.3.0 does not send it.
+    sentAt: new Date(sentAt ?? now),
     tell: tell as Me["tell"],
     remind(name, time) {
       const change = { ...timeOf(time), name };
       activation.unfinished.add(name);
-      return calls(address.actor, (...call) =>
-        activation.remind({ ...change, message: message(address, ...call, lease.log, lease.codec) }),
-      );
+      return calls(address.actor, (method, argument, options: TellOptions) => {
+        if (options.idempotencyKey !== undefined) throw new TypeError("A reminder has its name, and no idempotencyKey");
+        activation.remind({ ...change, message: message(address, method, argument, options, lease.log, lease.codec) });
+      });
     },
     forget: (name) => activation.remind({ name }),
     delete: () => activation.delete(),

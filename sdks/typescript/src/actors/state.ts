@@ -5,18 +5,15 @@ import { decode, sizeOf } from "../core/codec.js";
 import { LeaseholdError, messageOf } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import type { Actor, AnyActor } from "./actor.js";
+import { isObject, isPlain, type Members, unstableFields, watchDefaults } from "./defaults.js";
 
 export const STATE_BYTES_MAX = 1_000_000;
-
-type Members = Record<string, unknown>;
 
 /** A state as JSON, or none. */
 export type Stored = { text: string; schema: number } | undefined;
 
 /** This code cannot use a stored state. */
 export class Unreadable extends LeaseholdError {}
-
-const isObject = (value: unknown): value is Members => typeof value === "object" && value !== null;
 
 export function storedOf({ state, schema }: Wire["ActorSnapshot"]): Stored {
   return state ? { text: JSON.stringify(state), schema: schema ?? 1 } : undefined;
@@ -34,21 +31,40 @@ export function checkNumbers({ name }: AnyActor, json: string): void {
 
 /** Returns a state in the present schema, or the default. */
 export async function read<State>(actor: Actor<State, unknown>, stored: Stored): Promise<State> {
+  return parse(actor, stored, await migrated(actor, stored));
+}
+
+/** Returns the JSON of a stored state in the present schema. */
+async function migrated(actor: AnyActor, stored: Stored): Promise<string> {
   const { text, schema } = stored ?? { text: "{}", schema: actor.schema };
-  const subject = `the state of ${actor.name}`;
+  if (schema === actor.schema) return text;
   if (schema > actor.schema) {
-    throw new Unreadable(`${subject} has the schema ${schema}, and this code ${actor.schema}; deploy the newer code`);
+    const fault = `has the schema ${schema}, and this code ${actor.schema}`;
+    throw new Unreadable(`the state of ${actor.name} ${fault}; deploy the newer code`);
   }
   try {
-    const migrated = schema < actor.schema ? await actor.migrate?.(schema, JSON.parse(text) as Members) : undefined;
-    if (schema < actor.schema && !isObject(migrated)) throw new TypeError("no function migrate returns an object");
-    return unshared(await decode(migrated ? JSON.stringify(migrated) : text, actor.state, "it"));
+    const state = await actor.migrate?.(schema, JSON.parse(text) as Members);
+    if (!isObject(state)) throw new TypeError("no function migrate returns an object");
+    return JSON.stringify(state);
   } catch (cause) {
-    const remedy = stored
-      ? "raise its schema and convert it in migrate, or correct it with `leasehold actor edit`"
-      : "give each field a default";
-    throw new Unreadable(`${subject} of schema ${schema} cannot be read (${messageOf(cause)}); ${remedy}`, { cause });
+    throw unreadable(actor, stored, cause);
   }
+}
+
+async function parse<State>(actor: Actor<State, unknown>, stored: Stored, json: string): Promise<State> {
+  try {
+    return unshared(await decode(json, actor.state, "it"));
+  } catch (cause) {
+    throw unreadable(actor, stored, cause);
+  }
+}
+
+function unreadable(actor: AnyActor, stored: Stored, cause: unknown): Unreadable {
+  const subject = `the state of ${actor.name} of schema ${stored?.schema ?? actor.schema}`;
+  const remedy = stored
+    ? "raise its schema and convert it in migrate, or correct it with `leasehold actor edit`"
+    : "give each field a default";
+  return new Unreadable(`${subject} cannot be read (${messageOf(cause)}); ${remedy}`, { cause });
 }
 
 /** Copies arrays and plain objects. A schema may hand the same default to every key. */
@@ -56,11 +72,6 @@ function unshared<T>(value: T): T {
   if (Array.isArray(value)) return value.map(unshared) as T;
   if (!isPlain(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, unshared(member)])) as T;
-}
-
-/** Also true for an object of another realm, as in Jest. */
-function isPlain(value: unknown): value is Members {
-  return isObject(value) && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
 }
 
 /** Returns the JSON of a state. A `bigint` becomes text, which `z.coerce.bigint()` reads. */
@@ -76,20 +87,33 @@ export function dump(state: unknown): string {
 export class Draft {
   /** The top-level members that other code has stored under this schema. */
   unknown: Members = {};
+  /** The JSON of the defaults that another read would not repeat, such as a random id. */
+  unstable: Members = {};
+  #value: unknown;
   #begun: string;
   #isDeleted = false;
+  /** True once the method has set a field that no stored value backs. A later default must not replace that choice. */
+  #hasAssigned = false;
+  /** False if a default at any depth is new at each read. */
+  #isStable = true;
 
-  static async open(actor: AnyActor, stored: Stored): Promise<Draft> {
+  /** `drawn` has the unstable defaults that an earlier run of this message has used. */
+  static async open(actor: AnyActor, stored: Stored, drawn?: Members): Promise<Draft> {
+    const json = await migrated(actor, stored);
+    const filled = drawn ? JSON.stringify({ ...drawn, ...(JSON.parse(json) as Members) }) : json;
     // `reset` cannot wait for a schema, so the default is read now.
-    return new Draft(actor, stored, await read(actor, stored), await read(actor, undefined));
+    const draft = new Draft(actor, stored, await parse(actor, stored, filled), await read(actor, undefined));
+    if (draft.#begun !== json) draft.#trackDefaults(json, dump(await parse(actor, stored, json)));
+    return draft;
   }
 
   private constructor(
     private readonly actor: AnyActor,
     private readonly stored: Stored,
-    public value: unknown,
+    value: unknown,
     private readonly initial: unknown,
   ) {
+    this.#value = value;
     this.#begun = dump(value);
     if (stored?.schema !== actor.schema || stored.text === this.#begun) return;
     const found = JSON.parse(stored.text) as Members;
@@ -100,11 +124,30 @@ export class Draft {
     if (path) throw new Unreadable(`the state of ${actor.name} would lose ${path.join(".")}; ${remedy}`);
   }
 
+  get value(): unknown {
+    return this.#value;
+  }
+
+  set value(value: unknown) {
+    this.#value = value;
+    this.#hasAssigned = true;
+  }
+
+  /** `reread` is the result of a second read of `json`. */
+  #trackDefaults(json: string, reread: string): void {
+    const found = JSON.parse(json) as Members;
+    this.unstable = unstableFields(found, JSON.parse(this.#begun) as Members, JSON.parse(reread) as Members);
+    this.#isStable = reread === this.#begun && Object.keys(this.unstable).length === 0;
+    watchDefaults(this.#value, found, () => (this.#hasAssigned = true));
+  }
+
   reset(): void {
-    this.value = unshared(this.initial);
+    this.#value = unshared(this.initial);
     this.#begun = dump(this.initial);
     this.#isDeleted = true;
+    this.#hasAssigned = false;
     this.unknown = {};
+    watchDefaults(this.#value, undefined, () => (this.#hasAssigned = true));
   }
 
   /** Returns what is to be stored. It throws unless that fits, and reads back as the same value. */
@@ -125,15 +168,11 @@ export class Draft {
       throw new TypeError(
         `${path.join(".")} would be read back as another value; give it a schema that reads its JSON`,
       );
-    if (own === this.#begun && this.#isDeleted) return undefined;
-    return own === this.#begun && (await this.#isStable()) ? stored : { text, schema: actor.schema };
-  }
-
-  /** Returns false after a migration, and for a default that is new at each read, such as a random id. */
-  async #isStable(): Promise<boolean> {
-    const { actor, stored } = this;
-    if (stored && stored.schema !== actor.schema) return false;
-    return stored?.text === this.#begun || dump(await read(actor, stored)) === this.#begun;
+    const changed = { text, schema: actor.schema };
+    if (own !== this.#begun || (this.#hasAssigned && (this.#isDeleted || text !== stored?.text))) return changed;
+    if (this.#isDeleted) return undefined;
+    const isMigrated = stored !== undefined && stored.schema !== actor.schema;
+    return this.#isStable && !isMigrated ? stored : changed;
   }
 }
 

@@ -7,7 +7,7 @@ import { CodedConnection } from "../codec/connection.js";
 import type { Codec } from "../codec/envelope.js";
 import { encode, toBase64 } from "../core/codec.js";
 import { hasFault, isRefused, Refused, refuseUnknown } from "../core/errors.js";
-import { type Logger, stderr } from "../core/log.js";
+import { type Logger, stderr, warnOnce } from "../core/log.js";
 import { isUuid, limitId } from "../core/names.js";
 import { type TaskLike, toTask } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
@@ -21,7 +21,7 @@ import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
 import { LimitCheck } from "./limits.js";
 import type { Schedule } from "./schedule.js";
-import { type CreateOptions, toDraft } from "./submit.js";
+import { checkWithin, type CreateOptions, toDraft, warnOfDifference } from "./submit.js";
 
 /** The options of `new Client`. */
 export interface ClientOptions extends ConnectionOptions {
@@ -53,9 +53,11 @@ export interface BudgetOptions {
   timeZone?: string;
   /** The execution that breaches a limit can `fail`, or `suspend` until there is room. With `none` it decides. */
   stopWork?: Wire["StopWork"];
+  /** While it is spent, it holds only executions that have not started. Workflows then go on after their sleeps. */
+  finishStarted?: boolean;
 }
 
-/** The terms of `client.createQuota`. They apply to each `quotaKey` alone. */
+/** The terms of `client.putQuota` and `client.createQuota`. They apply to each `quotaKey` alone. */
 export interface QuotaOptions {
   /** The most executions that run at once. */
   concurrency?: number;
@@ -82,7 +84,8 @@ export class Client {
     if (typeof options !== "object") throw new TypeError("A client takes options, as new Client({ url })");
     const { namespace, telemetry, url, token, caFile, proxy, fetch, codec, logger = stderr, ...rest } = options;
     refuseUnknown(rest, "A client");
-    this[link] = { connection: new CodedConnection({ url, token, caFile, proxy, fetch }, codec), logger };
+    const connection = new CodedConnection({ url, token, caFile, proxy, fetch }, codec);
+    this[link] = { connection, logger, warnOnce: warnOnce(logger) };
     this.#namespace = namespace;
     this.#telemetry = telemetry;
     this.#creator = new Creator(this[link].connection);
@@ -98,12 +101,7 @@ export class Client {
       : [payload: NoInfer<Sent>, options?: SubmitOptions]
   ): Promise<Execution<Out>> {
     const { within, ...rest } = options ?? {};
-    const hook = rest.afterFailure ?? toTask(task).policy.afterFailure;
-    if (within && (rest.policy ?? toTask(task).policy.policy ?? (hook && toTask(hook).policy.policy))) {
-      throw new TypeError("within cannot check the option policy; use the other options");
-    }
-    if (within && rest.refuseDifferent)
-      throw new TypeError("within cannot compare a duplicate; leave refuseDifferent out");
+    if (within) checkWithin(toTask(task), rest);
     const trace_context = traceContext(this.#telemetry);
     // A transaction must not wait for the server, which may be down.
     const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
@@ -118,13 +116,9 @@ export class Client {
     if (create.policy) await this.#limits.check(create.policy, { ...toTask(task).policy, ...rest });
     // The other kinds of key exist for submits that differ.
     const isPlain = rest.idempotencyKey !== undefined && (create.policy?.on_duplicate ?? "keep") === "keep";
-    if (isPlain && differs?.some((part) => part !== "unknown")) {
-      this[link].logger.warn(
-        `No ${create.execution_kind} was created: the key ${JSON.stringify(rest.idempotencyKey)} stands for ${id}, ` +
-          `which differs in ${differs.join(", ")}. Give other work another key, or set refuseDifferent.`,
-      );
-    }
-    return new Execution(this[link], id, toTask(task).output, differs !== undefined, differs);
+    const execution = new Execution(this[link], id, toTask(task).output, differs !== undefined, differs);
+    if (isPlain) warnOfDifference(this[link].logger, create.execution_kind, rest.idempotencyKey!, execution);
+    return execution;
   }
 
   /** Returns the handle of a known execution. The task gives its result a type. */
@@ -145,7 +139,7 @@ export class Client {
     });
     if (!holder) return undefined;
     if (holder.kind !== kind) throw new TypeError(`The key stands for ${holder.id}, which has the kind ${holder.kind}`);
-    return this.execution(holder.id, task);
+    return new Execution(this[link], holder.id, toTask(task).output, false, [], holder.earlier_holders);
   }
 
   /** Returns the feed of the events after this call, or after `cursor`. It outlasts broken connections. */
@@ -219,7 +213,7 @@ export class Client {
 
   /** Creates a budget under a name or a UUID of your choice, unless it exists. */
   async createBudget(id: string, options: BudgetOptions): Promise<void> {
-    const { limits, softLimits, reset, timeZone, stopWork, ...rest } = options;
+    const { limits, softLimits, reset, timeZone, stopWork, finishStarted, ...rest } = options;
     refuseUnknown(rest, "A budget");
     await this.#createLimit("create_budget", id, {
       budget_id: limitId(id, "budget"),
@@ -228,18 +222,23 @@ export class Client {
       ...(typeof reset === "string" ? { reset_cron: reset } : { reset_interval_ms: toMs(reset, "reset") }),
       reset_time_zone: timeZone,
       stop_work: stopWork,
+      finish_started: finishStarted || undefined,
     });
   }
 
-  /** Creates a quota policy under a name or a UUID of your choice, unless it exists. */
-  async createQuota(id: string, { concurrency, rate, ...rest }: QuotaOptions): Promise<void> {
-    refuseUnknown(rest, "A quota");
-    await this.#createLimit("create_quota_policy", id, {
-      quota_policy_id: limitId(id, "quota"),
-      max_concurrent: concurrency,
-      max_requests_per_window: rate?.limit,
-      window_seconds: rate && toMs(rate.per, "rate.per") / 1000,
-    });
+  /** Creates a quota policy under a name or a UUID of your choice, unless it exists. `putQuota` also changes one. */
+  async createQuota(id: string, options: QuotaOptions): Promise<void> {
+    await this.#createLimit("create_quota_policy", id, quotaTerms(id, options));
+  }
+
+  /** Creates a quota policy, or gives an existing one these limits. A limit that is left out is lifted. */
+  async putQuota(id: string, options: QuotaOptions): Promise<void> {
+    try {
+      await this.call("update_quota_policy", quotaTerms(id, options));
+    } catch (error) {
+      if (!isRefused(error, "quota_policy_not_found")) throw error;
+      await this.createQuota(id, options);
+    }
   }
 
   async #createLimit<Name extends "create_budget" | "create_quota_policy">(
@@ -265,6 +264,16 @@ export class Client {
     const waitMs = Number(timeout_ms ?? wait_ms ?? block_ms ?? max_wait_ms) || 5000;
     return this[link].connection.call(operation, args, { ...options, waitMs });
   }
+}
+
+function quotaTerms(id: string, { concurrency, rate, ...rest }: QuotaOptions) {
+  refuseUnknown(rest, "A quota");
+  return {
+    quota_policy_id: limitId(id, "quota"),
+    max_concurrent: concurrency ?? 0,
+    max_requests_per_window: rate?.limit ?? 0,
+    window_seconds: rate && toMs(rate.per, "rate.per") / 1000,
+  };
 }
 
 function found<T extends { outcome: string }>(name: string, answer: T): T {

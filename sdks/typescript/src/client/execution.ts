@@ -3,7 +3,7 @@ import { segment } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import type { CodedConnection } from "../codec/connection.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
-import { advisedMs, ExecutionFailed, isOutage, isRefused, REJECTED, StillRunning } from "../core/errors.js";
+import { advisedMs, ExecutionFailed, isOutage, isRefused, Refused, REJECTED, StillRunning } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -13,6 +13,7 @@ import { follow, type FollowItem, type FollowOptions } from "./follow.js";
 export interface Link {
   connection: CodedConnection;
   logger: Logger;
+  warnOnce: (message: string) => void;
   /** Set in tests. It skips time until an execution has ended, or throws with the reason why it does not. */
   skip?: (id: string, timeoutMs: number | undefined) => Promise<void>;
 }
@@ -43,6 +44,8 @@ export class Execution<Out = unknown> {
   readonly #link: Link;
   readonly #output?: Schema<Out>;
   readonly #args: { execution_id: string };
+  /** The open executions that held its key before it, if it was found by that key. */
+  readonly #earlier: readonly string[];
 
   constructor(
     link: Link,
@@ -52,7 +55,9 @@ export class Execution<Out = unknown> {
     readonly duplicate = false,
     /** Where a duplicate departs from this execution: `kind`, `payload`, `lane`, `policy`, or after its removal `unknown`. */
     readonly differs: readonly string[] = [],
+    earlier: readonly string[] = [],
   ) {
+    this.#earlier = earlier;
     this.#link = link;
     this.#output = output;
     this.#args = { execution_id: id };
@@ -184,12 +189,14 @@ export class Execution<Out = unknown> {
 
   async #vote(key: string, signal_name: string, { by, timeout = { seconds: 10 } }: VoteOptions = {}): Promise<void> {
     const until = performance.now() + toMs(timeout, "timeout");
+    await this.#checkEarlier(key);
     let waitpoint_id = await this.#waitpoint(key);
     for (let looks = 0; !waitpoint_id && performance.now() < until; looks++) {
       if (ENDED.includes(await this.#api.call("read_execution_state", this.#args))) break;
       await pause(backoffMs(looks, 500));
       waitpoint_id = await this.#waitpoint(key);
     }
+    await this.#checkEarlier(key);
     // Only the id makes a repeat safe. With the key, the server explains why nothing waits.
     const target = waitpoint_id ? { waitpoint_id } : { waitpoint_key: key };
     const idempotency_key = by || crypto.randomUUID(); // A person may repeat a vote, also after the wait has ended.
@@ -197,9 +204,21 @@ export class Execution<Out = unknown> {
     await this.#api.call("deliver_approval_signal", vote, { repeatable: waitpoint_id !== undefined });
   }
 
-  async #waitpoint(key: string): Promise<string | undefined> {
+  /** Refuses a vote that may be meant for an earlier holder of the key. */
+  async #checkEarlier(key: string): Promise<void> {
+    for (const id of this.#earlier) {
+      const waitpoint = await this.#waitpoint(key, id).catch((error: unknown) => {
+        if (!isRefused(error, "execution_not_found")) throw error;
+      });
+      if (!waitpoint) continue;
+      const fault = `The earlier execution ${id} of this key also waits at ${JSON.stringify(key)}`;
+      throw new Refused(`${fault}; vote by the execution's id.`, "invalid_input", 400);
+    }
+  }
+
+  async #waitpoint(key: string, execution_id = this.id): Promise<string | undefined> {
     for (let after: string | undefined; ;) {
-      const page = await this.#api.call("list_pending_waitpoints", { ...this.#args, after });
+      const page = await this.#api.call("list_pending_waitpoints", { execution_id, after });
       const found = page.waitpoints.find((point) => point.waitpoint_key === key && point.state === "active");
       if (found || !page.next_cursor) return found?.waitpoint_id;
       after = page.next_cursor;

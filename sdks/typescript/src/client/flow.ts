@@ -22,7 +22,7 @@ export interface MemberOptions<Sent = unknown> extends Policy {
   takes?: Members<Sent>;
   /** Runs once this many of them have succeeded. */
   quorum?: number;
-  /** With `quorum`, cancels those that are still open then. By default they run on. */
+  /** With `quorum`, cancels those that are still open then. With `false` they run on; say which you mean. */
   cancelRest?: boolean;
   /** Runs once they have ended in any way. */
   always?: boolean;
@@ -51,6 +51,7 @@ export class Flow {
     options: MemberOptions<NoInfer<Sent>> = {},
   ): Member<Out> {
     const { after = [], takes = [], quorum, cancelRest, always, results, ...policy } = options;
+    this.#warnOfJoin(name, options);
     const on_satisfied = cancelRest ? "cancel_remaining" : "let_run";
     this.request.members.push({
       name,
@@ -64,6 +65,17 @@ export class Flow {
       this.request.edges.push({ upstream, downstream: name, data_passing_ref: "result" });
     }
     return { name, output: toTask(task).output };
+  }
+
+  #warnOfJoin(name: string, { after = [], takes = [], quorum, cancelRest, results }: MemberOptions): void {
+    const subject = `The member ${JSON.stringify(name)} of the flow ${this.request.kind}`;
+    const upstreams = new Set([after, takes].flat().map((member) => member.name));
+    if (quorum !== undefined && quorum < upstreams.size && cancelRest === undefined) {
+      this.#link.warnOnce(`${subject} lets the upstreams beyond its quorum run on; set cancelRest to true or false.`);
+    }
+    if ([takes].flat().length > 1 && !results && quorum === undefined) {
+      this.#link.warnOnce(`${subject} takes only the result of the upstream that succeeds last; for all, set results.`);
+    }
   }
 
   /** Stores all members. A second submit with the same `id`, a UUID, creates nothing. */

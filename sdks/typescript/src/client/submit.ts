@@ -3,7 +3,7 @@ import type { Codec } from "../codec/envelope.js";
 import { utf8 } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
-import { type Policy, type Request, request, type TaskLike } from "../core/task.js";
+import { type Policy, type Request, request, type Task, type TaskLike, toTask } from "../core/task.js";
 import { type Duration, optional, timeOf, toMs } from "../core/time.js";
 
 /** The options of a submit, apart from `within`. */
@@ -54,6 +54,28 @@ export function fairLanes(lane: string, count: number): string[] {
 export async function fairLane(lane: string, key: string, count: number): Promise<string> {
   const digest = new DataView(await crypto.subtle.digest("SHA-1", utf8(key)));
   return fairLanes(lane, count)[digest.getUint32(0) % count]!;
+}
+
+/** Refuses the options that only the server can check, which it would do after the caller's commit. */
+export function checkWithin({ policy: declared }: Task, options: CreateOptions): void {
+  const hook = options.afterFailure ?? declared.afterFailure;
+  if (options.policy ?? declared.policy ?? (hook && toTask(hook).policy.policy)) {
+    throw new TypeError("within cannot check the option policy; use the other options");
+  }
+  if (options.refuseDifferent) throw new TypeError("within cannot compare a duplicate; leave refuseDifferent out");
+}
+
+export function warnOfDifference(
+  log: Logger,
+  kind: string,
+  key: string,
+  { id, differs }: { id: string; differs: readonly string[] },
+): void {
+  if (differs.every((part) => part === "unknown")) return;
+  log.warn(
+    `No ${kind} was created: the key ${JSON.stringify(key)} stands for ${id}, ` +
+      `which differs in ${differs.join(", ")}. Give other work another key, or set refuseDifferent.`,
+  );
 }
 
 export function toDraft(

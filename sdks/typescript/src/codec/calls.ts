@@ -19,11 +19,14 @@ export async function encodeRequest<T = Holder>(codec: Codec, operation: string,
     const [, role] = found.place;
     const data = read(found);
     if (holder.mode === "summary") continue;
+    // An imported state has its own address. Its salt must not depend on its place in the request.
+    const isImport = operation === "import_actors";
+    const origin = isImport ? [holder.name, holder.key] : [at, execution_id, handle, sequence, idempotency_key, key];
     // A repeat has the same salt, so that the engine recognises it. Any other value has another.
     const salt =
       role === "payload"
         ? ((holder.idempotency_key as string | undefined) ?? (flow_id ?? execution_id ?? "").slice(-36))
-        : JSON.stringify([at, execution_id, handle, sequence, idempotency_key, key]);
+        : JSON.stringify(origin);
     const encoded = await (role === "reason"
       ? encodeReason(codec, data, salt)
       : codec.encode(data, salt, { inline: role === "inline" }));
@@ -31,7 +34,7 @@ export async function encodeRequest<T = Holder>(codec: Codec, operation: string,
     const state = holder.state as Holder;
     // The payload of a schedule has no salt, and is compared with no repeat.
     write(found, role === "payload" && salt ? await withDigests(codec, encoded, data, salt) : encoded);
-    for (const field of (role === "state" && codec.public.get(actor)) || []) {
+    for (const field of (role === "state" && codec.public.get(isImport ? String(holder.name) : actor)) || []) {
       // An object lists a name of digits first, where the mark must stand.
       if (/\D/.test(field)) (holder.state as Holder)[field] ??= state[field];
     }

@@ -19,6 +19,11 @@ interface Created {
   Error?: { code: string; details?: Duplicate };
 }
 
+interface Sent {
+  execution_id?: string;
+  differs?: string[];
+}
+
 export class CodedConnection extends Connection {
   readonly codec: Codec;
 
@@ -37,6 +42,7 @@ export class CodedConnection extends Connection {
     const sent = super.send(call, read);
     if (isSet(codec) && operation.startsWith("create_execution")) return this.#compared(sent, body);
     const answer = await sent;
+    if (isSet(codec) && operation === "send_to_actor") await this.#compareSends(body, answer as { items: Sent[] });
     try {
       return operation in ANSWERS ? await decodeAnswer(codec, answer, ANSWERS[operation]) : answer;
     } catch (error) {
@@ -60,6 +66,16 @@ export class CodedConnection extends Connection {
       await this.#compare(args, item);
       if (!item.Duplicate) throw error;
       return item as T;
+    }
+  }
+
+  async #compareSends(body: string, { items }: { items: Sent[] }): Promise<void> {
+    if (!items.some(({ differs }) => differs)) return;
+    const sends = (JSON.parse(body) as { items: Holder[] }).items;
+    for (const [at, item] of items.entries()) {
+      const Duplicate = { id: item.execution_id, differs: item.differs };
+      await this.#compare(sends[at]!, { Duplicate });
+      item.differs = Duplicate.differs;
     }
   }
 

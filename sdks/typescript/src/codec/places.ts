@@ -49,6 +49,7 @@ const SINGLE = {
   send_message: ENTRY,
   send_to_actor: { items: CREATE },
   put_actor: STATE,
+  import_actors: { items: STATE },
   append_frame: { frames: FRAME },
   write_steps: { entries: STEP },
   finish_messages: { ...STATE, messages: FINISHED },
@@ -69,6 +70,7 @@ export const ANSWERS: Record<string, Places> = {
   tail_stream: { frames: FRAME },
   send_to_actor: { items: { result: VALUE, reason: REASON } },
   read_actor: STATE,
+  export_actors: { items: STATE },
   get_schedule: SCHEDULE,
 };
 

@@ -2,6 +2,7 @@
 import { decode, type Encoded, type Schema } from "./codec.js";
 import type { Logger } from "./log.js";
 import { builtin } from "./node.js";
+import { isInSeconds } from "./time.js";
 
 const warned = new WeakSet<Schema>();
 
@@ -18,9 +19,10 @@ function filledIn(json: unknown, value: unknown, path = "", found = new Map<stri
 }
 
 /** Two reads may fall into one millisecond, so the present time counts as changing. */
-function isNow(value: unknown): boolean {
+export function isNow(value: unknown): boolean {
   const time = typeof value === "string" ? Date.parse(value) : value instanceof Date ? value.getTime() : value;
-  return typeof time === "number" && Math.abs(Date.now() - time) < 1000;
+  if (typeof time !== "number") return false;
+  return isInSeconds(time) ? Math.abs(Date.now() / 1000 - time) < 2 : Math.abs(Date.now() - time) < 1000;
 }
 
 /** `value` is what the schema has read. It reads a second time only if it has filled a field in. */

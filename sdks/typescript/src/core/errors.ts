@@ -53,8 +53,9 @@ export class ExecutionFailed extends LeaseholdError {
     /** The category of the failure. Without a failure, it is the state. */
     readonly category: string,
     readonly reason: string,
+    remark = "",
   ) {
-    super(`${id} has ended as ${state}${reason && `: ${reason}`}`);
+    super(`${id} has ended as ${state}${remark && ` (${remark})`}${reason && `: ${reason}`}`);
   }
 }
 

@@ -18,6 +18,20 @@ export function prefixed(logger: Logger, prefix: string): Logger {
   return { info: at("info"), warn: at("warn"), error: at("error") };
 }
 
+/** The warnings that are remembered, so that each is logged once. */
+const WARNINGS_MAX = 4096;
+
+/** Returns a function that logs each warning once. */
+export function warnOnce(logger: Logger): (message: string) => void {
+  const warned = new Set<string>();
+  return (message) => {
+    if (warned.has(message)) return;
+    if (warned.size === WARNINGS_MAX) warned.clear();
+    warned.add(message);
+    logger.warn(message);
+  };
+}
+
 /** Returns a function that logs a warning unless it was the last one about its subject. An empty one is only noted. */
 export function warnOfChanges(logger: Logger): (subject: string, message: string) => void {
   const last = new Map<string, string>();

@@ -2,7 +2,7 @@
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, encode, type Schema, sizeOf, toBase64 } from "./codec.js";
-import { refuseUnknown } from "./errors.js";
+import { type Delay, type Permanent, refuseUnknown } from "./errors.js";
 import type { Logger } from "./log.js";
 import { limitId } from "./names.js";
 import { type Duration, ifNegative, toMs } from "./time.js";
@@ -12,6 +12,8 @@ import { type Duration, ifNegative, toMs } from "./time.js";
  * that. By default it doubles from a second to a minute.
  */
 export type Backoff = Duration | { initial: Duration; max?: Duration; multiplier?: number; jitter?: boolean };
+
+export const STEP_RETRIES = 3;
 
 export interface Retries {
   /** The tries after the first. The default is 0 for a task and 3 for a step; with `backoff` or `retryOn` it is 3. */
@@ -28,7 +30,14 @@ export interface StepDefaults extends Omit<Retries, "retryOn"> {
   retryOn?: readonly (string | (abstract new (...args: never) => unknown))[];
   /** The time limit of one try, where 0 means none. A try that exceeds it fails with the category `step_timeout`. */
   timeout?: Duration;
+  /**
+   * Gets each error that a body throws, except a `Delay` or a `Permanent`. It may return one of these in its place, as
+   * a `Delay` for HTTP 429. If it returns nothing, the error is retried as usual.
+   */
+  onError?: (error: unknown) => Mapped | Promise<Mapped>;
 }
+
+type Mapped = Delay | Permanent | undefined | void;
 
 /** How a worker runs steps. A task's settings win over the worker's. */
 export interface StepSettings {
@@ -41,8 +50,12 @@ export interface StepSettings {
   onBug?: "fail" | "park";
 }
 
-export function checkStep({ retries, backoff, retryOn, timeout, ...rest }: StepDefaults, subject: string): void {
+export function checkStep(
+  { retries, backoff, retryOn, timeout, onError, ...rest }: StepDefaults,
+  subject: string,
+): void {
   refuseUnknown(rest, subject);
+  if (onError !== undefined && typeof onError !== "function") throw new TypeError("onError must be a function");
   retryPolicy({ retries, backoff, retryOn: retryOn && Array.from(retryOn, String) });
   toMs(ifNegative(timeout, 1), "timeout");
 }

@@ -2,7 +2,9 @@
 import type { Create } from "../client/submit.js";
 import { encode, fromBase64, sizeOf, utf8 } from "../core/codec.js";
 import { LeaseholdError, messageOf } from "../core/errors.js";
+import { isUuid } from "../core/names.js";
 import { ORDERED } from "../core/task.js";
+import { isInSeconds } from "../core/time.js";
 import { sha1Uuid } from "../steps/run.js";
 import { inDialect, type Transaction } from "./drivers.js";
 import { isCausedBy } from "./proof.js";
@@ -131,7 +133,13 @@ export function encodeRow(partition: number, uuid: Uint8Array, create: InboxCrea
   return row;
 }
 
-/** Refuses what the server would. It can only log a row that it refuses, and that is after the commit. */
+/** Returns false if a text in it has half of a surrogate pair, as after a `slice` inside an emoji. */
+function isWellFormed(value: unknown): boolean {
+  if (typeof value === "string") return value.isWellFormed();
+  return typeof value !== "object" || value === null || Object.values(value).every(isWellFormed);
+}
+
+/** Refuses what the server would. It sees the row only after the commit, and can then only store it as failed. */
 function check(create: Create): void {
   const demand = (holds: unknown, rule: string) => {
     if (!holds) throw new TypeError(`The create is refused: ${rule}`);
@@ -141,6 +149,9 @@ function check(create: Create): void {
     demand(value === undefined || fits, `${field} must be a text of ${least} to ${most} bytes without NUL`);
   };
   const { lane_id = "default", priority = 0, tags = {}, policy = {} } = create;
+  for (const [name, value] of Object.entries({ ...create, payload: undefined, policy: undefined, ...policy })) {
+    demand(isWellFormed(value), `${name} has a text that is cut inside a character, such as an emoji`);
+  }
   text("the kind", create.execution_kind, 1, 256);
   text("namespace", create.namespace, 1, 256);
   text("the key", create.idempotency_key, 1, 256);
@@ -173,8 +184,14 @@ function check(create: Create): void {
   const isWord = (name: string) => /^[^\s,\p{Cc}]+$/u.test(name);
   const areFew = capabilities.length <= 256 && sizeOf(capabilities.join()) <= 4096;
   demand(areFew && capabilities.every(isWord), "requires takes up to 256 words without commas, 4 KiB in all");
+  demand(isUuid(policy.quota_policy_id ?? "") || policy.quota_policy_id == null, "quota needs a name");
   demand(policy.quota_key === undefined || policy.quota_policy_id, "quotaKey needs a quota");
   demand(sizeOf(JSON.stringify(policy)) <= 65_536, "its policy may have 64 KiB");
-  demand((policy.retention_ms ?? 1000) >= 1000, "retention must be at least a second");
-  for (const category of policy.retry_policy?.retryable_categories ?? []) text("retryOn", category ?? null, 0, 256);
+  demand((policy.retention_ms || 1000) >= 1000, "retention must be 0 or at least a second");
+  const categories = policy.retry_policy?.retryable_categories ?? [];
+  demand(
+    categories.every((category) => typeof category === "string" && !category.includes("\0")),
+    "retryOn takes texts without NUL",
+  );
+  demand(!isInSeconds(create.delay_until ?? 0), "delay is a time in seconds; give the Date milliseconds");
 }

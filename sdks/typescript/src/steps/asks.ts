@@ -1,20 +1,12 @@
 // Sends messages to actors, as children.
-import {
-  type AnyAddress,
-  calls,
-  message,
-  type MessageOptions,
-  type OutOf,
-  type SentOf,
-  taskOf,
-} from "../actors/actor.js";
+import { type AnyAddress, calls, message, type OutOf, type SentOf, taskOf, type TellOptions } from "../actors/actor.js";
 import { spawnChild } from "./children.js";
 import type { Site } from "./site.js";
 
 /** The methods that take this argument. */
 type Taking<M, Sent> = { [Name in keyof M]: [Sent] extends [SentOf<M[Name]>] ? Name : never }[keyof M];
 
-export interface StepAskOptions<Undo = string> extends MessageOptions {
+export interface StepAskOptions<Undo = string> extends TellOptions {
   /** The method that gets the same argument if the ask has completed and this execution ends without success. */
   undo: Undo | null;
 }
@@ -29,7 +21,11 @@ export type StepAsks<M> = ((method: string, argument: unknown, options: StepAskO
 export function asks<Typed>(site: Site, to: AnyAddress): Typed {
   return calls<Typed, StepAskOptions>(to.actor, (method, argument, { undo, ...options }) => {
     if (undo === undefined) throw new TypeError("steps.ask needs the option undo: the name of a method, or null");
+    if (undo !== null && options.idempotencyKey !== undefined && !site.state.journal.steps.has(site.name)) {
+      throw new TypeError("Other askers may rely on an ask with an idempotencyKey, so give it undo: null");
+    }
     site.claim().state.messages.add(site.name);
+    site.state.activation?.checkAsk(to);
     return spawnChild(site, taskOf(to.actor, method).output, () => ({
       child: message(to, method, argument, options, site.log, site.state.lease.codec),
       undo:
@@ -41,7 +37,7 @@ export function asks<Typed>(site: Site, to: AnyAddress): Typed {
 }
 
 export function tells<Typed>(site: Site, to: AnyAddress): Typed {
-  return calls<Typed, MessageOptions>(to.actor, (...call) => {
+  return calls<Typed, TellOptions>(to.actor, (...call) => {
     const { state, name } = site.claim();
     state.activation?.forbid(site, "steps.tell would outlive a failure of the method; use me.tell");
     state.messages.add(name);

@@ -1,7 +1,7 @@
 // Runs one try of a body within its time limit, and queues its `result` or its `error`.
 import { fitted } from "../core/codec.js";
-import { messageOf, Permanent, Transient } from "../core/errors.js";
-import { backoffOf, type StepDefaults } from "../core/task.js";
+import { Delay, messageOf, Permanent, Transient } from "../core/errors.js";
+import { backoffOf, STEP_RETRIES, type StepDefaults } from "../core/task.js";
 import { inSpan } from "../core/telemetry.js";
 import { ifNegative, toMs, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -52,8 +52,9 @@ export class Attempt {
     let queued: Queued | undefined;
     try {
       queued = await this.#run(work);
-    } catch (error) {
-      queued = this.#fail(error);
+    } catch (thrown) {
+      const error = state.lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
+      queued = this.#fail(this.policy.onError ? await this.#mapped(error) : error);
     }
     state.lease.hasTried = true;
     if (!state.overdue.has(body)) state.endBody(body);
@@ -105,9 +106,21 @@ export class Attempt {
     return {};
   }
 
-  #fail(thrown: unknown): Queued | undefined {
+  /** Returns the error that `onError` returns or throws in place of a body's. */
+  async #mapped(error: unknown): Promise<unknown> {
     const { state } = this.site;
-    const error = state.lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
+    const isDecided = error instanceof Delay || error instanceof Permanent || isNoFault(error);
+    if (isDecided || state.lease.reason || state.isMisused) return error;
+    try {
+      const mapped = await this.policy.onError!(error);
+      return mapped instanceof Delay || mapped instanceof Permanent ? mapped : error;
+    } catch (thrown) {
+      return thrown;
+    }
+  }
+
+  #fail(error: unknown): Queued | undefined {
+    const { state } = this.site;
     const verdict = this.#classify(error);
     switch (verdict.type) {
       case "end":
@@ -216,7 +229,8 @@ export class Attempt {
   /** Stores a result that comes after the step's final error. Every run still sees that error. */
   #hide(result: NewEntry): Queued | undefined {
     const { state, name, log } = this.site;
-    if (!result.undo) log.warn("Its transaction has committed, although the handler gets its timeout.");
+    if (!result.undo && !result.names)
+      log.warn("Its transaction has committed, although the handler gets its timeout.");
     if (!state.lease.hasSteps2)
       return void state.lease.writer.logLost([result], `the server takes no result after a timeout; ${TOO_OLD}`);
     const error = state.finalErrors.get(name);
@@ -237,7 +251,7 @@ function retriedCategories(policy: StepDefaults, error: unknown, { category }: F
 
 /** Returns the backoff after a failed try, or none if it is the last. */
 function pauseAfter(policy: StepDefaults, count: number): number | undefined {
-  const { retries = 3, backoff = { initial: { seconds: 1 } } } = policy;
+  const { retries = STEP_RETRIES, backoff = { initial: { seconds: 1 } } } = policy;
   if (count >= retries) return undefined;
   const rule = backoffOf(backoff);
   if (rule.type === "fixed") return rule.delay_ms;

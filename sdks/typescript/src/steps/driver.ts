@@ -90,7 +90,7 @@ class Driver {
         clearTimeout(this.#news?.timer);
         this.#news = undefined;
         const outcome = write ? await this.write(state, write, write.park !== undefined) : apply?.();
-        if (outcome) state.stop = broken = outcome;
+        if (outcome) state.break((broken = outcome));
         if (write || apply) continue;
         // A body cannot be dropped, so it keeps the slot until it ends.
         if (!state.hasBodies) {

@@ -14,6 +14,7 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
   } catch (error) {
     if (state.stop) return;
     const outcome = outcomeOf(state.lease, error);
+    if (outcome.type === "delay") checkDelay(state);
     if (outcome.type !== "fail") return state.end(outcome);
     if (outcome.category === "extractor_payload_decode" && state.journal.isBegun && state.named.size === 0) {
       // An earlier run has read this payload, so the deployment is at fault.
@@ -25,6 +26,19 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
     state.raised = state.failed.concat(error instanceof StepFailed ? error.forgets : []);
     state.end(outcome);
   }
+}
+
+/** Warns of the second `Delay` that follows one stored failure, because each run gets that failure again. */
+function checkDelay({ failed: [name], journal, lease }: State): void {
+  const seq = name && journal.endedBy(name);
+  if (!seq) return;
+  if (journal.delayedOn === seq) {
+    lease.host.warnOnce(
+      `${lease.task.execution_kind} delays again after the failure of the step ${JSON.stringify(name)}, which is ` +
+        "stored and is not tried again. Throw Delay in the body, or return it from the option onError.",
+    );
+  }
+  journal.delayedOn = seq;
 }
 
 /** `Promise.any` wraps the failures of its steps. */

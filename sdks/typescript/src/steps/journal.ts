@@ -34,6 +34,9 @@ export const comparePlaces = (a: Place, b: Place): number =>
 /** Begins the name under which a suspension's outcome is stored before the handler reaches its wait. */
 export const SAVED_WAIT = "leasehold.wait/";
 
+/** Names the entry that keeps the unstable defaults of an actor's state for the later runs of a message. */
+export const DEFAULTS = "leasehold.defaults";
+
 /** The memory of an entry beside its value, roughly. */
 const ENTRY_BYTES = 192;
 
@@ -64,6 +67,8 @@ export class Journal {
   readonly closedTopics = new Set<string>();
   /** The time of the last restart or forgotten result. */
   forgotAt = 0;
+  /** The `seq` of the failure after which a run in this worker has last thrown `Delay`. */
+  delayedOn?: number;
   /** The results whose undo has started, with the generation of their key. One whose undo fails comes back. */
   readonly #undoing = new Map<string, { step: Step; generation: number }>();
   #last?: Entry;

@@ -6,7 +6,7 @@
 // A failure waits for running bodies. An earlier attempt may have been lost in that wait, so shielded bodies start
 // before a failure that it has left. Their results lie behind that failure, which thus keeps its place in a race.
 import { clearTimeout, nextTick, setTimeout } from "../core/timers.js";
-import { comparePlaces, type Place, SAVED_WAIT } from "./journal.js";
+import { comparePlaces, DEFAULTS, type Place, SAVED_WAIT } from "./journal.js";
 import type { State } from "./state.js";
 
 /** The longest time for which a run waits for something that it cannot bring about, before it goes on or parks. */
@@ -75,8 +75,8 @@ export class Order {
   passedOver(seq = this.#reached): string | undefined {
     const { journal, named } = this.state;
     for (; this.#name !== undefined; this.#name = this.#names.next().value) {
-      const step =
-        named.has(this.#name) || this.#name.startsWith(SAVED_WAIT) ? undefined : journal.steps.get(this.#name);
+      const isNoStep = this.#name === DEFAULTS || this.#name.startsWith(SAVED_WAIT);
+      const step = isNoStep || named.has(this.#name) ? undefined : journal.steps.get(this.#name);
       if (step?.kind === "result") return step.seq < seq ? this.#name : undefined;
     }
     return undefined;

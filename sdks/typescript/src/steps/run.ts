@@ -7,6 +7,7 @@ import { Attempt, type Queued, unstorable, type Work } from "./attempt.js";
 import { VALUE_BYTES_MAX } from "./plan.js";
 import { type Checked, currentBody, RENAME, type Site, unfit } from "./site.js";
 import { type Body, type NewEntry, signalOf, START } from "./state.js";
+import type { StepName } from "./steps.js";
 
 const REMEDY = `${RENAME}, or keep its schema readable`;
 
@@ -28,6 +29,8 @@ export interface RunOptions<T> extends StepDefaults {
   returns?: Schema<T>;
   /** Names the execution that reverses this step if the handler ends without success. */
   undo?: (value: T) => Child;
+  /** Names an earlier step of this scope that this one reverses. The commit of this result drops that step's undo. */
+  undoes?: StepName;
 }
 
 /** A UUID of version 5 in the nil namespace, as in every SDK. */
@@ -51,9 +54,10 @@ export interface Try {
 }
 
 /** Returns the stored outcome of a step. Without one, `work` makes its `result` entry. */
-export function run<T>(site: Site, options: RunOptions<T>, work: Work, isShielded = !!options.undo): Promise<T> {
-  const { returns, undo, ...own } = options;
+export function run<T>(site: Site, options: RunOptions<T>, work: Work, isTransaction = false): Promise<T> {
+  const { returns, undo, undoes, ...own } = options;
   if (!site.hasEnded) checkStep(own, "A step");
+  if (!site.hasEnded && undoes !== undefined) checkReversal(site, String(undoes), !!undo);
   site.state.hasUndo ||= !!undo;
   const stored = site.state.journal.steps.get(site.name);
   if (stored?.kind === "result" && !stored.of && !site.state.journal.givenUp.has(site.name)) {
@@ -63,9 +67,28 @@ export function run<T>(site: Site, options: RunOptions<T>, work: Work, isShielde
   }
   const once = (next: Try) => {
     warnOfOtherPath(site);
+    if (own.retries === undefined) warnOfTaskRetries(site);
     return new Attempt(site, next, { ...site.state.settings.stepDefaults, ...withoutUndefined(own) }).make(work);
   };
-  return repeat(site, returns, once, isShielded);
+  return repeat(site, returns, once, isTransaction || !!undo || undoes !== undefined);
+}
+
+function checkReversal(site: Site, name: string, hasUndo: boolean): void {
+  const { journal, named } = site.state;
+  const step = named.has(name) ? journal.steps.get(name) : undefined;
+  const hasSucceeded = step?.kind === "result" || (step?.kind === "child" && step.endedBy && !step.failure);
+  if (hasUndo) site.misuse("it has both undo and undoes; give only one");
+  else if (!hasSucceeded)
+    site.misuse(`it undoes ${JSON.stringify(name)}, which has no result in this run; await that first`);
+}
+
+/** Warns at a body, because the parameters of a handler do not show that it has one: `ctx` comes after `steps`. */
+function warnOfTaskRetries({ state: { settings, lease } }: Site): void {
+  if (settings.taskRetries === undefined) return;
+  lease.host.warnOnce(
+    `The task ${lease.task.execution_kind} has retries: ${settings.taskRetries}, which do not apply to its steps. ` +
+      "Give it stepDefaults: { retries } too.",
+  );
 }
 
 /** JavaScript does not show that a handler gives up on a step. A path that an earlier run took is all that shows. */
@@ -134,7 +157,11 @@ export function encodeValue(site: Site, value: unknown): Encoded {
 }
 
 /** Returns the `result` of a value, once the frames before it are durable. Every run must be able to read it. */
-export async function resultEntry<T>(site: Site, value: Encoded, { returns, undo }: RunOptions<T>): Promise<NewEntry> {
+export async function resultEntry<T>(
+  site: Site,
+  value: Encoded,
+  { returns, undo, undoes }: RunOptions<T>,
+): Promise<NewEntry> {
   const body = currentBody();
   if (body) body.hasFinished = !signalOf(body).aborted;
   await site.state.lease.frames.flush().catch((error: unknown) => {
@@ -142,6 +169,7 @@ export async function resultEntry<T>(site: Site, value: Encoded, { returns, undo
     if (!site.state.lease.hasEnded) throw unstorable(error);
   });
   const entry: NewEntry = { kind: "result", name: site.name, value };
+  if (undoes !== undefined) entry.names = [String(undoes)];
   if (!returns && !undo && typeof value !== "object") return entry;
   try {
     const read = await decode(value, returns, "the value, read back from its stored form,");

@@ -115,6 +115,7 @@ export class Site implements Delivery {
   /** Reserves a name for this call. */
   claim(name = this.name): this {
     this.state.failed = [];
+    this.state.keepDefaults();
     if (this.state.bodies.size > 0) this.state.activation?.mark();
     if (!isName(name)) {
       this.misuse(`the name has ${sizeOf(name)} bytes; use 1 to 256 of well-formed text`);

@@ -3,12 +3,12 @@ import type { Activation } from "../actors/activation.js";
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted } from "../core/codec.js";
 import type { StepSettings } from "../core/task.js";
-import { deferred } from "../core/time.js";
+import { type Deferred, deferred, optional } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
 import type { Outcome } from "../worker/outcome.js";
 import { Rejections } from "../worker/rejections.js";
-import type { Entry, Journal } from "./journal.js";
+import { DEFAULTS, type Entry, type Journal } from "./journal.js";
 import { Order } from "./order.js";
 import type { Step } from "./run.js";
 
@@ -42,6 +42,8 @@ export interface Testing {
 
 export interface Settings extends StepSettings {
   testing?: Testing;
+  /** The `retries` of the task, if its author may expect them to apply to steps. */
+  taskRetries?: number;
 }
 
 export interface Waiter {
@@ -132,6 +134,8 @@ export class State {
   readonly #warned = new Set<string>();
   #hasSucceeded = false;
   #change = deferred();
+  /** Settles when the write of the state's defaults does. */
+  #defaults?: Deferred<void>;
 
   constructor(
     readonly lease: Lease,
@@ -157,7 +161,7 @@ export class State {
 
   /** True while a body keeps the run open. An overdue one does so if it may be stored, or an undo may overtake it. */
   get hasBodies(): boolean {
-    const mayUnwind = this.lease.hasEnded || (this.hasUndo && this.stop?.type === "fail");
+    const mayUnwind = this.lease.mayLinger || (this.hasUndo && this.stop?.type === "fail");
     return this.bodies.size > 0 || [...this.overdue].some(({ isShielded }) => isShielded || mayUnwind);
   }
 
@@ -198,6 +202,22 @@ export class State {
     }
     this.stop ??= stop;
     this.touch();
+  }
+
+  /** Ends the run whatever its earlier cause, because it can write no more. */
+  break(outcome: Outcome): void {
+    this.stop = outcome;
+    this.#defaults?.reject(new Error("the defaults of its state are not stored"));
+  }
+
+  /** Stores the unstable defaults of an actor's state ahead of the first step, whose effect may depend on them. */
+  keepDefaults(): void {
+    const fields = this.activation?.draft.unstable;
+    if (!fields || this.#defaults || this.stop || this.journal.steps.has(DEFAULTS)) return;
+    if (Object.keys(fields).length === 0) return;
+    this.#defaults = deferred();
+    this.opening = optional(this.#defaults.promise);
+    this.push({ kind: "result", name: DEFAULTS, value: JSON.stringify(fields) });
   }
 
   /** Notes that the server has parked or suspended the execution. */
@@ -255,6 +275,7 @@ export class State {
         this.lease.log.warn(`The step ${JSON.stringify(name)} has a new child: ${reason}`);
     }
     for (const name of this.journal.extend(entries)) this.wake(name);
+    if (this.journal.steps.has(DEFAULTS)) this.#defaults?.resolve();
     this.wake("");
   }
 

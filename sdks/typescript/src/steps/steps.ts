@@ -1,5 +1,5 @@
 // The steps that a handler calls.
-import type { Address, Calls, MessageOptions } from "../actors/actor.js";
+import type { Address, Calls, TellOptions } from "../actors/actor.js";
 import type { Plain, Schema } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
 import type { TaskLike } from "../core/task.js";
@@ -44,8 +44,9 @@ export class Steps {
    */
   run<T>(name: StepName, body: NoInfer<(step: Step) => T | PromiseLike<T>>, options: Typed<T>): Promise<T>;
   run<T>(name: JsonStep<T>, body: (step: Step) => T | PromiseLike<T>, options?: Untyped<T>): Promise<T>;
-  run<T>(name: StepName, body: (step: Step) => unknown, options: RunOptions<T> = {}): Promise<T> {
+  run<T>(name: StepName, body: (step: Step) => unknown, given: RunOptions<T> = {}): Promise<T> {
     const site = this.#site(name).claim();
+    const options = this.#scoped(given);
     if (typeof body !== "function") site.misuse("its body must be a function, as in () => work()");
     return site.watch(
       run(site, options, async ({ step }) => resultEntry(site, encodeValue(site, await body(step)), options)),
@@ -65,13 +66,9 @@ export class Steps {
     body: (tx: Tx, step: Step) => T | PromiseLike<T>,
     options?: Untyped<T>,
   ): Promise<T>;
-  transact<Tx, T>(
-    name: StepName,
-    db: Database<Tx>,
-    body: (tx: Tx, step: Step) => unknown,
-    options: RunOptions<T> = {},
-  ) {
+  transact<Tx, T>(name: StepName, db: Database<Tx>, body: (tx: Tx, step: Step) => unknown, given: RunOptions<T> = {}) {
     const site = this.#site(name).claim();
+    const options = this.#scoped(given);
     return site.watch(run(site, options, (next) => new Transact(site, next, db, body, options).commit(), true));
   }
 
@@ -91,7 +88,10 @@ export class Steps {
     return spawn(this.#site(name).claim(), task, payload, options ?? {}).result();
   }
 
-  /** Creates a child, exactly once, also if nobody awaits it. An end without success cancels open children. */
+  /**
+   * Creates a child, exactly once, also if nobody awaits it. An end without success cancels open children.
+   * A child that is refused throws where it is awaited. Otherwise this execution goes on, and `explain` names it.
+   */
   spawn<Sent, Out>(
     name: StepName,
     task: TaskLike<Sent, Out>,
@@ -107,7 +107,7 @@ export class Steps {
   }
 
   /** Sends an actor a message exactly once, as a detached child. Awaiting it waits until that is stored. */
-  tell<M>(name: StepName, to: Address<unknown, M>): Calls<M, MessageOptions, Spawning<unknown>> {
+  tell<M>(name: StepName, to: Address<unknown, M>): Calls<M, TellOptions, Spawning<unknown>> {
     return tells(this.#site(name), to);
   }
 
@@ -206,13 +206,21 @@ export class Steps {
     }
   }
 
+  #fullName(name: StepName): string {
+    return this.#prefix + (Array.isArray(name) ? name.join("/") : String(name));
+  }
+
+  #scoped<T>(options: RunOptions<T>): RunOptions<T> {
+    return options.undoes === undefined ? options : { ...options, undoes: this.#fullName(options.undoes) };
+  }
+
   /** Only the methods above may call this, so that the third frame is the handler's. */
   #site(name: StepName): Site {
     const limit = Error.stackTraceLimit;
     Error.stackTraceLimit = 3;
     const caller = new Error();
     Error.stackTraceLimit = limit;
-    const site = new Site(this.#state, this.#prefix + (Array.isArray(name) ? name.join("/") : String(name)), caller);
+    const site = new Site(this.#state, this.#fullName(name), caller);
     const isPart = (part: unknown) => ["string", "number", "bigint"].includes(typeof part);
     if (!(Array.isArray(name) ? name : [name]).every(isPart))
       site.misuse("a name is a text, or a list of texts and numbers");

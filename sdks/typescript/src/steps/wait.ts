@@ -45,11 +45,17 @@ export interface WaitRules {
   notify?: (waitpoints: Waitpoint[]) => unknown;
 }
 
+/** The options of `Wait.quorum`. */
+export interface QuorumRules extends WaitRules {
+  /** Ends the wait, with `isRejected`, once so many have rejected that the quorum cannot be reached. */
+  untilRejected?: boolean;
+}
+
 /** The condition of `steps.wait`, with its `rules` and the `reason` that operators see. */
 export interface Wait {
   readonly reason: string;
   /** So many of these waitpoints, or without them so many senders at the step's own. */
-  readonly count?: { n: number; keys?: readonly string[] };
+  readonly count?: { n: number; keys?: readonly string[]; untilRejected?: boolean };
   readonly rules: WaitRules;
 }
 
@@ -68,8 +74,8 @@ export const Wait = {
   /** Waits for the first vote, so check `isApproved` afterwards. Its key is the step's name. */
   approval: (rules?: WaitRules): Wait => wait(APPROVAL, rules),
   /** Waits for the approval of `n` of these approvers. Each has a key of their own. */
-  quorum: (n: number, approvers: readonly string[], rules?: WaitRules): Wait =>
-    wait(APPROVAL, { named: "approved", ...rules }, { n, keys: approvers }),
+  quorum: (n: number, approvers: readonly string[], { untilRejected, ...rules }: QuorumRules = {}): Wait =>
+    wait(APPROVAL, { named: "approved", ...rules }, { n, keys: approvers, untilRejected }),
   /** Waits for one signal. Its key is the step's name. */
   signal: (rules?: WaitRules): Wait => wait(SIGNAL, rules),
   /** Waits for the answer of another service. */
@@ -100,10 +106,12 @@ export interface Signal {
 
 /** The outcome of `steps.wait`. */
 export interface Resumed {
-  /** `overridden` means that an operator has resumed it. */
-  how: "satisfied" | "timed_out" | "overridden";
+  /** `overridden` means that an operator has resumed it. Only a quorum with `untilRejected` ends as `rejected`. */
+  how: "satisfied" | "timed_out" | "overridden" | "rejected";
   /** True if the wait is satisfied, and every vote that counted approves. */
   isApproved: boolean;
+  /** True if the vote of an approval rejects, or rejections have ended a quorum. */
+  isRejected: boolean;
   /** True if the timeout came before the condition was met. */
   isTimedOut: boolean;
   /** The signals that counted, in the order of their arrival. */
@@ -157,7 +165,9 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
     return { key, name, by: source_identity, acceptedAt: new Date(accepted_at), payload, json };
   });
   const isApproved = kept.how === "satisfied" && signals.every((signal) => signal.name === "approved");
-  return { how: kept.how, isApproved, isTimedOut: kept.how === "timed_out", signals };
+  const hasVeto = kept.how === "satisfied" && signals.some((signal) => signal.name === "rejected");
+  const isRejected = kept.how === "rejected" || hasVeto;
+  return { how: kept.how, isApproved, isRejected, isTimedOut: kept.how === "timed_out", signals };
 }
 
 /** Stores an outcome that no wait has taken, as when new code waits earlier. The next suspension would replace it. */
@@ -185,14 +195,11 @@ function lastSuspension(lease: Lease): Promise<Wire["SuspensionAnswer"] | undefi
 /** Returns the outcome of the last suspension, if this step has begun it and it has ended by a resume. */
 function keep(last: Wire["SuspensionAnswer"] | undefined, pointer: string): Kept | undefined {
   if (last?.continuation_metadata_pointer !== pointer || !last.closed) return undefined;
-  const { reason, resume_trigger } = last.closed;
-  const isSatisfied = typeof last.satisfied_at === "number";
-  // That trigger is the worker's own: nobody could be told of the wait.
-  const isResumed = reason === "resumed" && (isSatisfied || resume_trigger !== "auto_resume");
-  if (!isResumed && reason !== "timed_out_auto_resume") return undefined;
+  const how = endOf(last);
+  if (!how) return undefined;
   const signals = last.signals.filter((signal) => signal.signal_name !== "__timeout__");
   return {
-    how: !isResumed ? "timed_out" : isSatisfied ? "satisfied" : "overridden",
+    how,
     signals: signals.map((signal) => {
       const data = typeof signal.payload === "string" ? fromBase64(signal.payload) : undefined;
       const text = data && Buffer.from(data).toString();
@@ -208,6 +215,15 @@ function keep(last: Wire["SuspensionAnswer"] | undefined, pointer: string): Kept
       };
     }),
   };
+}
+
+function endOf({ closed, satisfied_at }: Wire["SuspensionAnswer"]): Resumed["how"] | undefined {
+  if (closed?.reason === "timed_out_auto_resume") return "timed_out";
+  if (closed?.reason !== "resumed") return undefined;
+  if (typeof satisfied_at === "number") return "satisfied";
+  if (!closed.resume_trigger) return "rejected";
+  // That trigger is the worker's own: nobody could be told of the wait.
+  return closed.resume_trigger === "auto_resume" ? undefined : "overridden";
 }
 
 function conditionOf({ reason, count, rules }: Wait, step: string): Wire["Condition"] {
@@ -250,13 +266,14 @@ async function suspend(
       ...{ handle, suspension_id, idempotency_key: suspension_id, continuation_metadata_pointer: pointer },
       waitpoints: pending ? [{ use_pending: { waitpoint_id: pending } }] : fresh,
       resume_condition: conditionOf(wait, name),
+      until_rejected: wait.count?.untilRejected || undefined,
       reason_code: wait.reason,
       timeout_at,
       timeout_behavior: timeout && (onTimeout === "resume" ? "auto_resume_with_timeout_signal" : onTimeout),
     });
   const answer = await send(subject)
     .catch((error: unknown) => {
-      if (!subject || !hasFault(error, "unknown_field")) throw error;
+      if (!subject || !hasFault(error, "unknown_field", "subject")) throw error;
       lease.host.warnOnce("A wait goes without its subject, which this server lacks; upgrade it.");
       return send();
     })

@@ -1,6 +1,7 @@
 // Declares a worker's tasks, and declines the kinds that it lacks.
+import type { AnyActor } from "../actors/actor.js";
 import type { Wire } from "../api/types.js";
-import { isOutage, isRefused, messageOf } from "../core/errors.js";
+import { hasFault, isOutage, isRefused, messageOf } from "../core/errors.js";
 import { warnOfChanges } from "../core/log.js";
 import { request, type Task } from "../core/task.js";
 import { performance } from "../core/timers.js";
@@ -29,19 +30,20 @@ export class Catalogue {
 
   /** Declares the tasks if that is due. It never throws, because the worker can work without it. */
   async declare(
-    handlers: { task: Task; actor?: unknown }[],
+    handlers: { task: Task; actor?: AnyActor }[],
     lanes: string[],
     namespace: string | undefined,
     signal: AbortSignal,
   ): Promise<void> {
     if (performance.now() < this.#declareAt) return;
+    const schemas = handlers.flatMap(({ actor }) => (actor ? [[actor.name, actor.schema] as const] : []));
+    const actors = schemas.length > 0 ? Object.fromEntries(schemas) : undefined;
     try {
       for (
         const all = handlers.flatMap(({ task, actor }) => this.#describe(task, actor ? [task.policy.lane!] : lanes));
         all.length > 0;
       ) {
-        const args = { namespace, tasks: all.splice(0, TASKS_MAX) };
-        const { warnings } = await this.host.connection.call("declare_tasks", args, { signal });
+        const { warnings } = await this.#send({ namespace, tasks: all.splice(0, TASKS_MAX), actors }, signal);
         for (const warning of warnings ?? []) this.#warn(warning, warning);
       }
     } catch (error) {
@@ -50,6 +52,16 @@ export class Catalogue {
       if (!isOlder(error)) this.#warn("declare", `The tasks are not declared, but they run: ${messageOf(error)}`);
     }
     this.#declareAt = performance.now() + DECLARE_MS;
+  }
+
+  async #send(args: Wire["DeclareTasks"], signal: AbortSignal): Promise<Wire["TasksDeclared"]> {
+    try {
+      return await this.host.connection.call("declare_tasks", args, { signal });
+    } catch (error) {
+      // A server of 0.3.0 takes no schemas.
+      if (!args.actors || !hasFault(error, "unknown_field", "actors")) throw error;
+      return this.#send({ ...args, actors: undefined }, signal);
+    }
   }
 
   #describe(task: Task, lanes: string[]): Wire["TaskDeclaration"][] {

@@ -3,7 +3,7 @@ import type { Codec } from "../codec/envelope.js";
 import { checkSize, decode, encode, type Encoded, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
 import { CodecError, messageOf, Permanent } from "../core/errors.js";
-import type { StepSettings, Task } from "../core/task.js";
+import { STEP_RETRIES, type StepSettings, type Task } from "../core/task.js";
 import { inSpan, KIND_CONSUMER, linksTo } from "../core/telemetry.js";
 import type { Cache } from "../steps/cache.js";
 import { drive } from "../steps/driver.js";
@@ -95,7 +95,10 @@ async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, cata
   if (journal) {
     const { stepDefaults, onBug = deployment.onBug } = registration.task;
     const patience = lease.task.actor?.on_failure === "pause" && PATIENT_STEPS;
+    const { retries } = registration.task.policy;
+    const mayMislead = !registration.actor && !stepDefaults && !deployment.stepDefaults && retries !== STEP_RETRIES;
     const settings = {
+      taskRetries: mayMislead ? retries : undefined,
       stepDefaults: { ...patience, ...deployment.stepDefaults, ...stepDefaults },
       onBug,
       testing: deployment.testing,

@@ -84,6 +84,8 @@ export class Lease {
   isDecoded = false;
   /** True once the execution is known to be cancelled or expired. */
   hasEnded = false;
+  /** True if the server may wait for this lease to be given back: with undos, a retry, a mailbox or a quota's slot. */
+  mayLinger = false;
   /** The moment since which a run with steps has had no body and no wait. */
   quietSince = Infinity;
   /** True once a body has ended. Until then, each may be one in which an earlier attempt was lost. */
@@ -211,15 +213,22 @@ export class Lease {
   learn({ code, details }: { code: string; details?: Record<string, unknown> }): void {
     if (!LOST_CODES.includes(code)) return;
     const end = details?.terminal_outcome;
-    if ((end === "cancelled" || end === "expired") && !this.hasEnded) {
-      this.hasEnded = true;
-      if (this.isRunning) void this.writer.linger();
-    }
+    this.hasEnded ||= end === "cancelled" || end === "expired";
     // An attempt that has timed out before a retry leaves the execution runnable, in the same epoch.
     const isRetried = details?.lifecycle_phase === "runnable" && details.lease_epoch === this.task.lease_epoch;
+    if ((this.hasEnded || (isRetried && this.#holdsUpRetry)) && !this.mayLinger) {
+      this.mayLinger = true;
+      if (this.isRunning) void this.writer.linger();
+    }
     if (end === "cancelled") this.lose(end);
     else if (this.isParking) this.lose("parked");
     else this.lose(end === "expired" || isRetried ? "timeout" : "lease_lost");
+  }
+
+  /** True if the retry after a timeout waits for this lease. Other work is retried beside its handler. */
+  get #holdsUpRetry(): boolean {
+    const { actor, terms } = this.task;
+    return this.#timeLimit < Infinity && !!(actor ?? terms?.quota_policy_id);
   }
 
   /** Stops a running handler, because the lease has run out without an answer. */
@@ -255,7 +264,7 @@ export class Lease {
     this.openCalls += Number(isPatient);
     try {
       for (let failures = 0; ; failures++) {
-        const lingers = this.hasEnded && operation === "write_steps";
+        const lingers = this.mayLinger && operation === "write_steps";
         // One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
         const isLast = (this.isLost && !lingers) || (this.hasLapsed && !isPatient);
         try {

@@ -1,12 +1,14 @@
 // Runs a message of an actor, and the pure messages that follow it, for one `finish_messages`.
 import { Activation, type Ended } from "../actors/activation.js";
-import { type AnyActor, type Method, type Methods, taskOf } from "../actors/actor.js";
+import { type AnyActor, laneOf, type Method, type Methods, taskOf } from "../actors/actor.js";
+import type { Members } from "../actors/defaults.js";
 import { type Me, meOf } from "../actors/me.js";
 import { checkNumbers, Draft, type Stored, storedOf, Unreadable } from "../actors/state.js";
 import type { Wire } from "../api/types.js";
 import { decode, type Encoded, sizeOf, withValue } from "../core/codec.js";
 import { isRejection, Permanent } from "../core/errors.js";
 import { performance } from "../core/timers.js";
+import { DEFAULTS, type Journal } from "../steps/journal.js";
 import type { State } from "../steps/state.js";
 import type { Steps } from "../steps/steps.js";
 import { type Deployment, encodeResult, invoke, NO_STEPS, type Registration } from "./handle.js";
@@ -14,6 +16,8 @@ import type { Lease } from "./lease.js";
 import { failure, type Outcome, outcomeOf } from "./outcome.js";
 
 const BATCH_MS = 100;
+
+/** The tells and reminders at which a batch ends. A single message may have more. */
 const ITEMS_MAX = 96;
 
 /** The outcomes of one batch. With the largest state they stay below the server's 4 MiB. */
@@ -36,7 +40,7 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
   if (handler.length > 3)
     throw new TypeError(`${task.kind} takes me, one argument and steps; put several into an object`);
   if (method.pure && handler.length > 2) throw new TypeError(`${task.kind} is pure, so it takes no steps`);
-  const lane = task.policy.lane ?? `${actor.name.slice(0, actor.name.indexOf(":") + 1)}leasehold.actors`;
+  const lane = task.policy.lane ?? laneOf(actor);
   const ignoresNull = handler.length === 1;
   return {
     ...{ actor, method, ignoresNull, task: { ...task, policy: { ...task.policy, lane } } },
@@ -44,6 +48,12 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
     takesSteps: true,
     call: (me, argument, steps) => handler.call(handlers, me, ignoresNull ? (argument ?? undefined) : argument, steps),
   };
+}
+
+/** Returns the unstable defaults that an earlier run has stored. */
+function drawnDefaults(journal: Journal): Members | undefined {
+  const step = journal.steps.get(DEFAULTS);
+  return step?.kind === "result" && typeof step.value === "string" ? (JSON.parse(step.value) as Members) : undefined;
 }
 
 export class MessageRun {
@@ -73,12 +83,12 @@ export class MessageRun {
     const call = (activation: Activation) => {
       this.#front = state.activation = activation;
       const handler: Registration["handler"] = (argument, steps, ctx) =>
-        own.call(meOf(activation, ctx), argument, steps);
+        own.call(meOf(activation, part.sent_at, ctx), argument, steps);
       return invoke(lease, { task: own.task, handler }, this.deployment.middleware, pure ? NO_STEPS : steps);
     };
     try {
       checkNumbers(own.actor, part.stored);
-      ends.push(await this.#end(own, execution_id, before, call));
+      ends.push(await this.#end(own, execution_id, before, call, drawnDefaults(state.journal)));
     } catch (error) {
       if (error instanceof Unreadable && !state.activation) state.end({ type: "misuse", reason: error.message });
       throw error;
@@ -112,13 +122,14 @@ export class MessageRun {
     execution_id: string,
     stored: Stored,
     call: (activation: Activation) => Promise<Encoded>,
+    drawn?: Members,
   ): Promise<Ended> {
     const address = { actor, key: this.lease.task.actor!.key };
     const once = async () => {
       const activation = new Activation(
         this.lease,
         address,
-        await Draft.open(actor, stored),
+        await Draft.open(actor, stored, drawn),
         task.kind,
         !!method.holdsKey,
       );
@@ -139,14 +150,14 @@ export class MessageRun {
     const until = performance.now() + BATCH_MS;
     let items = ends[0]!.items;
     let bytes = sizeOf(ends[0]!.message);
-    for (const { execution_id, execution_kind, payload } of followers) {
+    for (const { execution_id, execution_kind, payload, sent_at } of followers) {
       const next = this.deployment.handlers.get(execution_kind);
       const last = ends.at(-1)!;
       if (last.tellsItself || performance.now() >= until) return;
       if (!next?.actor || !next.method.pure || (payload === null && !next.ignoresNull)) return;
       const call = async (activation: Activation) => {
         const argument = await decode(JSON.stringify(payload), next.task.input, "the payload");
-        return encodeResult(this.lease, next.task, await next.call(meOf(activation), argument, NO_STEPS));
+        return encodeResult(this.lease, next.task, await next.call(meOf(activation, sent_at), argument, NO_STEPS));
       };
       // One that fails is the next front, and its error is reported then.
       const [end] = await Promise.allSettled([this.#end(next, execution_id, last.stored, call)]);

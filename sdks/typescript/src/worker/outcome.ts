@@ -1,4 +1,5 @@
 // The ways in which a run ends, and their reports.
+import type { Wire } from "../api/types.js";
 import { type Encoded, fitted, sizeOf } from "../core/codec.js";
 import {
   Delay,
@@ -89,10 +90,10 @@ function describe(error: unknown): string {
   return [...lines, ...(String(error.stack).match(/^ {4}at .*/gm) ?? [])].join("\n");
 }
 
-/** Gives a task back for 5 s, because this worker cannot run it. */
-export function postpone(lease: Lease, reason: string): Outcome {
-  lease.log.warn(`The task is given back for 5 s: ${reason}.`);
-  return { type: "delay", until: lease.now() + 5000 };
+/** Gives a task back for some time, because this worker cannot run it. */
+export function postpone(lease: Lease, reason: string, seconds = 5): Outcome {
+  lease.log.warn(`The task is given back for ${seconds} s: ${reason}.`);
+  return { type: "delay", until: lease.now() + 1000 * seconds };
 }
 
 /** Returns true if nothing is stored, and the front must run again, alone. */
@@ -101,9 +102,10 @@ async function finishMessages(lease: Lease, body: string, hasFollowers: boolean)
   delete part.followers;
   try {
     if (lease.isOverdue) await lease.checkInTime();
-    const { outcome, stored } = (await lease.post("finish_messages", body)) as { outcome: string; stored: string };
-    part.stored = stored;
-    return outcome === "stale";
+    const answer = (await lease.post("finish_messages", body)) as Wire["MessagesFinished"] & { stored: string };
+    for (const warning of answer.warnings ?? []) lease.host.warnOnce(warning);
+    part.stored = answer.stored;
+    return answer.outcome === "stale";
   } catch (error) {
     if (lease.isLost) return false;
     // A key may lack the right to a tell or a state. Each further run would be refused again.
@@ -141,13 +143,19 @@ export async function report(lease: Lease, outcome: Outcome): Promise<boolean | 
   }
 }
 
+function logFailure({ log, task }: Lease, { category, reason }: Failure): void {
+  // A server that sends `sent_at` runs the message again, unless an asker gets the error.
+  if (category === "deadlock" && task.actor?.sent_at) log.info(`It gives way to another message: ${reason}`);
+  else log.warn(`The attempt has failed: ${reason}`);
+}
+
 function send(lease: Lease, outcome: Exclude<Outcome, { type: "parked" | "finish" }>): Promise<unknown> {
   const { id: execution_id, handle } = lease.task;
   switch (outcome.type) {
     case "complete":
       return complete(lease, outcome.result);
     case "fail": {
-      lease.log.warn(`The attempt has failed: ${outcome.reason}`);
+      logFailure(lease, outcome);
       const failure_class = outcome.isPermanent ? "permanent" : "transient";
       const texts = { failure_reason: outcome.reason, failure_category: outcome.category };
       return lease.post("fail", JSON.stringify({ execution_id, handle, failure_class, ...texts }));

@@ -2,7 +2,7 @@
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
 import { advisedMs, isOutage, isRefused, LeaseholdError, messageOf } from "../core/errors.js";
-import type { Logger } from "../core/log.js";
+import { type Logger, warnOnce } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, deferred, nextTurn, optional, pause, within } from "../core/time.js";
@@ -51,9 +51,6 @@ const CANCEL_WAIT_MS = 3000;
 /** The time after which a quiet run is logged, and a worker gives up whose slots are all held by cancelled handlers. */
 const STUCK_MS = 60_000;
 
-/** The warnings that a worker remembers, so that it logs each once. */
-const WARNINGS_MAX = 4096;
-
 /** The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server. */
 const HELD_FACTOR = 4;
 
@@ -75,6 +72,7 @@ export class Pool implements Host {
   readonly connection: Connection;
   readonly outbox: Outbox;
   readonly logger: Logger;
+  readonly warnOnce: (message: string) => void;
   readonly telemetry?: Telemetry;
   readonly #id: string;
   readonly #keeper: Keeper;
@@ -91,7 +89,6 @@ export class Pool implements Host {
   readonly #slots: Slots;
   /** Actors have slots of their own, so that handlers which wait for them cannot take all. */
   readonly #actorSlots: Slots;
-  readonly #warned = new Set<string>();
   hasMetMailboxes = false;
   /** The latest returns of tasks without a start. Each further one follows the oldest of these. */
   readonly #returns: Promise<boolean>[] = [];
@@ -105,6 +102,7 @@ export class Pool implements Host {
     this.outbox = new Outbox(this.connection);
     this.#pollIds = new PollIds(this.connection, this.#stopping.signal);
     this.logger = plan.logger;
+    this.warnOnce = warnOnce(plan.logger);
     this.telemetry = plan.telemetry;
     this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
     this.#keeper = new Keeper(this, { leaseMs: plan.leaseMs, blockedMaxMs: plan.blockedMaxMs });
@@ -164,13 +162,6 @@ export class Pool implements Host {
     const capabilities = [...this.plan.capabilities, ...steps, ...actors];
     const served = lanes.length > 0 ? [...new Set(lanes)] : ["default"];
     return { worker_instance_id: this.#id, lanes: handlers.length > 0 ? served : [], capabilities };
-  }
-
-  warnOnce(message: string): void {
-    if (this.#warned.has(message)) return;
-    if (this.#warned.size === WARNINGS_MAX) this.#warned.clear();
-    this.#warned.add(message);
-    this.logger.warn(message);
   }
 
   /** Throws a refusal that comes at once. An outage is no error. */
@@ -396,6 +387,6 @@ export class Pool implements Host {
 /** Returns true if a message must run again under this lease. */
 async function finish(lease: Lease, outcome: Outcome): Promise<boolean> {
   const runsAgain = await report(lease, outcome);
-  if (lease.hasEnded) await lease.writer.release();
+  if (lease.mayLinger) await lease.writer.release();
   return runsAgain === true && !lease.isLost;
 }

@@ -8,11 +8,21 @@ import { type Outcome, postpone } from "./outcome.js";
 /** The parks in a row after which their time has reached an hour. */
 const DOUBLINGS_MAX = 12;
 
+const WAIT_MAX_S = 300;
+
+/** Gives a task back for 5 s, and for twice as long with each return, because each claim uses the rate of its quota. */
+export function awaitCodec(lease: Lease, error: Error): Outcome {
+  const { lease_epoch, attempt_index } = lease.task;
+  // Each claim raises the epoch, and a return begins no attempt. So all workers count alike.
+  const returns = Math.max(0, lease_epoch - attempt_index - 1);
+  return postpone(lease, error.message, Math.min(5 * 2 ** returns, WAIT_MAX_S));
+}
+
 /** Parks as for a misuse of steps. A plain handler's task is given back, since a journal would keep it from running. */
 export async function park(lease: Lease, error: Error, takesSteps: boolean): Promise<Outcome> {
   const { steps } = lease.task;
   await show(lease, error);
-  if (!takesSteps || !steps) return postpone(lease, error.message);
+  if (!takesSteps || !steps) return awaitCodec(lease, error);
   lease.log.error(`It waits: ${error.message}`);
   try {
     const { items } = await lease.call("list_steps", { after: Math.max(0, steps.length - DOUBLINGS_MAX) });

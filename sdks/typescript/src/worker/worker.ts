@@ -184,6 +184,15 @@ export class Worker {
     const pool = new Pool(this[plan]);
     const key = `${name} ${pool.connection.settings.urls.join()}`;
     const previous = started().get(key);
+    const unserved = previous?.isStopping
+      ? []
+      : previous?.offer.lanes.filter((lane) => !pool.offer.lanes.includes(lane));
+    if (unserved?.length) {
+      pool.logger.warn(
+        `The worker ${name} replaces a running one of that name, and lacks its lanes ${unserved.join(", ")}. ` +
+          "If both are meant to run, give each its own name.",
+      );
+    }
     started().set(key, (this.#pool = pool));
     void Promise.allSettled([pool.done]).then(() => started().get(key) === pool && started().delete(key));
     await Promise.all([previous?.stop(0), pool.start()]);

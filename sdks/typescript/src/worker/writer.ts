@@ -2,6 +2,7 @@
 //
 // When an execution is cancelled or expires, its lease lingers, and its undos wait. The worker then keeps the lease
 // while bodies run, stores their results, and releases it. So no undo overtakes an effect.
+// The lease of a message or of a task with a quota also lingers after a timeout that is retried. It stores no more.
 import { serializer } from "../api/batch.js";
 import type { Wire } from "../api/types.js";
 import { withValue } from "../core/codec.js";
@@ -41,7 +42,7 @@ export class Writer {
     return this.#inOrder("", async () => this.#sequence > 0 || this.#send([], { seen }));
   }
 
-  /** Keeps the lease of an ended execution until `release`, for at most the grace. */
+  /** Keeps the lease of an ended attempt until `release`, for at most the grace. */
   async linger(): Promise<void> {
     this.#lingering = new AbortController();
     const { signal } = this.#lingering;
@@ -58,7 +59,7 @@ export class Writer {
     await this.release();
   }
 
-  /** Lets the undos start. If this fails, the lease lapses, or has never lingered. */
+  /** Lets the undos, the retry or the next message start. If this fails, the lease lapses, or has never lingered. */
   release(): Promise<unknown> {
     this.#lingering?.abort();
     const giveBack = () => this.lease.call("give_back", { handle: this.lease.task.handle, started: true });

@@ -1,0 +1,44 @@
+// Tracks the fields of a state that its schema has filled in, because no stored value stands behind them.
+import { isNow } from "../core/defaults.js";
+
+export type Members = Record<string, unknown>;
+
+export const isObject = (value: unknown): value is Members => typeof value === "object" && value !== null;
+
+/** Also true for an object of another realm, as in Jest. */
+export function isPlain(value: unknown): value is Members {
+  return isObject(value) && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+}
+
+const hasNow = (json: unknown): boolean => (isObject(json) ? Object.values(json).some(hasNow) : isNow(json));
+
+/** Returns the top-level fields that `found` lacks, and that differ between two reads of it. All three are JSON. */
+export function unstableFields(found: Members, first: Members, second: Members): Members {
+  const isUnstable = ([name, value]: [string, unknown]) =>
+    !Object.hasOwn(found, name) && (hasNow(value) || JSON.stringify(value) !== JSON.stringify(second[name]));
+  return Object.fromEntries(Object.entries(first).filter(isUnstable));
+}
+
+/** Makes `console.log` show the values, and not their accessors. */
+const INSPECT = Symbol.for("nodejs.util.inspect.custom");
+
+/**
+ * Calls `onAssign` when a field of `state` that `found` lacks is assigned, also with the value that it has.
+ * It uses accessors, because `structuredClone` refuses a proxy.
+ */
+export function watchDefaults(state: unknown, found: unknown, onAssign: () => void): void {
+  if (!isPlain(state)) return;
+  for (const [name, member] of Object.entries(state)) {
+    const isStored = isObject(found) && Object.hasOwn(found, name);
+    watchDefaults(member, isStored ? found[name] : undefined, onAssign);
+    if (isStored) continue;
+    Object.defineProperty(state, INSPECT, { value: () => ({ ...state }), configurable: true });
+    Object.defineProperty(state, name, {
+      get: () => member,
+      set(this: Members, value: unknown) {
+        Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
+        onAssign();
+      },
+    });
+  }
+}
