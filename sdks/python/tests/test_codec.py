@@ -59,7 +59,7 @@ def test_the_order_of_members_does_not_change_the_digests_of_a_payload(text):
         (("pay", None, True), ("pay", 5, True), 2),
     ],
 )
-def test_a_replayed_parent_keeps_its_child_when_encryption_is_switched(first, second, count, spread):
+def test_a_replayed_parent_keeps_its_child_when_encryption_is_switched(first, second, count, spread, caplog):
     def pay(_, steps):
         steps.run("charge", lambda step: charges.append(step.key()))
         raise Permanent("no stock")
@@ -76,6 +76,7 @@ def test_a_replayed_parent_keeps_its_child_when_encryption_is_switched(first, se
         engine._running[0][0]._codec, call = coded if second[2] else plain, second
         run.replay()
         assert (run.wait(), len(set(charges))) == ("failed", count)
+    assert ("keeps its payload from before the encryption" in caplog.text) == (count == 1 and not first[2])
 
 
 @pytest.mark.parametrize("spread", [False, True])

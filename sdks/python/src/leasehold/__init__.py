@@ -6,7 +6,7 @@ A duration is a number of seconds or a `timedelta`, and a time is a `datetime` w
 
 from ._transport import VERSION as __version__
 from .actors.actor import Actor, ReminderOptions
-from .actors.definition import Address, MethodOptions, method
+from .actors.definition import Address, MessageOptions, MethodOptions, method
 from .actors.handle import ActorHandle, AsyncActorHandle, SendOptions, Snapshot
 from .client import AsyncClient, Client
 from .context import Context, Reserved, SyncContext, SyncReserved
@@ -63,6 +63,7 @@ __all__ = [
     "Interrupted",
     "LeaseholdError",
     "Member",
+    "MessageOptions",
     "MethodOptions",
     "Options",
     "OutcomeUnknown",

@@ -1,6 +1,6 @@
 """Creates executions inside the application's transaction, as rows of the store's inbox.
 
-The engine can only log a row that it refuses, so its checks are made here.
+The engine refuses a row only after the commit, so its checks are made here too.
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ def _check(request: Request, body: Json) -> None:
         text(f"the tag {key}", value, 0, 1024)
     require(not 0 < policy.get("retention_ms", 0) < 1000, "retention: give 0, or at least 1 s")
     for category in policy.get("retry_policy", {}).get("retryable_categories", []):
-        text("retry_on", category)
+        require("\0" not in category, "retry_on: give categories without NUL")
     text("fair_key", policy.get("fair_key", "none"))
     if hook := policy.get("after_failure"):
         _check(hook_of(request.options["after_failure"]), hook)

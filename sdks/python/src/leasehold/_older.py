@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 _PHRASES = {
     "unknown_field": r"unknown field `([^`]*)`",
@@ -31,6 +32,11 @@ def lack(message: str) -> str | None:
     """Returns the words in which a server refuses a route, a field or a value that may be newer than itself."""
     is_unknown = any(phrase in message for phrase in ("no route", "unknown field", "unknown variant"))
     return message.partition(". Known")[0] if is_unknown else None
+
+
+def is_newer_message(mailbox: Mapping[str, object]) -> bool:
+    """Returns true for a message from a server that lets it yield in a deadlock, and bounds its tells only by bytes."""
+    return "sent_at" in mailbox
 
 
 def codec_message(report: str) -> str:

@@ -12,6 +12,7 @@ from . import _inbox, _tracing
 from ._options import listed, mailbox_of
 from ._outbox import Create, Outbox
 from ._placement import GeneratedKey
+from ._values import Json
 from .execution import AsyncExecution
 from .task import Out, Request, SubmitOptions, Task, as_task
 
@@ -40,6 +41,29 @@ def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[st
     return requests
 
 
+def warn_of_difference(verb: str, kind: str, execution: AsyncExecution[Any]) -> None:
+    if execution.differs not in ([], ["unknown"]):
+        log.warning(
+            "the %s of %r has created nothing: its idempotency key stands for %s, which differs in %s; "
+            "give other work another key, or pass refuse_different=True",
+            verb,
+            kind,
+            execution.id,
+            ", ".join(execution.differs),
+        )
+
+
+async def submit_within(
+    client: AsyncClient, task: Task[Any, Out], requests: list[Request], bodies: list[Json], options: Mapping[str, Any]
+) -> list[AsyncExecution[Out]]:
+    requests = [await client._transport.for_inbox(*pair) for pair in zip(requests, bodies, strict=True)]
+    ids = await _inbox.create(options["within"], options.get("schema"), requests, bodies)
+    executions: list[AsyncExecution[Out]] = [AsyncExecution(client, id, task.output) for id in ids]
+    for execution in executions:
+        execution._is_in_inbox = True
+    return executions
+
+
 async def submit(
     client: AsyncClient,
     task: Task[Any, Out] | str,
@@ -56,12 +80,7 @@ async def submit(
         for body in bodies:
             body.setdefault("policy", {}).setdefault("trace_context", trace)
     if is_within:
-        requests = [await client._transport.for_inbox(*pair) for pair in zip(requests, bodies, strict=True)]
-        ids = await _inbox.create(options["within"], options.get("schema"), requests, bodies)
-        executions: list[AsyncExecution[Out]] = [AsyncExecution(client, id, task.output) for id in ids]
-        for execution in executions:
-            execution._is_in_inbox = True
-        return executions
+        return await submit_within(client, task, requests, bodies, options)
     is_keyed = any("idempotency_key" in body for body in bodies)
     for body in () if is_keyed else bodies:
         body["idempotency_key"] = GeneratedKey.new()
@@ -80,19 +99,13 @@ async def submit(
         )
         for request, body in zip(requests, bodies, strict=True)
     ]
-    executions = []
+    executions: list[AsyncExecution[Out]] = []
     for request, answer in zip(requests, await outbox.send(creates), strict=True):
         found, is_duplicate = answer.get("Created") or answer["Duplicate"], is_keyed and "Duplicate" in answer
         executions.append(execution := AsyncExecution(client, found["id"], task.output, is_duplicate=is_duplicate))
         execution.differs = found.get("differs", []) if is_duplicate else []
-        if "idempotency_key" in request.options and execution.differs not in ([], ["unknown"]):
-            log.warning(
-                "the submit of %r has created nothing: its idempotency key stands for %s, which differs in %s; "
-                "give other work another key, or pass refuse_different=True",
-                task.kind,
-                execution.id,
-                ", ".join(execution.differs),
-            )
+        if "idempotency_key" in request.options:
+            warn_of_difference("submit", task.kind, execution)
     if bodies:
         await client._check_limits(task, bodies[0].get("policy", {}), requests[0].options)
     return executions

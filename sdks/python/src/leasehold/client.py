@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from typing import Any, Literal, Self, Unpack, overload
 from uuid import UUID, uuid4
@@ -27,14 +26,12 @@ from .errors import Refused
 from .events import Event, EventOptions, subscribe
 from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun, log_warnings
 from .flow import Flow
-from .limits import create, limit_id, warn_of_missing
+from .limits import create, limit_id, put, quota_of, warn_of_missing
 from .schedule import Schedule
 from .task import In, Out, SubmitOptions, Task, as_task
 from .wait import Waitpoint
 
 _NOT_JSON = ("get_execution_result", "backup", "metrics", "exchange")
-
-log = logging.getLogger("leasehold")
 
 
 class AsyncClient:
@@ -106,7 +103,9 @@ class AsyncClient:
             return None
         if found["kind"] != task.kind:
             raise ValueError(f"the key {key!r} stands for {found['id']}, which has the kind {found['kind']!r}")
-        return self.execution(found["id"], task)
+        execution = self.execution(found["id"], task)
+        execution._earlier_holders = found.get("earlier_holders", [])
+        return execution
 
     async def events(self, **options: Unpack[EventOptions]) -> AsyncGenerator[Event]:
         """Returns the feed of the events after this call, or after `cursor`. It outlasts broken connections."""
@@ -195,9 +194,13 @@ class AsyncClient:
         reset_time_zone: str | None = None,
         stop_work: Literal["none", "suspend", "fail"] | None = None,
         soft_limits: Mapping[str, int] | None = None,
+        finish_started: bool = False,
         **hard_limits: int,
     ) -> Json:
-        """Creates a budget with limits such as `tokens=100_000`. A second call changes nothing, and has `warnings`."""
+        """Creates a budget with limits such as `tokens=100_000`. A second call changes nothing, and has `warnings`.
+
+        With `finish_started`, a spent budget holds only executions that have not started, so workflows can end.
+        """
         budget = present(
             budget_id=limit_id(id, "budget"),
             hard_limits=hard_limits,
@@ -206,6 +209,7 @@ class AsyncClient:
             reset_cron=reset_cron,
             reset_time_zone=reset_time_zone,
             stop_work=stop_work,
+            finish_started=finish_started or None,
         )
         log_warnings(answer := await create(self._transport, "create_budget", budget, id))
         return answer
@@ -214,17 +218,18 @@ class AsyncClient:
         self, id: str | UUID, *, max_concurrent: int | None = None, rate: int | None = None, per: Duration = 1
     ) -> Json:
         """Creates a quota policy. Each `quota_key` may run `max_concurrent` at once, and start `rate` within `per`."""
-        quota = present(quota_policy_id=limit_id(id, "quota"), max_concurrent=max_concurrent)
-        if rate is not None:
-            quota |= {"max_requests_per_window": rate, "window_seconds": -(-ms(per, "per") // 1000)}
-            if ms(per, "per") % 1000:
-                log.warning(
-                    "the quota %s allows %d starts in %d s, because per counts whole seconds",
-                    id,
-                    rate,
-                    quota["window_seconds"],
-                )
+        quota = quota_of(id, max_concurrent, rate, per)
         log_warnings(answer := await create(self._transport, "create_quota_policy", quota, id))
+        return answer
+
+    async def put_quota(
+        self, id: str | UUID, *, max_concurrent: int | None = None, rate: int | None = None, per: Duration = 1
+    ) -> Json:
+        """Creates a quota policy as `create_quota` does, or gives it exactly these limits. One left out is lifted.
+
+        The `outcome` of the answer is `created` or `updated`.
+        """
+        log_warnings(answer := await put(self._transport, quota_of(id, max_concurrent, rate, per), id))
         return answer
 
     async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:
@@ -332,6 +337,7 @@ class Client(BlockingCalls):
     delete_schedule = blocking(AsyncClient.delete_schedule)
     create_budget = blocking(AsyncClient.create_budget)
     create_quota = blocking(AsyncClient.create_quota)
+    put_quota = blocking(AsyncClient.put_quota)
     call = blocking(AsyncClient.call)
 
     def close(self) -> None:

@@ -90,6 +90,8 @@ class AsyncExecution(Generic[Out]):
         self.differs: list[str] = []
         self._client, self._output = client, output
         self._is_in_inbox = False
+        self._earlier_holders: list[str] = []
+        """The open executions that had the key by which `find` has returned this one."""
 
     def __repr__(self) -> str:
         return f"<Execution {self.id}>"
@@ -211,6 +213,7 @@ class AsyncExecution(Generic[Out]):
         """Votes at the waitpoint with this key: the name of a step, or of an approver in a quorum.
 
         It waits up to `timeout` for the execution to reach that wait. Authenticate the person `by` first.
+        A handle from `find` raises `Refused` while an earlier execution of its key waits there too.
         """
         await self._vote("approved", key, by, timeout)
 
@@ -223,6 +226,7 @@ class AsyncExecution(Generic[Out]):
         end, pause = _end_of(timeout), 0.01
         while True:
             page = await self._call("list_pending_waitpoints", {"limit": 1000})
+            await self._refuse_ambiguous(key)
             for waitpoint in page["waitpoints"]:
                 if waitpoint["waitpoint_key"] == key:
                     # With the id, a repeat cannot count for a later wait under the same key.
@@ -234,6 +238,19 @@ class AsyncExecution(Generic[Out]):
                 await self._call("deliver_approval_signal", {**vote, "waitpoint_key": key})
                 return
             await self._client._transport.io().sleep(pause := min(pause * 2, 0.5))
+
+    async def _refuse_ambiguous(self, key: str) -> None:
+        """Refuses a vote that may be meant for an earlier holder of the key."""
+        for id in self._earlier_holders:
+            try:
+                page = await self._call("list_pending_waitpoints", {"execution_id": id, "limit": 1000})
+            except Refused as refusal:
+                if refusal.code != "execution_not_found":
+                    raise
+                continue
+            if any(waitpoint["waitpoint_key"] == key for waitpoint in page["waitpoints"]):
+                message = f"the earlier execution {id} of this key also waits at {key!r}; vote by the execution's id"
+                raise Refused(400, {"code": "invalid_input", "message": message})
 
     async def cancel(self, reason: str | None = None) -> None:
         """Cancels it, whether it waits or runs. Its open children are cancelled, and its undos run."""

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar, Unpack
 
 from pydantic import BaseModel
 
+from ._once import Once
 from ._options import listed
 from ._values import Json
 from .task import In, Options, Out, Request, Task, as_task
 
 Submitted = TypeVar("Submitted")
+
+log = logging.getLogger("leasehold")
+_warned = Once()
 
 
 @dataclass(frozen=True)
@@ -59,7 +64,7 @@ class Flow(Generic[Submitted]):
         takes: Members = (),
         any_of: Members = (),
         quorum: int | None = None,
-        cancel_rest: bool = True,
+        cancel_rest: bool | None = None,
         always: bool = False,
         results: bool = False,
         **options: Unpack[Options],
@@ -67,27 +72,39 @@ class Flow(Generic[Submitted]):
         """Adds a member that starts when its upstreams have succeeded.
 
         `after` names upstreams, and `takes` those whose result becomes the payload. With `quorum`, that many suffice,
-        and `cancel_rest` cancels the others. `any_of` is `after` with a quorum of 1. With `always` they only need to
-        end. With `results` the handler gets `Upstreams`.
+        and the others are cancelled unless `cancel_rest` is false; leaving it out is warned of. `any_of` is `after`
+        with a quorum of 1. With `always` they only need to end. With `results` the handler gets `Upstreams`.
         """
         task, quorum = as_task(task), 1 if any_of else quorum
         if any_of and (after or takes):
             raise ValueError(f"{name}: any_of names all upstreams; beside after or takes, give quorum=1")
         if always and quorum is not None:
             raise ValueError(f"{name}: always cannot be combined with any_of or quorum")
+        after, takes, any_of = _names(after), _names(takes), _names(any_of)
+        if cancel_rest is None and quorum is not None and quorum < len({*after, *takes, *any_of}):
+            self._warn(task, "cancels its other upstreams once its quorum is met; give cancel_rest=True or False")
+        if len(set(takes)) > 1 and quorum is None and not results:
+            self._warn(task, "takes several upstreams, but gets the result of only one; give results=True")
         is_filled_later = results or (takes and payload is None)
         request = Request.of(Task(task.kind, **task.options) if is_filled_later else task, payload, options)
-        member = {"name": name, **request.body(), "after": _names(after) + _names(any_of)}
+        member = {"name": name, **request.body(), "after": after + any_of}
         if quorum is not None:
             join = {"kind": "any_of"} if quorum == 1 else {"kind": "quorum", "k": quorum}
-            member["join"] = {**join, "on_satisfied": "cancel_remaining" if cancel_rest else "let_run"}
+            member["join"] = {
+                **join,
+                "on_satisfied": "cancel_remaining" if cancel_rest is None or cancel_rest else "let_run",
+            }
         if always:
             member["run"] = "always"
         if results:
             member["results"] = True
         self._members.append(member)
-        self._edges += [{"upstream": up, "downstream": name, "data_passing_ref": "result"} for up in _names(takes)]
+        self._edges += [{"upstream": up, "downstream": name, "data_passing_ref": "result"} for up in takes]
         return Member(name, task)
+
+    def _warn(self, task: Task[Any, Any], fault: str) -> None:
+        if _warned.is_new((self.kind, task.kind, fault)):
+            log.warning("a member %r of the flow %r %s", task.kind, self.kind, fault)
 
     def submit(self) -> Submitted:
         """Stores all members, or none."""

@@ -10,7 +10,7 @@ from uuid import UUID, uuid5
 
 from ._once import Once
 from ._transport import Transport
-from ._values import Json
+from ._values import Duration, Json, ms, present
 from .errors import LeaseholdError, Refused
 
 Of = Literal["budget", "quota"]
@@ -40,6 +40,27 @@ async def create(transport: Transport, operation: str, limit: Json, given: str |
             if refusal.cause != "unknown_field" or refusal.field != "name":
                 raise
     return dict(await transport.call(operation, limit, repeat=True))
+
+
+def quota_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: Duration) -> Json:
+    quota = present(quota_policy_id=limit_id(id, "quota"), max_concurrent=max_concurrent)
+    if rate is not None:
+        seconds = -(-ms(per, "per") // 1000)
+        quota |= {"max_requests_per_window": rate, "window_seconds": seconds}
+        if ms(per, "per") % 1000:
+            log.warning("the quota %s allows %d starts in %d s, because per counts whole seconds", id, rate, seconds)
+    return quota
+
+
+async def put(transport: Transport, quota: Json, given: str | UUID) -> Json:
+    """Creates a quota policy, or replaces its limits."""
+    if (answer := await create(transport, "create_quota_policy", quota, given))["outcome"] == "created":
+        return answer
+    lifted = {limit: 0 for limit in ("max_concurrent", "max_requests_per_window") if limit not in quota}
+    updated = await transport.call("update_quota_policy", quota | lifted, repeat=True)
+    # The server warns of each 0, in a sentence that begins with the limit. The caller has not written these.
+    warnings = [one for one in updated.get("warnings", ()) if not one.startswith(tuple(lifted))]
+    return present(outcome="updated", warnings=warnings or None)
 
 
 async def warn_of_missing(transport: Transport, checked: Once, kind: str, policy: Json, names: list[Any]) -> None:

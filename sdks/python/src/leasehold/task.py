@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar, Unpack, overload
@@ -11,6 +11,7 @@ from uuid import UUID
 from ._options import Backoff as Backoff
 from ._options import check_options, lane_of, own_policy
 from ._values import Duration, Encoded, Json, Misfit, When, decode, encode, instant, is_negative, ms, present
+from .errors import Delay, Permanent
 
 In = TypeVar("In")
 if TYPE_CHECKING:
@@ -148,7 +149,11 @@ class StepDefaults(TypedDict, total=False):
     """The categories that are retried, or classes with their subclasses. The default is all."""
     timeout: Duration
     """The limit of one try, which then fails as `step_timeout`. 0 means none."""
+    on_error: Callable[[Exception], Delay | Permanent | None]
+    """Gets each exception of a body other than these two, and may return one of them in its place."""
 
+
+STEP_RETRIES = 3
 
 OnBug = Literal["fail", "park"]
 
@@ -162,11 +167,17 @@ class TaskOptions(Options, total=False):
     """With `park`, an unexpected exception between steps waits for new code once the retries are spent."""
 
 
+def check_step_options(options: Mapping[str, Any], known: Any) -> None:
+    policy_of(check_options(options, known))
+    if (on_error := options.get("on_error")) is not None and not callable(on_error):
+        raise TypeError(f"on_error: {on_error!r}; give a function that takes the error")
+
+
 def handling(step_defaults: StepDefaults | None, on_bug: OnBug | None) -> tuple[Json, OnBug | None]:
     """Checks the options that a task and a worker share."""
     if on_bug not in (None, "fail", "park"):
         raise ValueError(f'on_bug: {on_bug!r}; give "fail" or "park"')
-    policy_of(check_options(step_defaults or {}, StepDefaults))
+    check_step_options(step_defaults or {}, StepDefaults)
     return present(**step_defaults or {}), on_bug
 
 

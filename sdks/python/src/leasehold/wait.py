@@ -43,12 +43,14 @@ class Wait:
 
     A waitpoint has the name of the step, unless the wait names its own as `keys`. `count` is the number of waitpoints
     or senders that must answer. Operators see its `reason`, and `WaitOptions` describes its `options`.
+    Only `quorum` sets `until_rejected`.
     """
 
     reason: str
     options: WaitOptions
     count: int | None = None
     keys: tuple[str, ...] | None = None
+    until_rejected: bool = False
 
     def __post_init__(self) -> None:
         for name in self.options.keys() - WaitOptions.__optional_keys__:
@@ -60,9 +62,16 @@ class Wait:
         return cls("waiting_for_approval", options)
 
     @classmethod
-    def quorum(cls, count: int, approvers: Iterable[str], **options: Unpack[WaitOptions]) -> Wait:
-        """Waits for the approvals of `count` of these approvers. Each has a waitpoint, and rejections do not count."""
-        return cls("waiting_for_approval", {"named": "approved", **options}, count, tuple(listed(approvers)))
+    def quorum(
+        cls, count: int, approvers: Iterable[str], *, until_rejected: bool = False, **options: Unpack[WaitOptions]
+    ) -> Wait:
+        """Waits for the approvals of `count` of these approvers. Each has a waitpoint.
+
+        With `until_rejected`, it also ends once so many have rejected that the count cannot be reached.
+        """
+        return cls(
+            "waiting_for_approval", {"named": "approved", **options}, count, tuple(listed(approvers)), until_rejected
+        )
 
     @classmethod
     def signal(cls, **options: Unpack[WaitOptions]) -> Wait:
@@ -104,6 +113,7 @@ class Wait:
             subject = fitted(subject if isinstance(subject, str) else encode(subject).data.decode(), 4096)
         return present(
             subject=subject or None,
+            until_rejected=self.until_rejected or None,
             waitpoints=[{"fresh": {"waitpoint_key": key}} for key in keys],
             resume_condition=condition,
             reason_code=self.reason,
@@ -139,14 +149,20 @@ class Signal:
 class Resumed:
     """The outcome of a wait, with the `signals` that counted in the order of their arrival."""
 
-    how: Literal["satisfied", "timed_out", "overridden"]
-    """`overridden` means that an operator has resumed the execution."""
+    how: Literal["satisfied", "timed_out", "overridden", "rejected"]
+    """`overridden` means that an operator has resumed the execution. `rejected` ends a quorum `until_rejected`."""
     signals: list[Signal]
 
     @property
     def is_approved(self) -> bool:
         """True if the condition is met and every vote that counted is an approval."""
         return self.how == "satisfied" and all(signal.name == "approved" for signal in self.signals)
+
+    @property
+    def is_rejected(self) -> bool:
+        """True if rejections have ended a quorum, or if a vote that counted is a rejection."""
+        has_rejection = any(signal.name == "rejected" for signal in self.signals)
+        return self.how == "rejected" or (self.how == "satisfied" and has_rejection)
 
     @property
     def is_timed_out(self) -> bool:
@@ -161,6 +177,8 @@ def outcome_of(suspension: Json | None, pointer: str) -> Json | None:
     match suspension.get("closed"):
         case {"reason": "resumed"} if suspension.get("satisfied_at") is not None:
             how = "satisfied"
+        case {"reason": "resumed", **closed} if not closed.get("resume_trigger") and _has_rejection(suspension):
+            how = "rejected"
         # A worker resumes with that trigger if it could not tell anybody of the wait.
         case {"reason": "resumed", **closed} if closed.get("resume_trigger") != "auto_resume":
             how = "overridden"
@@ -170,6 +188,10 @@ def outcome_of(suspension: Json | None, pointer: str) -> Json | None:
             return None
     signals = [signal for signal in suspension["signals"] if signal["signal_name"] != "__timeout__"]
     return {"how": how, "signals": [_stored(signal) for signal in signals]}
+
+
+def _has_rejection(suspension: Json) -> bool:
+    return any(signal["signal_name"] == "rejected" for signal in suspension["signals"])
 
 
 def _stored(signal: Json) -> Json:

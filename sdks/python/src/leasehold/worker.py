@@ -21,7 +21,7 @@ from .actors.definition import Definition
 from .codec.envelope import Codec, checked
 from .errors import LeaseholdError
 from .schedule import Schedule
-from .task import OnBug, StepDefaults, Task, handling
+from .task import STEP_RETRIES, OnBug, StepDefaults, Task, handling
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 Model = TypeVar("Model", bound=type[Actor])
@@ -93,7 +93,8 @@ class Worker:
             raise TypeError("on needs a task; write @worker.on(task)")
 
         def register(function: Function) -> Function:
-            self._add(Handler(task, function))
+            self._add(handler := Handler(task, function))
+            self._check_retries(handler)
             return function
 
         return register
@@ -103,6 +104,14 @@ class Worker:
         for method in Definition.of(actor).methods.values():
             self._add(MethodHandler(method, method.function))
         return actor
+
+    def _check_retries(self, handler: Handler) -> None:
+        """Warns of a workflow whose steps do not get the retries that its task declares."""
+        retries = handler.options.get("retries")
+        has_defaults = handler.task.step_defaults or self._handling[0]
+        if handler.takes_steps and retries not in (None, STEP_RETRIES) and not has_defaults:
+            text = 'the retries=%d of %r do not apply to its steps; give it step_defaults={"retries": %d} too'
+            self._log.warning(text, retries, handler.kind, retries)
 
     def _add(self, handler: Handler) -> None:
         if handler.kind in self._handlers:

@@ -9,12 +9,13 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from .. import _tracing
+from .. import _older, _tracing
+from .._once import Once
 from .._options import retried_as
 from .._transport import is_outage
 from .._values import Json, ms
 from ..actors.state import Unreadable
-from ..errors import CodecError, LeaseholdError, Permanent, Refused, Transient
+from ..errors import CodecError, Delay, LeaseholdError, Permanent, Refused, Transient
 from ..steps.cache import Cache
 from ..steps.driver import drive
 from ..steps.entries import Misuse, Rerun
@@ -26,7 +27,7 @@ from .catalogue import UnknownKinds, check_terms
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost, is_for_content
 from .linger import let_go
-from .outcome import GIVE_BACK, Report, decisive, failed, failed_under, later, leaves, raised_steps
+from .outcome import GIVE_BACK, Report, decisive, ever_later, failed, failed_under, later, leaves, raised_steps
 from .slots import Turn
 
 WAIT_MAX_MS = 1000
@@ -60,6 +61,15 @@ def _prepare_retry(lease: Lease, handler: Handler, error: BaseException, report:
     return bool(lease.task["retry_count"] < terms.get("max_retries", 0))
 
 
+def _log_failure(lease: Lease, handler: Handler, error: BaseException, report: Report) -> None:
+    if report.arguments["failure_category"] == "deadlock" and _older.is_newer_message(lease.mailbox):
+        # The server runs it again, or passes the error to its asker.
+        lease.log.info("%s (%s) gives way in a deadlock: %s", lease.id, handler.kind, error)
+    else:
+        trace = None if isinstance(error, Permanent | Transient) else error
+        lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
+
+
 async def _forget_cancellation() -> None:
     """Takes a cancellation of this task that is still pending, and resets their count."""
     with suppress(asyncio.CancelledError):
@@ -81,6 +91,7 @@ class Attempts:
     is_closed: bool = field(default=False, init=False)
     """True once the worker has ended, and reports nothing more."""
     _unknown: UnknownKinds = field(default_factory=UnknownKinds)
+    _delayed_on: Once = field(default_factory=Once)
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
 
     async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> bool:
@@ -127,7 +138,8 @@ class Attempts:
             await coding.open_task(lease)
             journal = await self.cache.take(lease) if steps and (takes_steps or steps["length"]) else None
         except CodecError as error:
-            return None if await coding.park(lease, error, takes_steps=takes_steps) else later(lease, str(error))
+            is_parked = await coding.park(lease, error, takes_steps=takes_steps)
+            return None if is_parked else ever_later(lease, str(error))
         except LeaseholdError as error:
             return later(lease, f"its journal cannot be read: {error}")
         if journal:
@@ -208,8 +220,7 @@ class Attempts:
             if run and handler.actor and not run.activation and isinstance(error, Unreadable):
                 run.end(Misuse(str(error)))
             elif report.operation == "fail":
-                trace = None if isinstance(error, Permanent | Transient) else error
-                lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
+                _log_failure(lease, handler, error, report)
                 is_retried = _prepare_retry(lease, handler, error, report)
                 if run and isinstance(error, Undecodable) and run.journal.is_begun:
                     run.end(Misuse(f"the handler's arguments no longer fit: {error}"))
@@ -219,9 +230,19 @@ class Attempts:
                     run.end(Misuse(f"the handler has a bug: {report.arguments['failure_reason']}"))
                 elif run:
                     run.outcomes.fail(raised_steps(error))
+            elif run and isinstance(decisive(error), Delay):
+                self._check_delay(run)
         if run:
             run.end(report)
         return report
+
+    def _check_delay(self, run: Run) -> None:
+        """Warns of a handler that answers a final error with `Delay`, because no later run calls that body again."""
+        for name in run.outcomes.failed:
+            if not self._delayed_on.is_new((run.lease.id, run.journal.place(name))):
+                remedy = "raise Delay in the step's body, or return it from on_error"
+                text = f"%s delays again on the stored error of step %r, which no run retries; {remedy}"
+                run.lease.warn_once("", text, name)
 
     def _parks(self, run: Run, handler: Handler, error: BaseException) -> bool:
         """Returns true if an unexpected exception is to wait for new code, and not to fail the execution."""
@@ -242,6 +263,8 @@ class Attempts:
             if is_finish and answer["outcome"] == "stale":
                 lease.mailbox["stored"] = answer["stored"]
                 return False
+            for warning in answer.get("warnings", ()) if is_finish else ():
+                lease.warn_once(warning, "%s: %s", warning)
         except asyncio.CancelledError as error:
             if self.is_closed or isinstance(error, LeaseLost):
                 raise

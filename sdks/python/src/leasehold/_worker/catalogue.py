@@ -48,15 +48,27 @@ def _declarations(handler: Handler, polled: list[str], log: logging.Logger) -> l
     return [declaration | {"lane_id": lane} for lane in own or polled]
 
 
+async def _declare(transport: Transport, tasks: list[Json], actors: dict[str, int]) -> Json:
+    if actors:
+        try:
+            return dict(await transport.call("declare_tasks", {"tasks": tasks, "actors": actors}, repeat=True))
+        except Refused as refusal:
+            if refusal.cause != "unknown_field" or refusal.field != "actors":  # An older server takes only the tasks.
+                raise
+    return dict(await transport.call("declare_tasks", {"tasks": tasks}, repeat=True))
+
+
 async def keep_declared(
     transport: Transport, handlers: Iterable[Handler], lanes: list[str], log: logging.Logger
 ) -> None:
-    tasks, warned = [one for handler in list(handlers) for one in _declarations(handler, lanes, log)], Once()
+    handlers = list(handlers)
+    tasks, warned = [one for handler in handlers for one in _declarations(handler, lanes, log)], Once()
+    actors = {handler.actor: handler.schema for handler in handlers if handler.actor}
     while True:
         pause, warnings = 3600, list[str]()
         for at in range(0, len(tasks), TASKS_MAX):
             try:
-                answer = await transport.call("declare_tasks", {"tasks": tasks[at : at + TASKS_MAX]}, repeat=True)
+                answer = await _declare(transport, tasks[at : at + TASKS_MAX], actors)
                 warnings += answer.get("warnings") or ()
             except LeaseholdError as error:
                 if is_outage(error):

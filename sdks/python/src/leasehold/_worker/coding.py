@@ -14,7 +14,7 @@ from .._values import Json, Misfit, Verbatim, decode, dumps, fitted, members_of
 from ..codec.calls import STORED, Coder, encode_request
 from ..codec.envelope import MARK
 from ..codec.places import ANSWERS, ENTRY, REQUESTS, SUSPENSION
-from ..errors import CodecError, Refused, Unreachable
+from ..errors import CodecError, LeaseholdError, Refused, Unreachable
 
 if TYPE_CHECKING:
     from .lease import Lease
@@ -121,6 +121,20 @@ def _mailbox(coder: Coder, part: Json) -> Json:
                 followers.append(one | {"payload": decode(coder.value(data))})
         opened["followers"] = json.dumps(followers)
     return opened
+
+
+async def check_adoption(lease: Lease, spawn: Json) -> None:
+    """Warns of an adopted child from before the encryption, whose payload the server cannot compare."""
+    if not lease.codec._layers:
+        return
+    try:
+        payload = base64.b64decode((await lease.read("read_execution_context", spawn["child_id"]))["input_payload"])
+    except LeaseholdError as error:  # A worker's key need not read payloads.
+        lease.log.debug("the payload of %s cannot be checked: %s", spawn["child_id"], error)
+        return
+    if payload not in (b"", b"null") and not payload.startswith(MARK):
+        fault = "which keeps its payload from before the encryption; rename the step if that has changed"
+        lease.warn_once("", f"%s goes on with the earlier child of step %r, {fault}", spawn["name"])
 
 
 async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:

@@ -31,6 +31,8 @@ class Undecodable(Permanent):
 class Handler:
     actor: str | None = None
     """The name of its actor, for a method."""
+    schema = 1
+    """The schema of that actor's state."""
 
     def __init__(self, task: Task[Any, Any] | str, function: Callable[..., Any], *, is_method: bool = False) -> None:
         self._task, self.function = task, function

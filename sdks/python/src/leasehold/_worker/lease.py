@@ -113,7 +113,7 @@ class Lease:
         self._has_returned = False
         self._returned_at = 0
         self.lingers = False
-        """True from a cancellation or an expiry until the worker lets go. Undos and successors wait for that."""
+        """True from a cancellation or a timeout until the worker lets go. Undos, retries and successors wait."""
         self.work: set[asyncio.Future[Any]] = set()
         """The tasks and threads that may still cause effects after the handler's end."""
         self.is_ending = False
@@ -137,6 +137,10 @@ class Lease:
     def log(self) -> logging.LoggerAdapter[logging.Logger]:
         fields = {"execution_id": self.id, "kind": self.task["execution_kind"], "attempt": self.task["attempt_index"]}
         return logging.LoggerAdapter(self._log, fields)
+
+    async def read(self, operation: str, execution_id: str) -> Any:
+        """Reads about another execution, without the codec. No refusal ends this lease."""
+        return await self._batcher.alone(operation, {"execution_id": execution_id})
 
     def warn_once(self, key: object, text: str, *arguments: object) -> None:
         """Logs a warning once for this kind and key. Its first `%s` is the execution."""
@@ -167,7 +171,8 @@ class Lease:
             self.on_interrupt()
 
     def lose(self, details: Mapping[str, Any]) -> None:
-        self.lingers |= not self.is_lost and details.get("terminal_outcome") in ("cancelled", "expired")
+        has_ended = details.get("terminal_outcome") in ("cancelled", "expired")
+        self.lingers |= not self.is_lost and (has_ended or self._holds_up_retry(details))
         self.is_lost = True
         if not self.is_ending:
             match details.get("terminal_outcome"), details.get("lifecycle_phase"):
@@ -177,6 +182,13 @@ class Lease:
                     self.interrupt("timeout")
                 case _:
                     self.interrupt("lease_lost")
+
+    def _holds_up_retry(self, details: Mapping[str, Any]) -> bool:
+        """Returns true if a refusal may stand for the retried timeout of a message, or of a task with a quota."""
+        is_exclusive = bool(self.mailbox or self.terms.get("quota_policy_id"))
+        is_unclaimed = details.get("lease_epoch") == self.task["lease_epoch"]
+        is_waiting = details.get("lifecycle_phase") == "runnable"
+        return is_exclusive and is_unclaimed and is_waiting and "attempt_timeout_at" in self.terms
 
     def lapse(self) -> None:
         self.has_lapsed = True

@@ -1,4 +1,4 @@
-"""Ends a run whose execution was cancelled or has expired, so that no undo runs before its effect.
+"""Ends a run that was cancelled or has timed out, so that no undo, retry or next message runs before its effect.
 
 The lease lingers while bodies and threads still run. It stores their results, and then the worker lets go.
 """

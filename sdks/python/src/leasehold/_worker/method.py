@@ -11,6 +11,7 @@ from typing import Any
 
 from pydantic_core import to_json
 
+from .. import _older
 from .._values import Composed, Json, Verbatim, present
 from ..actors.activation import Activation, Ended, current
 from ..actors.definition import Method
@@ -23,7 +24,12 @@ from .lease import Lease
 from .outcome import Report, failed, is_rejection
 
 BATCH_TIME = 0.1
+
 ITEMS_MAX = 96
+"""The changes of reminders in one batch. An older server counts the tells too."""
+
+TELL_BYTES_MIN = 256
+"""The least that the server counts for a tell."""
 
 BYTES_MAX = 2 << 20
 """The outcomes of one batch. With the largest state they stay below the server's 4 MiB."""
@@ -33,6 +39,7 @@ class MethodHandler(Handler):
     def __init__(self, method: Method, function: Callable[..., Any]) -> None:
         super().__init__(method.untyped, function, is_method=True)
         self.method, self.actor = method, method.actor.name
+        self.schema = method.actor.schema
         self.options = {**self.options, "lane": self.options.get("lane") or method.actor.lane}
 
     @cached_property
@@ -58,7 +65,8 @@ class MethodHandler(Handler):
             remedy = "send it with client.actor or `leasehold actor tell`"
             raise Permanent(f"{self.kind} is a method, but was submitted as a task; {remedy}", category="actor_misused")
         snapshot = json.loads(part["stored"])
-        before, front = Stored.of(snapshot), lease.task["execution_id"]
+        before = Stored.of(snapshot)
+        front = {"execution_id": lease.task["execution_id"], "sent_at": part.get("sent_at")}
         ends = [await self._end(run, front, before, partial(self._value, lease, run, middleware))]
         if self.method.is_pure:
             await _follow(run, ends, json.loads(part.get("followers", "[]")), handlers)
@@ -69,21 +77,21 @@ class MethodHandler(Handler):
         size = lease.codec._size(len(after.data or b"")) + sum(_size(run, end) for end in ends)
         return Report("finish_messages", finish, size)
 
-    async def _end(self, run: Run, id: str, stored: Stored, call: Callable[[], Any]) -> Ended:
+    async def _end(self, run: Run, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
         """Runs one message. The rejection of a pure one is an outcome too, so that its batch goes on."""
         try:
             if self.method.is_pure and run.settings.reruns:
-                await self._activate(run, id, stored, call)
-            return await self._activate(run, id, stored, call)
+                await self._activate(run, message, stored, call)
+            return await self._activate(run, message, stored, call)
         except Exception as error:
             if not (self.method.is_pure and is_rejection(error)):
                 raise
             failure = failed(error).arguments
             rejected = {"reason": failure["failure_reason"], "category": failure["failure_category"]}
-            return Ended(Composed({"execution_id": id, "rejected": rejected}), stored)
+            return Ended(Composed({"execution_id": message["execution_id"], "rejected": rejected}), stored)
 
-    async def _activate(self, run: Run, id: str, stored: Stored, call: Callable[[], Any]) -> Ended:
-        activation = run.activation = Activation(self.method, stored, run.lease)
+    async def _activate(self, run: Run, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
+        activation = run.activation = Activation(self.method, stored, run, message.get("sent_at"))
         token = current.set(activation)
         try:
             value = await call()
@@ -95,7 +103,7 @@ class MethodHandler(Handler):
             current.reset(token)
         if activation.fault:
             raise activation.fault
-        return activation.end(id, value)
+        return activation.end(message["execution_id"], value)
 
     async def _call_follower(self, run: Run, payload: Any) -> Any:
         """Runs on the event loop in both styles, because a pure method does not block."""
@@ -108,12 +116,16 @@ class MethodHandler(Handler):
 
 
 def _size(run: Run, end: Ended) -> int:
-    return run.lease.codec._inline_size(len(end.message.data))
+    return run.lease.codec._inline_size(len(end.message.data)) + end.tells * TELL_BYTES_MIN
+
+
+def _items(run: Run, end: Ended) -> int:
+    return end.reminders if _older.is_newer_message(run.lease.mailbox) else end.reminders + end.tells
 
 
 async def _follow(run: Run, ends: list[Ended], followers: list[Json], handlers: Mapping[str, Handler]) -> None:
     """Appends the outcomes of followers, up to the first that must run as a front."""
-    until, items, size = time.monotonic() + BATCH_TIME, ends[0].items, _size(run, ends[0])
+    until, items, size = time.monotonic() + BATCH_TIME, _items(run, ends[0]), _size(run, ends[0])
     for follower in followers:
         handler, id = handlers.get(follower["execution_kind"]), follower["execution_id"]
         if ends[-1].tells_itself or time.monotonic() >= until:
@@ -122,11 +134,11 @@ async def _follow(run: Run, ends: list[Ended], followers: list[Json], handlers: 
             return
         try:
             end = await handler._end(
-                run, id, ends[-1].stored, partial(handler._call_follower, run, follower["payload"])
+                run, follower, ends[-1].stored, partial(handler._call_follower, run, follower["payload"])
             )
         except (Exception, SystemExit) as error:
             run.lease.log.debug("%s is left out of its batch: %r", id, error)
             return
-        if (items := items + end.items) > ITEMS_MAX or (size := size + _size(run, end)) > BYTES_MAX:
+        if (items := items + _items(run, end)) > ITEMS_MAX or (size := size + _size(run, end)) > BYTES_MAX:
             return
         ends.append(end)

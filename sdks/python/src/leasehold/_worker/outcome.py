@@ -15,6 +15,7 @@ from .lease import Lease
 RESULT_BYTES_MAX = 1 << 20
 REASON_BYTES_MAX = 4096
 GIVE_BACK_MS = 5000
+GIVE_BACK_MS_MAX = 300_000
 
 _OWN_CATEGORIES = (
     "actor_misused",
@@ -45,10 +46,16 @@ class Report:
 GIVE_BACK = Report("give_back", {"started": True})
 
 
-def later(lease: Lease, reason: str) -> Report:
+def later(lease: Lease, reason: str, pause_ms: int = GIVE_BACK_MS) -> Report:
     """Gives back a task that this worker cannot run now."""
-    lease.log.warning("%s is given back for 5 s: %s", lease.id, reason)
-    return Report("delay", {"delay_until": lease.claimed_at + GIVE_BACK_MS})
+    lease.log.warning("%s is given back for %d s: %s", lease.id, pause_ms // 1000, reason)
+    return Report("delay", {"delay_until": lease.claimed_at + pause_ms})
+
+
+def ever_later(lease: Lease, reason: str) -> Report:
+    """Doubles the pause with each return, because each claim counts against a rate limit."""
+    returns = max(lease.task["lease_epoch"] - 1 - lease.task["retry_count"], 0)
+    return later(lease, reason, min(GIVE_BACK_MS << min(returns, 16), GIVE_BACK_MS_MAX))
 
 
 def completed(value: Any, declared: Any, codec: Codec) -> Report:

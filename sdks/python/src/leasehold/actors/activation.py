@@ -5,17 +5,17 @@ from __future__ import annotations
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .._values import Composed, Json, Misfit, Verbatim, encode, present
+from .._values import Composed, Encoded, Json, Misfit, Verbatim, encode, present
 from .._worker.outcome import failed
 from .._worker.threads import users_line
 from ..errors import Permanent
 from ..steps.branches import current_body
+from ..steps.entries import DEFAULTS, Entry, Need
 from ..task import Request
 from .definition import MESSAGE_BYTES_MAX, Address, Method
 from .state import STATE_BYTES_MAX, State, Stored, dump
 
 if TYPE_CHECKING:
-    from .._worker.lease import Lease
     from ..context import Context, SyncContext
     from ..steps.run import Run
 
@@ -29,16 +29,23 @@ class Ended(NamedTuple):
 
     message: Composed
     stored: Stored
-    items: int = 0
-    """The number of its tells and reminders."""
+    tells: int = 0
+    reminders: int = 0
     tells_itself: bool = False
 
 
 class Activation:
-    def __init__(self, method: Method, stored: Stored, lease: Lease) -> None:
+    def __init__(self, method: Method, stored: Stored, run: Run, sent_at: int | None) -> None:
+        lease = run.lease
         self.method, self.lease = method, lease
         self.address = Address(method.actor.model, lease.task["actor"]["key"])
-        self.state = State(method.actor, stored)
+        self.sent_at: int = lease.mailbox["now"] if sent_at is None else sent_at
+        self._journal = run.journal
+        drawn = run.journal.records.get(DEFAULTS)
+        self.state = State(method.actor, stored, drawn.value if drawn else None)
+        self._has_checked_defaults = drawn is not None
+        self._has_queued_defaults = False
+        self._told: set[Address[Any]] = set()
         self.ctx: Context | SyncContext | None = None
         self.fault: Permanent | None = None
         """The first misuse. It fails the message, also if the method catches it."""
@@ -65,6 +72,24 @@ class Activation:
         self._check_place("tells")
         self._tells.append(request.body())
         self._tells_itself |= to == self.address
+        if to:
+            self._told.add(to)
+
+    def check_ask(self, to: Address[Any]) -> None:
+        if to in self._told:
+            remedy = "tells leave when the method returns, so use two asks or two tells"
+            self.lease.warn_once(to.name, f"%s asks %s after a tell, which the ask overtakes; {remedy}", to)
+
+    def keep_defaults(self, run: Run) -> None:
+        """Queues the defaults that another run would draw anew, ahead of the first step that may use them."""
+        if not self._has_checked_defaults:
+            self._has_checked_defaults = True
+            if drawn := self.state.unstable_defaults():
+                self._has_queued_defaults = True
+                run.write(Entry({"kind": "result", "name": DEFAULTS}, Encoded(drawn)))
+
+    def unstored_defaults(self) -> Need | None:
+        return Need("write") if self._has_queued_defaults and DEFAULTS not in self._journal.records else None
 
     def remind(self, change: Json, request: Request | None) -> None:
         self._check_place("changes a reminder")
@@ -133,4 +158,4 @@ class Activation:
             forget_all=self._forgets_all or None,
             reminders=self._reminders or None,
         )
-        return Ended(Composed(message), stored, len(self._tells) + len(self._reminders), self._tells_itself)
+        return Ended(Composed(message), stored, len(self._tells), len(self._reminders), self._tells_itself)

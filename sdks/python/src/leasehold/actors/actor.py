@@ -9,7 +9,7 @@ from pydantic import BaseModel
 
 from .._values import Duration, Json, instant, ms, time_of, wait_ms
 from ..task import In, Options, Request, Task, child_options
-from .definition import A, Address, Args, Definition, Key, MethodOf, MethodOptions, posted
+from .definition import A, Address, Args, Definition, Key, MessageOptions, MethodOf, MethodOptions, posted
 
 if TYPE_CHECKING:
     from ..context import Context, SyncContext
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class ReminderOptions(Options, total=False):
-    """Exactly one of four times, and the options of the reminder's message."""
+    """One of four times, or `at` with `every`, and the options of the reminder's message."""
 
     after: Duration
     """Replaces the reminder of this name, as `at` does."""
@@ -26,7 +26,7 @@ class ReminderOptions(Options, total=False):
     within: Duration
     """Keeps an earlier time, so that steady traffic does not put the reminder off."""
     every: Duration
-    """Repeats it. The same period keeps its rhythm."""
+    """Repeats it, from `at` on if that is given. Without `at`, the same period keeps its rhythm."""
 
 
 _TIMES = {"after": wait_ms, "within": wait_ms, "every": ms}
@@ -69,8 +69,24 @@ class Actor(BaseModel):
 
     @property
     def now(self) -> datetime:
-        """The server's time at the start of this attempt."""
+        """The server's time at the message's first run. Only a retry after an error without any step renews it."""
         return time_of(_running(self).lease.task["actor"]["now"])
+
+    if TYPE_CHECKING:
+
+        @property
+        def sent_at(self) -> datetime:
+            """The time at which the server stored the message. It never changes."""
+
+    else:
+        # A property would hide the field of a state that has this name.
+        def __getattr__(self, name: str) -> Any:
+            try:
+                return super().__getattr__(name)
+            except AttributeError:
+                if name != "sent_at" or not hasattr(self, "__activation__"):
+                    raise
+            return time_of(_running(self).sent_at)
 
     @property
     def ctx(self) -> Context:
@@ -84,12 +100,16 @@ class Actor(BaseModel):
 
     @overload
     def tell(
-        self, to: Address[A], method: MethodOf[A, *Args, object], /, *argument: *Args, **options: Unpack[Options]
+        self, to: Address[A], method: MethodOf[A, *Args, object], /, *argument: *Args, **options: Unpack[MessageOptions]
     ) -> None: ...
     @overload
-    def tell(self, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[Options]) -> None: ...
+    def tell(
+        self, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[MessageOptions]
+    ) -> None: ...
     @overload
-    def tell(self, method: MethodOf[Self, *Args, object], /, *argument: *Args, **options: Unpack[Options]) -> None: ...
+    def tell(
+        self, method: MethodOf[Self, *Args, object], /, *argument: *Args, **options: Unpack[MessageOptions]
+    ) -> None: ...
     @overload
     def tell(self, task: Task[In, Any] | str, payload: In | None = ..., /, **options: Unpack[Options]) -> None: ...
     def tell(self, target: Any, /, *arguments: Any, **options: Any) -> None:  # type: ignore[misc]
@@ -99,9 +119,9 @@ class Actor(BaseModel):
         if isinstance(target, Task) and len(arguments) <= 1:
             activation.tell(posted(codec, Request.of(target, next(iter(arguments), None), child_options(options))))
         elif isinstance(target, Address) and arguments:
-            activation.tell(target._message(codec, arguments[0], arguments[1:], options), target)
+            activation.tell(target._posted(codec, arguments[0], arguments[1:], options), target)
         else:
-            activation.tell(activation.address._message(codec, target, arguments, options), activation.address)
+            activation.tell(activation.address._posted(codec, target, arguments, options), activation.address)
 
     @overload
     def remind(
@@ -114,8 +134,10 @@ class Actor(BaseModel):
         times = {f"{word}_ms": read(options.pop(word), word) for word, read in _TIMES.items() if word in options}
         if isinstance(options.get("at"), datetime):
             times["at"] = instant(options.pop("at"), "at")
-        if len(times) != 1:
-            raise TypeError("remind takes one time: a duration as after, within or every, or a datetime as at")
+        if len(times) != 1 and times.keys() != {"at", "every_ms"}:
+            raise TypeError(
+                "remind takes one time: a duration as after, within or every, or a datetime as at; every may have an at"
+            )
         activation = _running(self)
         message = activation.address._message(activation.lease.codec, method, arguments, options)
         activation.remind({"name": name, **times}, message)

@@ -52,6 +52,13 @@ class MethodOptions(TaskOptions, total=False):
     """Allows waits for people and topics, during which no other message of the key runs."""
 
 
+class MessageOptions(Options, total=False):
+    """The options of a message to an actor."""
+
+    idempotency_key: Key
+    """A second message of this method with this key to this actor is dropped, and has the outcome of the first."""
+
+
 def method(**options: Unpack[MethodOptions]) -> Callable[[Function], Function]:
     """Gives a method of an actor its options, as in `@method(pure=True)`. Other public methods need no decorator."""
     check_options(options, MethodOptions)
@@ -129,7 +136,7 @@ class Definition:
     @property
     def lane(self) -> str:
         """The default lane, which keeps the `NAMESPACE:` of the name."""
-        return f"{self.name[: self.name.find(':') + 1]}leasehold.actors"
+        return actors_lane(self.name)
 
     def find(self, given: object) -> Method:
         function = getattr(given, "__func__", given)
@@ -138,6 +145,10 @@ class Definition:
                 return found
         shown = getattr(given, "__qualname__", given)
         raise TypeError(f"{shown!r} is no method of the actor {self.name!r}; it has {', '.join(self.methods)}")
+
+
+def actors_lane(name: str) -> str:
+    return f"{name[: name.find(':') + 1]}leasehold.actors"
 
 
 def _public_functions(model: type[Actor]) -> dict[str, Callable[..., Any]]:
@@ -194,6 +205,15 @@ class Address(Generic[A]):
             raise TypeError(f"the argument of {request.task.kind} is bytes; send JSON")
         mailbox = present(name=self.name, key=self.key, actor=True, on_failure=merged.get("on_failure"))
         return replace(request, options=merged | {"policy": {**merged.get("policy", {}), "mailbox": mailbox}})
+
+    def _posted(self, codec: Codec, method: object, arguments: Sequence[Any], options: Mapping[str, Any]) -> Request:
+        """Returns the message of a step or a method, which carries its idempotency key in its mailbox."""
+        request = self._message(codec, method, arguments, options, MessageOptions)
+        if (key := request.options.pop("idempotency_key", None)) is not None:
+            if not str(key):
+                raise ValueError("idempotency_key: the key is empty")
+            request.options["policy"]["mailbox"]["idempotency_key"] = str(key)
+        return request
 
 
 def posted(codec: Codec, request: Request) -> Request:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncGenerator, Awaitable, Iterable, Iterator, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Generic, Unpack, overload
 from uuid import uuid4
 
@@ -15,12 +15,13 @@ from .. import _tracing
 from .._blocking import blocking
 from .._options import listed
 from .._outbox import Create
+from .._submit import submit_within, warn_of_difference
 from .._values import Duration, Json, ms, present, wait_ms
-from ..errors import REJECTED, ExecutionFailed
+from ..errors import REJECTED, ExecutionFailed, Refused
 from ..execution import ENDS, AsyncExecution, BlockingCalls, Execution
-from ..task import Options
+from ..task import Request
 from .activation import current
-from .definition import A, Address, Args, Key, MethodOf, R
+from .definition import A, Address, Args, MessageOptions, MethodOf, R, actors_lane
 from .state import Stored, read
 
 if TYPE_CHECKING:
@@ -30,11 +31,31 @@ REPEAT_WINDOW_MS = 3_600_000
 """The life of the random key that makes any send safe to repeat."""
 
 
-class SendOptions(Options, total=False):
+class SendOptions(MessageOptions, total=False):
     """The options of a client's message."""
 
-    idempotency_key: Key
-    """A second message of this method with this key to this actor is dropped, and has the outcome of the first."""
+    refuse_different: bool
+    """Raises `Refused` if the idempotency key stands for a message with another argument, lane or policy."""
+    within: Any
+    """A database connection, whose transaction stores the message. It is for `tell` and `submit`."""
+    schema: str
+    """The store's schema on PostgreSQL, for `within`."""
+
+
+def _conflict(execution: AsyncExecution[Any]) -> Refused:
+    """Returns the refusal that a submit gets from the server. A duplicate has stored nothing."""
+    message = f"the key belongs to a message with another {', '.join(execution.differs)}; use a new one"
+    details = {"id": execution.id, "differs": execution.differs}
+    return Refused(409, {"code": "idempotency_conflict", "message": message, "details": details})
+
+
+async def _outcome(execution: AsyncExecution[Any], sent: Json, timeout: Duration | None) -> Any:
+    if (state := sent["public_state"]) == "completed":
+        return execution._decode(to_json(sent.get("result")))
+    if state in ENDS:
+        category = (sent.get("category") or state).removeprefix(REJECTED)
+        raise ExecutionFailed(execution.id, state, category, sent.get("reason") or state)
+    return await execution.result(timeout)
 
 
 @dataclass(frozen=True)
@@ -68,16 +89,21 @@ class AsyncActorHandle(Generic[A]):
 
         Here `timeout` limits the wait, by default to 60 s. It cancels nothing, and `StillRunning` has the `execution`.
         """
+        if options.get("within") is not None:
+            raise TypeError(
+                "an ask would wait for its own transaction; use submit, and get the result after the commit"
+            )
         timeout = options.pop("timeout", 60)
         execution, sent = await self._send(
             "ask", method, arguments, options, wait_ms(60 if timeout is None else timeout, "timeout")
         )
-        if (state := sent["public_state"]) == "completed":
-            return execution._decode(to_json(sent.get("result")))
-        if state in ENDS:
-            category = (sent.get("category") or state).removeprefix(REJECTED)
-            raise ExecutionFailed(execution.id, state, category, sent.get("reason") or state)
-        return await execution.result(timeout)
+        try:
+            return await _outcome(execution, sent, timeout)
+        except ExecutionFailed as error:
+            if execution.is_duplicate:
+                note = "This is the stored error of an earlier call with this idempotency key. A new key tries again."
+                error.args = (f"{error}\n{note}",)
+            raise
 
     @overload
     async def submit(
@@ -111,7 +137,10 @@ class AsyncActorHandle(Generic[A]):
         if (activation := current.get()) and not activation.is_over:
             activation.check_send(self.address, self._place.get("namespace"), waits=verb == "ask")
         request = self.address._message(self._client._transport.codec, method, arguments, options, SendOptions)
+        if "within" in request.options:
+            return await self._send_within(request, is_ask=verb != "tell"), {}
         item = request.body()
+        refuses_different = item.pop("refuse_different", False)
         policy, is_keyed = item["policy"], "idempotency_key" in item
         item |= present(
             method=item.pop("execution_kind").removeprefix(f"{self.address.name}."),
@@ -127,7 +156,25 @@ class AsyncActorHandle(Generic[A]):
         await self._client._check_limits(request.task, policy)
         id = re.sub(r"^\{fp:(\d+)\}:", r"fp\1-", sent["execution_id"])  # The spelling that needs no quotes.
         is_duplicate = is_keyed and sent.get("duplicate", False)
-        return AsyncExecution(self._client, id, request.task.output, is_duplicate=is_duplicate), sent
+        execution: AsyncExecution[Any] = AsyncExecution(
+            self._client, id, request.task.output, is_duplicate=is_duplicate
+        )
+        execution.differs = sent.get("differs", []) if is_duplicate else []
+        if execution.differs and refuses_different:
+            raise _conflict(execution)
+        warn_of_difference("send", request.task.kind, execution)
+        return execution, sent
+
+    async def _send_within(self, request: Request, *, is_ask: bool) -> AsyncExecution[Any]:
+        """Adds the defaults that the server gives a send, because a row of the inbox is a plain create."""
+        body = {"lane_id": actors_lane(self.address.name), **self._client._namespace, **request.body()}
+        body["policy"]["mailbox"].setdefault("on_failure", "skip" if is_ask else "pause")
+        if trace := _tracing.current():
+            body["policy"].setdefault("trace_context", trace)
+        if request.options["policy"].keys() == {"mailbox"}:  # The caller has given no raw policy.
+            request = replace(request, options=present(**request.options | {"policy": None}))
+        (execution,) = await submit_within(self._client, request.task, [request], [body], request.options)
+        return execution
 
     async def state(self) -> A:
         """Returns the stored state, or the default. It needs no worker, and waits for no message."""

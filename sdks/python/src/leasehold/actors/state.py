@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pydantic import BaseModel
 from pydantic_core import from_json, to_json
 
 from .._losses import differences
@@ -30,8 +31,11 @@ class Stored(NamedTuple):
         return cls() if snapshot.get("state") is None else cls(to_json(snapshot["state"]), snapshot["schema"])
 
 
-def read(definition: Definition, stored: Stored) -> Actor:
-    """Returns a state in the present schema, or the default. Raises `Unreadable`."""
+def read(definition: Definition, stored: Stored, drawn: bytes | None = None) -> Actor:
+    """Returns a state in the present schema, or the default. Raises `Unreadable`.
+
+    `drawn` has the defaults of an earlier run, for the fields that the state lacks.
+    """
     data, schema, subject = (
         stored.data or b"{}",
         stored.schema or definition.schema,
@@ -42,6 +46,8 @@ def read(definition: Definition, stored: Stored) -> Actor:
     try:
         if schema < definition.schema:
             data = to_json(definition.model.migrate(schema, from_json(data)))
+        if drawn:
+            data = to_json(from_json(drawn) | from_json(data))
         actor: Actor = decode(data, definition.model)
     except Exception as error:
         remedy = "raise its schema and convert it in migrate, or correct it with `leasehold actor edit`"
@@ -66,10 +72,12 @@ def dump(actor: Actor) -> bytes:
 class State:
     """The state during one run of a method."""
 
-    def __init__(self, definition: Definition, stored: Stored) -> None:
+    def __init__(self, definition: Definition, stored: Stored, drawn: bytes | None = None) -> None:
         self._definition, self._stored = definition, stored
-        self.actor = read(definition, stored)
+        self.actor = read(definition, stored, drawn)
         self._begun, self._is_deleted = dump(self.actor), False
+        self._first = self._begun
+        self._given = _count_given(self.actor)
         self.unknown: Json = {}
         """The top-level members that other code has stored under this schema."""
         if stored.data and stored.data != self._begun and stored.schema == definition.schema:
@@ -82,13 +90,26 @@ class State:
     def reset(self) -> None:
         self.actor.__setstate__(read(self._definition, Stored()).__getstate__())
         self._begun, self._is_deleted, self.unknown = dump(self.actor), True, {}
+        self._given = _count_given(self.actor)
+
+    def unstable_defaults(self) -> bytes | None:
+        """Returns the top-level fields with which the run began, and which a second read gives other values."""
+        if self._stored.data == self._first or (again := dump(read(self._definition, self._stored))) == self._first:
+            return None
+        other = from_json(again)
+        stored = from_json(self._stored.data or b"{}")
+        lacked = {name: value for name, value in from_json(self._first).items() if name not in stored}
+        unstable = {name: value for name, value in lacked.items() if to_json(value) != to_json(other.get(name))}
+        return to_json(unstable) if unstable else None
 
     def result(self, codec: Codec) -> Stored:
         """Returns what is to be stored. Raises `Misfit` unless that fits, and reads back as the same value."""
         data = dump(self.actor)
-        if data == self._begun and self._is_deleted:
+        # An assigned default is stored too, because a deployment may change the default.
+        is_untouched = data == self._begun and _count_given(self.actor) == self._given
+        if is_untouched and self._is_deleted:
             return Stored()
-        if data == self._begun and self._is_stable():
+        if is_untouched and self._is_stable():
             return self._stored
         if self.unknown:
             data = to_json(self.unknown | from_json(data))
@@ -109,6 +130,12 @@ class State:
         if self._stored.schema not in (None, self._definition.schema):
             return False
         return self._stored.data == self._begun or dump(read(self._definition, self._stored)) == self._begun
+
+
+def _count_given(model: BaseModel) -> int:
+    """Counts the fields that were read or assigned, also those of the models in its fields."""
+    inner = (value for value in vars(model).values() if isinstance(value, BaseModel))
+    return len(model.model_fields_set) + sum(map(_count_given, inner))
 
 
 def _lost(found: Any, kept: Any) -> str | None:

@@ -46,7 +46,7 @@ class Coder:
             data = _read(holder, name, place)
             if (new := self._encode(data, place, self._salt(arguments, holder, place))) is data:
                 return None
-            if place.role == "state" and (public := self._codec._public.get(actor or arguments.get("name", ""))):
+            if place.role == "state" and (public := self._codec._public.get(actor or holder.get("name", ""))):
                 shown = {name: value for name, value in members_of(data).items() if name in public}
                 new = dumps(members_of(new) | shown)
             return {name: Verbatim(new)} if place.form == "json" else _spelled(name, place, new)
@@ -59,6 +59,8 @@ class Coder:
         if place.role == "payload":
             owner = str(arguments.get("flow_id") or arguments.get("execution_id") or "")[-36:]
             return str(holder.get("idempotency_key") or owner).encode()
+        if place.role == "state" and holder is not arguments and "key" in holder:  # An import may be paged anew.
+            return repr([holder.get("namespace"), holder.get("name"), holder.get("key")]).encode()
         self._count += 1
         names = "execution_id", "handle", "sequence", "idempotency_key", "key"
         return repr([self._count, *map(arguments.get, names)]).encode()

@@ -48,6 +48,7 @@ REQUESTS: Json = {
     "send_message": ENTRY,
     "send_to_actor": {"items": _CREATE},
     "put_actor": _STATE,
+    "import_actors": {"items": _STATE},
     "append_frame": {"frames": _FRAME},
     "write_steps": {"entries": _STEP},
     "finish_messages": _STATE | {"messages": _FINISHED},
@@ -68,6 +69,7 @@ ANSWERS: Json = {
     "send_to_actor": {"items": {"result": JSON, "reason": _REASON}},
     "read_actor": _STATE,
     "watch_actor": _STATE,
+    "export_actors": {"items": _STATE},
     "get_schedule": _SCHEDULE,
 }
 

@@ -50,6 +50,9 @@ class CodedTransport(Transport):
         elif operation == "create_executions" and self.codec._is_set:
             for create, item in zip(arguments["executions"], answer, strict=True):
                 await self._compare(create, item.get("Duplicate"))
+        elif operation == "send_to_actor" and self.codec._is_set:
+            for message, item in zip(arguments["items"], answer["items"], strict=True):
+                await self._compare(message, item)
         return await self._decoded(operation, answer)
 
     async def _decoded(self, operation: str, answer: Any) -> Any:
@@ -68,7 +71,8 @@ class CodedTransport(Transport):
         """Corrects `differs` where no digest helps: the first submit had no codec, say."""
         if self.codec._is_set and duplicate and "payload" in (duplicate.get("differs") or ()):
             with suppress(LeaseholdError):  # Its key need not read payloads. The server's verdict then stands.
-                stored = await self.call("read_execution_context", {"execution_id": duplicate["id"]})
+                id = duplicate.get("id") or duplicate["execution_id"]
+                stored = await self.call("read_execution_context", {"execution_id": id})
                 if base64.b64decode(stored["input_payload"]) == _payload(create):
                     duplicate["differs"] = [part for part in duplicate["differs"] if part != "payload"]
 

@@ -10,7 +10,7 @@ from types import UnionType
 from typing import Any, NoReturn, TypeVar, Unpack, overload
 
 from .._current import CurrentSteps
-from .._values import Encoded, Misfit, When, decode, present
+from .._values import Encoded, Json, Misfit, When, decode, present
 from .._worker.outcome import failed
 from .._worker.threads import invoke, users_line
 from ..errors import Permanent
@@ -39,6 +39,14 @@ class Steps(ChildSteps, CurrentSteps):
         record = self._run.journal.records.get(self._full(name))
         if not callable(body) and (not record or record.kind == "backoff"):
             raise TypeError(f"the body of a step is a function, not {type(body).__name__}; write lambda step: ...")
+
+    def _with_defaults(self, options: Mapping[str, Any]) -> Json:
+        merged = self._run.step_defaults | present(**options)
+        if "undoes" in merged:
+            if not isinstance(merged["undoes"], str | tuple):
+                raise TypeError(f"undoes: {merged['undoes']!r}; give the name of one step")
+            merged["undoes"] = self._full(merged["undoes"])
+        return merged
 
     def scope(self, id: object) -> Steps:
         """Returns steps whose names begin with `id` and a slash."""
@@ -74,7 +82,7 @@ class Steps(ChildSteps, CurrentSteps):
         async def tried(step: Step) -> Encoded:
             return result_of(await invoke(body, step), returns, run.lease, full)
 
-        return await Tries(run, full, returns, run.step_defaults | present(**options)).outcome(tried)
+        return await Tries(run, full, returns, self._with_defaults(options)).outcome(tried)
 
     @overload
     async def transact(
@@ -110,7 +118,7 @@ class Steps(ChildSteps, CurrentSteps):
         See `leasehold.transact` for the databases and their two tables.
         """
         self._check_body(name, body)
-        merged = self._run.step_defaults | present(**options)
+        merged = self._with_defaults(options)
         tries = Tries(self._run, self._claim(name), returns, merged, is_shielded=True)
         return await tries.outcome(Transaction(self._run, tries, database, body, returns).tried)
 

@@ -13,7 +13,7 @@ from .._blocking import blocking
 from .._current import CurrentSteps
 from .._values import When
 from .._worker.threads import guest, on_loop, users_line
-from ..actors.definition import A, Address, Args, MethodOf, R
+from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import Interrupted
 from ..task import In, Options, Out, Task
 from .api import Name, Spawned, Steps
@@ -157,7 +157,7 @@ class SyncSteps(_OnLoop, CurrentSteps):
         /,
         *argument: *Args,
         undo: MethodOf[A, *Args, object] | None,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> R: ...
     @overload
     def ask(
@@ -168,7 +168,7 @@ class SyncSteps(_OnLoop, CurrentSteps):
         /,
         *argument: *Args,
         undo: MethodOf[A, *Args, object] | None,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> R: ...
     @overload
     def ask(
@@ -180,7 +180,7 @@ class SyncSteps(_OnLoop, CurrentSteps):
         /,
         *,
         undo: str | None,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> Any: ...
     def ask(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, undo: Any, **options: Any) -> Any:  # type: ignore[misc]
         """Sends an actor a message exactly once, and returns its result; see `Steps.ask`."""
@@ -194,11 +194,11 @@ class SyncSteps(_OnLoop, CurrentSteps):
         method: MethodOf[A, *Args, object],
         /,
         *argument: *Args,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> SyncSpawned[Any]: ...
     @overload
     def tell(
-        self, name: Name, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[Options]
+        self, name: Name, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[MessageOptions]
     ) -> SyncSpawned[Any]: ...
     def tell(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, **options: Any) -> SyncSpawned[Any]:  # type: ignore[misc]
         """Sends an actor a message exactly once, and does not wait for its result."""

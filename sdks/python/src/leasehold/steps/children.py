@@ -8,7 +8,7 @@ from functools import cache, partial
 from typing import Any, Generic, Unpack, overload
 
 from .._values import fitted, present
-from ..actors.definition import A, Address, Args, MethodOf, R
+from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import StepFailed
 from ..task import In, Options, Out, Request, Task, as_task, child_options
 from .choice import child_result
@@ -94,7 +94,8 @@ class ChildSteps:
     ) -> Spawned[Out]:
         """Creates a child exactly once, also if nobody awaits it.
 
-        An end of this execution without success cancels the child, unless it is `detached`.
+        An end of this execution without success cancels the child, unless it is `detached`. If the server refuses the
+        child, awaiting it raises `StepFailed`. Otherwise this execution goes on, and `explain` and a finding name it.
         """
         task = as_task(task)
         build = partial(Request.of, task, payload, child_options(options))
@@ -179,7 +180,7 @@ class ChildSteps:
         /,
         *argument: *Args,
         undo: MethodOf[A, *Args, object] | None,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> R: ...
     @overload
     async def ask(
@@ -190,7 +191,7 @@ class ChildSteps:
         /,
         *argument: *Args,
         undo: MethodOf[A, *Args, object] | None,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> R: ...
     @overload
     async def ask(
@@ -202,7 +203,7 @@ class ChildSteps:
         /,
         *,
         undo: str | None,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> Any: ...
     async def ask(  # type: ignore[misc]
         self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, undo: Any, **options: Any
@@ -211,7 +212,11 @@ class ChildSteps:
 
         `undo` gets the same argument if the ask has completed and this execution ends without success.
         """
-        build = partial(to._message, self._run.lease.codec, arguments=arguments)
+        if undo is not None and options.get("idempotency_key") is not None:
+            raise TypeError("other askers may rely on an ask with an idempotency_key, so give it undo=None")
+        if self._run.activation:
+            self._run.activation.check_ask(to)
+        build = partial(to._posted, self._run.lease.codec, arguments=arguments)
         output = to._call(method, arguments)[0].output
         undoing = None if undo is None else partial(build, undo, options=present(lane=options.get("lane")))
         child = self._spawn(name, output, partial(build, method, options=options), undoing, is_message=True)
@@ -225,17 +230,17 @@ class ChildSteps:
         method: MethodOf[A, *Args, object],
         /,
         *argument: *Args,
-        **options: Unpack[Options],
+        **options: Unpack[MessageOptions],
     ) -> Spawned[Any]: ...
     @overload
     def tell(
-        self, name: Name, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[Options]
+        self, name: Name, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[MessageOptions]
     ) -> Spawned[Any]: ...
     def tell(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, **options: Any) -> Spawned[Any]:  # type: ignore[misc]
         """Sends an actor a message exactly once, as a detached child. Awaiting it waits until that is stored."""
         self._run.forbid_in_method("steps.tell would outlive a failure of the method; use self.tell")
         # Nobody may await the child, so a wrong argument is raised here.
-        build = cache(partial(to._message, self._run.lease.codec, method, arguments, options))
+        build = cache(partial(to._posted, self._run.lease.codec, method, arguments, options))
         if self._full(name) not in self._run.journal.records:
             build()
         return self._spawn(name, Any, build, detached=True, is_message=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from .._values import Json, present
+from .._worker import coding
 from .._worker.lease import LeaseLost, is_for_content
 from .._worker.outcome import GIVE_BACK, Report, failed, later
 from ..errors import LeaseholdError, Permanent, Refused, Transient
@@ -193,12 +194,18 @@ class _Driver:
             run.wake(None)
         # The answer lacks our own values. All its entries that are no news are ours, in order.
         own = (item for item in answer["items"] if item["kind"] not in NEWS)
+        adopted = None
         for item, entry in zip(own, (entry for entry in entries if entry.members["kind"] != "woke"), strict=False):
             item["value"] = entry.value and entry.value.data
             if "undo" in entry.members:
                 item["undo"] = entry.members["undo"]
             if item["kind"] == "spawn" and item.get("reason"):
                 lease.log.warning("step %r of %s starts a new child: %s", item["name"], lease.id, item["reason"])
+            elif item["kind"] == "spawn" and "of" in entry.members:
+                adopted = item
+        if adopted and not run.has_checked_adoption:
+            run.has_checked_adoption = True
+            await coding.check_adoption(lease, adopted)
         run.learn(answer["items"])
         if answer["outcome"] != "written":
             return Parked()
@@ -222,9 +229,21 @@ class _Driver:
         write = present(sequence=lease.writes, seen=self._journal.length, entries=members, park=park)
         return dict(await lease.call("write_steps", write, sum(entry.size + 300 for entry in entries)))
 
+    def _drop_reversals(self, entries: list[Entry], refusal: Refused) -> bool:
+        """Leaves out `undoes`, which an older store refuses. Failing the step would start the undo that it replaces."""
+        reversals = [one.members for one in entries if one.members["kind"] == "result" and "names" in one.members]
+        for members in reversals:
+            text = "%s stores step %r without undoes, so the undo of %r may still run; finish the upgrade to 0.4.0: %s"
+            self._lease.warn_once("", text, members["name"], members.pop("names")[0], refusal)
+        return bool(reversals)
+
     def _refused(self, entries: list[Entry], refusal: Refused) -> Ending | None:
         """Narrows a refused write down to one entry, and fails the step of that entry."""
         run = self._run
+        is_narrowed = refusal.code == "unavailable" or (len(entries) == 1 and is_for_content(refusal))
+        if is_narrowed and self._drop_reversals(entries, refusal):
+            run.queue.extendleft(reversed(entries))
+            return None
         if refusal.code == "unavailable":
             return later(self._lease, str(refusal))
         # Only a child or an undo needs a further scope.

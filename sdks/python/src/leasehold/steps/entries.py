@@ -17,6 +17,9 @@ VALUE_BYTES_MAX = 8 << 20
 EARLIER_WAIT = "leasehold.wait/"
 """With a step's key, the name of a wait's outcome that was stored before its step."""
 
+DEFAULTS = "leasehold.defaults"
+"""The name of the result that keeps the unstable defaults of an actor's state for later runs of a message."""
+
 HOLDS_KEY = (
     "it waits for a person or a topic, which blocks all messages of its key; note the question in the state "
     "and take the answer in another method, or declare holds_key"

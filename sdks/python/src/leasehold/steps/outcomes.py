@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._worker.threads import users_line
 from ..errors import StepFailed
-from .entries import EARLIER_WAIT, Entry, Need, Rerun, other_kind
+from .entries import DEFAULTS, EARLIER_WAIT, Entry, Need, Rerun, other_kind
 from .journal import Place
 from .order import START
 
@@ -210,6 +210,6 @@ class Outcomes:
         if run.order.count:
             results = (name for name, record in self._journal.records.items() if record.kind == "result")
             passed = (name for name in results if name not in run.named and name not in self._journal.given_up)
-            if name := next((name for name in passed if not name.startswith(EARLIER_WAIT)), None):
+            if name := next((name for name in passed if not name.startswith((EARLIER_WAIT, DEFAULTS))), None):
                 remedy = "unless new code dropped it, a race has another winner; race only steps, and cancel the losers"
                 run.lease.warn_once("", f"%s has passed over its stored step %r; {remedy}", name)

@@ -68,6 +68,7 @@ class Run:
         self.named: set[str] = set()
         self.messages: set[str] = set()
         """The names of its children in mailboxes."""
+        self.has_checked_adoption = False
         self.activation: Activation | None = None
         self.branches = Branches(self.changed)
         self.order, self.outcomes = Order(self), Outcomes(self)
@@ -129,8 +130,10 @@ class Run:
         self._check_place(name)
         self.branches.moves += 1
         self.outcomes.failed.clear()
-        if self.activation and self.bodies:
-            self.activation.mark()
+        if self.activation:
+            self.activation.keep_defaults(self)
+            if self.bodies:
+                self.activation.mark()
         if not 1 <= (size := len(name.encode(errors="replace"))) <= NAME_BYTES_MAX or fitted(name, size) != name:
             self.misuse(name, f"the name has {size} bytes; use 1 to {NAME_BYTES_MAX}, of UTF-8 without NUL")
         elif name in self.named:

@@ -128,7 +128,7 @@ class Suspension:
             try:
                 return dict(await self._lease.call("suspend", request))
             except Refused as refusal:
-                if refusal.cause == "unknown_field" and request.pop("subject", None):
+                if refusal.cause == "unknown_field" and refusal.field == "subject" and request.pop("subject", None):
                     self._lease.warn_once("", "%s waits without its subject, which this server lacks; upgrade it")
                     continue
                 if refusal.cause != "timeout_in_past":

@@ -26,6 +26,9 @@ T = TypeVar("T")
 CONFLICTS = {"40001", "40P01"}
 """PostgreSQL's codes for a failure of serialization and for a deadlock."""
 
+UNFINISHED = "unfinished "
+"""Begins the row that the TypeScript SDK leaves if a body commits by itself."""
+
 CONFLICTS_MAX = 100
 """The repeats after which a conflict counts as a failed try, so that one that never passes is seen."""
 
@@ -134,6 +137,8 @@ class Transaction:
                 remedy = "call leasehold.transact.create_tables once"
                 raise Halt(Misuse(f'step "{step.name}": the database lacks the tables of transact; {remedy}')) from None
             raise
+        if value is not None and value.startswith(UNFINISHED):
+            raise _ended_by_body()
         if value is None and self._lease.reason:
             raise Halt(GIVE_BACK)
         return None if value is None else Encoded(value.encode())

@@ -12,14 +12,14 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .. import _current, _tracing
-from .._options import check_options, retried_as
+from .._options import retried_as
 from .._values import Duration, Encoded, Misfit, decode, encode, ms
 from .._worker.lease import Lease, Output, is_for_content, output
 from .._worker.outcome import GIVE_BACK, decisive, failed_under, later
-from .._worker.threads import users_line
+from .._worker.threads import invoke, users_line
 from ..codec.envelope import Codec
-from ..errors import LeaseholdError, Permanent, Transient
-from ..task import Backoff, Child, StepDefaults, policy_of
+from ..errors import Delay, LeaseholdError, Permanent, Transient
+from ..task import STEP_RETRIES, Backoff, Child, StepDefaults, check_step_options
 from .body import Body, Outcome
 from .branches import current_body
 from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, error_entry, other_kind
@@ -57,6 +57,8 @@ class StepOptions(StepDefaults, total=False):
 
     undo: Callable[[Any], Child]
     """Makes the child that reverses the step's result if the execution ends without success."""
+    undoes: str | tuple[object, ...]
+    """The name of an earlier step that this one reverses. Its undo is dropped together with storing this result."""
 
 
 class Halt(BaseException):
@@ -106,7 +108,7 @@ class Tries:
         self, run: Run, name: str, returns: Any, options: Mapping[str, Any], *, is_shielded: bool = False
     ) -> None:
         self._run, self._name, self._returns, self._options = run, name, returns, options
-        self._is_shielded = is_shielded or "undo" in options
+        self._is_shielded = is_shielded or "undo" in options or "undoes" in options
         self._queued: tuple[int | None, Need] | None = None
         """The `seq` of the name's entry before the queued one, and the need until that changes."""
         self._body: Body | None = None
@@ -127,7 +129,9 @@ class Tries:
         try:
             while isinstance(found := await run.until(self._name, self._next), Step):
                 if self._options:
-                    policy_of(check_options(self._options, StepOptions))  # Refuses a wrong value before the body runs.
+                    self._check_options()
+                if run.activation:
+                    await run.until(self._name, run.activation.unstored_defaults)
                 if prepare:
                     await prepare(found)
                 if self._is_shielded and run.lease.has_steps_2 and not run.has_journal:
@@ -139,6 +143,18 @@ class Tries:
             self.is_abandoned = True
             raise
         return found
+
+    def _check_options(self) -> None:
+        """Refuses a wrong value before the body runs."""
+        check_step_options(self._options, StepOptions)
+        if (undone := self._options.get("undoes")) is None:
+            return
+        if "undo" in self._options:
+            raise ValueError(f"step {self._name!r} has undo and undoes; a step that reverses another takes no undo")
+        record = self._run.journal.records.get(undone)
+        if not (undone in self._run.named and record and record.ended_by and not record.failure):
+            fault = f"step {self._name!r} undoes {undone!r}, which has no stored result in this run"
+            raise ValueError(f"{fault}; name a step of the same scope that has returned")
 
     def _next(self) -> Step | bytes | Need | None:
         run, name = self._run, self._name
@@ -183,7 +199,7 @@ class Tries:
             run.activation.mark()
         try:
             with _tracing.step_span(step.name):
-                entry = self._result(await body(step))
+                entry = self._result(await self._mapped(step, body))
                 await self._flush_before(entry)
                 return entry
         except Halt as halt:
@@ -201,6 +217,21 @@ class Tries:
             run.lease.may_repeat_body = False
             if run.activation and not run.is_over:
                 run.activation.end_body(run, step.name, self._line)
+
+    async def _mapped(self, step: Step, body: Try) -> Encoded:
+        """Calls the body, and raises what `on_error` returns in place of its error."""
+        try:
+            return await body(step)
+        except Exception as error:
+            cause = decisive(error)
+            is_of_worker = isinstance(cause, LeaseholdError) and cause._lease_call
+            if not (on_error := self._options.get("on_error")) or is_of_worker or isinstance(cause, Delay | Permanent):
+                raise
+            if (mapped := await invoke(on_error, cause)) is None or mapped is cause:
+                raise
+            if not isinstance(mapped, Exception):
+                raise TypeError(f"on_error has returned {mapped!r}; return Delay, Permanent or None") from error
+            raise mapped from error
 
     async def _flush_before(self, result: Entry) -> None:
         """Waits for the frames of a finished body. A lapse meanwhile cancels the wait, and keeps the result."""
@@ -255,6 +286,8 @@ class Tries:
 
     def _result(self, value: Encoded) -> Entry:
         entry = Entry({"kind": "result", "name": self._name}, value)
+        if undone := self._options.get("undoes"):
+            entry.members["names"] = [undone]
         if undo := self._options.get("undo"):
             try:
                 request = undo(decode(value.data, self._returns))._request
@@ -284,7 +317,7 @@ class Tries:
         if may_retry and not retried_as(decisive(error), category, options.get("retry_on", ())):
             run.lease.warn_once(category, "%s does not retry step %r, whose retry_on lacks %r", step.name, category)
             may_retry = False
-        if may_retry and step.retry_count < options.get("retries", 3):
+        if may_retry and step.retry_count < options.get("retries", STEP_RETRIES):
             entry.members["sleep_ms"] = _pause_ms(options.get("backoff", Backoff()), step.retry_count)
             if self._output and (self._output.has_frames or self._output.owes_mark):
                 run.lease.mark_retry(step.name)

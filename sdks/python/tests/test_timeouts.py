@@ -1,0 +1,87 @@
+"""Work that runs one at a time stays so while a handler outlasts its timeout."""
+
+import asyncio
+import threading
+from contextlib import suppress
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from conftest import PATIENCE, eventually
+
+from leasehold import Context, Interrupted, SyncContext, SyncSteps, Transient, Worker
+from leasehold.testing import Engine
+
+
+class Jobs:
+    """The first try notices its timeout, and then goes on until the test lets it end."""
+
+    def __init__(self) -> None:
+        self.effects: list[int] = []
+        self.is_first = True
+        self.timed_out, self.gate = threading.Event(), threading.Event()
+
+    def blocking(self, number: int, ctx: SyncContext) -> None:
+        if self.is_first:
+            self.is_first = False
+            with suppress(Interrupted):
+                eventually(lambda: ctx.progress(1))
+            self.timed_out.set()
+            self.gate.wait(PATIENCE)
+        self.effects.append(number)
+
+    def with_steps(self, number: int, steps: SyncSteps, ctx: SyncContext) -> None:
+        steps.run("write", lambda _: self.blocking(number, ctx))
+
+    async def awaiting(self, number: int, ctx: Context) -> None:
+        if self.is_first:
+            self.is_first = False
+            with suppress(asyncio.CancelledError):
+                while True:
+                    await ctx.progress(1)
+                    await asyncio.sleep(0.01)
+            self.timed_out.set()
+            while not self.gate.is_set():
+                with suppress(asyncio.CancelledError):
+                    await asyncio.to_thread(self.gate.wait, PATIENCE)
+        self.effects.append(number)
+
+
+@pytest.mark.parametrize(
+    ("style", "exclusive"),
+    [
+        ("blocking", {"ordered_by": "k"}),
+        ("with_steps", {"ordered_by": "k"}),
+        ("awaiting", {"ordered_by": "k"}),
+        ("blocking", {"quota": "one"}),
+    ],
+)
+def test_nothing_starts_beside_a_try_that_has_timed_out(leasehold: Engine, style: str, exclusive: Any) -> None:
+    jobs = Jobs()
+    leasehold.client.create_quota("one", max_concurrent=1)
+    leasehold.stub("job", getattr(jobs, style))
+    leasehold.start(Worker(lease=3600))
+    first = leasehold.client.submit("job", 1, timeout=1, retries=9, backoff=0, **exclusive)
+    assert jobs.timed_out.wait(PATIENCE)
+    second, began = leasehold.client.submit("job", 2, **exclusive), leasehold.now()
+    leasehold.client.submit("job", 0).result()  # Whatever could start has done so by now.
+    jobs.gate.set()
+    assert (first.wait(), second.wait()) == ("completed", "completed")
+    assert jobs.effects[:2] == [0, 1]
+    assert "quota" in exclusive or jobs.effects == [0, 1, 1, 2]
+    assert leasehold.now() - began < timedelta(minutes=30), "the lease was not given back"
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_handler_that_ends_late_gives_its_lease_back_at_once(leasehold: Engine, fails: bool) -> None:
+    def job(ctx: SyncContext) -> None:
+        if ctx.retry_count == 0:
+            eventually(lambda: leasehold.client.execution(ctx.id).status()["public_state"] != "active")
+            if fails:
+                raise Transient("too late")
+
+    leasehold.stub("job", job)
+    leasehold.start(Worker(lease=3600))
+    began = leasehold.now()
+    leasehold.client.submit("job", timeout=1, backoff=0, retries=9, ordered_by="k").result()
+    assert leasehold.now() - began < timedelta(minutes=30)
