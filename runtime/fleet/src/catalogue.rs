@@ -3,7 +3,9 @@
 use crate::context::HandlerContext;
 use crate::pool::Pool;
 use crate::{Fault, Host};
-use leasehold_contract::{DECLARE_TASKS_MAX, DeclareTasks, DeclineTask, EngineResult, TaskDeclined};
+use leasehold_contract::{
+    DECLARE_TASKS_MAX, DeclareTasks, DeclineTask, EngineResult, TaskDeclaration, TaskDeclined, TasksDeclared,
+};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +20,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
     while !pool.profile.tasks.is_empty() {
         let mut pause = EVERY;
         for tasks in pool.profile.tasks.chunks(DECLARE_TASKS_MAX) {
-            let warnings = match pool.host.engine().declare_tasks(DeclareTasks::new(tasks.to_vec())).await {
+            let warnings = match declare(&pool, tasks).await {
                 Ok(declared) => declared.warnings,
                 // An older server or store format has no catalogue.
                 Err(error) if error.code() == "unavailable" => break,
@@ -34,6 +36,18 @@ pub(crate) async fn run(pool: Arc<Pool>) {
             }
         }
         pool.sleep(pause).await;
+    }
+}
+
+async fn declare(pool: &Pool, tasks: &[TaskDeclaration]) -> EngineResult<TasksDeclared> {
+    let mut args = DeclareTasks::new(tasks.to_vec());
+    args.actors.clone_from(&pool.profile.actors);
+    match pool.host.engine().declare_tasks(args).await {
+        // A server of 0.3.0 refuses the member `actors`.
+        Err(error) if !pool.profile.actors.is_empty() && pool.host.fault(&error) == Fault::Content => {
+            pool.host.engine().declare_tasks(DeclareTasks::new(tasks.to_vec())).await
+        }
+        answer => answer,
     }
 }
 

@@ -94,6 +94,13 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.lease.has_ended()
     }
 
+    /// Returns true if the engine may wait for this handler: after [the end](Self::has_ended), or before the retry of
+    /// a message or of a task with a quota that has timed out.
+    #[doc(hidden)]
+    pub fn is_lingering(&self) -> bool {
+        self.lease.is_lingering()
+    }
+
     /// Returns the fleet's [`cancel_grace`](crate::FleetOptions::cancel_grace).
     pub fn cancel_grace(&self) -> Duration {
         self.pool.options.cancel_grace

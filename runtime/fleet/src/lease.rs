@@ -8,7 +8,7 @@ use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio_util::sync::CancellationToken;
 
 /// Renewals that may fail in a row before a lease counts as unhealthy.
@@ -69,6 +69,10 @@ pub(crate) struct Lease {
     pub(crate) is_cut_off: AtomicBool,
     /// The execution was cancelled or has expired.
     ended: AtomicBool,
+    /// The attempt of an exclusive lease has timed out, and a retry follows.
+    timed_out: AtomicBool,
+    /// The steady time at which the lease was first prolonged after its end.
+    lingering_since: OnceLock<TimestampMs>,
     expires_at_ms: AtomicI64,
     lapses_at_ms: AtomicI64,
     renew_at_ms: AtomicI64,
@@ -104,6 +108,8 @@ impl Lease {
             calls: AtomicU32::new(0),
             is_cut_off: AtomicBool::new(false),
             ended: AtomicBool::new(false),
+            timed_out: AtomicBool::new(false),
+            lingering_since: OnceLock::new(),
             writes: tokio::sync::Mutex::default(),
             appends: tokio::sync::Mutex::default(),
             expires_at_ms: AtomicI64::new(expires_at.0),
@@ -124,6 +130,18 @@ impl Lease {
         self.terms.as_ref().is_none_or(TaskTerms::may_wait)
     }
 
+    /// Returns true if other work waits for its handler: in its mailbox, or for its slot of a quota.
+    fn is_exclusive(&self) -> bool {
+        self.actor.is_some() || self.terms.as_ref().is_some_and(|terms| terms.quota_policy_id.is_some())
+    }
+
+    /// Returns its time limit, if that has passed at this steady time.
+    fn passed_limit(&self, now: TimestampMs) -> Option<TimestampMs> {
+        let claimed_at = self.claimed.lease_expires_at.minus(self.claimed.lease_ttl_ms);
+        let limit = self.terms.iter().flat_map(|terms| [terms.attempt_timeout_at, terms.deadline_at]).flatten().min();
+        limit.filter(|limit| claimed_at.plus(now.since(self.begun)) > *limit)
+    }
+
     /// When it lapses, as last promised.
     pub(crate) fn expires_at(&self) -> TimestampMs {
         TimestampMs(self.expires_at_ms.load(Ordering::Acquire))
@@ -134,11 +152,27 @@ impl Lease {
         TimestampMs(self.lapses_at_ms.load(Ordering::Acquire))
     }
 
-    /// Marks a renewal as started if one is due at `now`. On true, the caller must renew the lease.
-    pub(crate) fn begin_renewal(&self, now: TimestampMs) -> bool {
-        now.0 >= self.renew_at_ms.load(Ordering::Acquire)
-            && !self.is_lost()
-            && !self.renewing.swap(true, Ordering::AcqRel)
+    /// Marks a renewal as started if one is due by `by`. On true, the caller must renew or prolong the lease.
+    pub(crate) fn begin_renewal(&self, now: TimestampMs, by: TimestampMs) -> bool {
+        let is_time = by.0 >= self.renew_at_ms.load(Ordering::Acquire);
+        let is_due = if self.is_lost() {
+            is_time && self.is_lingering() && self.is_exclusive() && !self.settling.load(Ordering::Relaxed)
+        } else {
+            // Only a refusal cancels the token, and other work waits until the handler has obeyed that.
+            is_time || self.is_exclusive() && self.passed_limit(now).is_some()
+        };
+        is_due && !self.renewing.swap(true, Ordering::AcqRel)
+    }
+
+    /// Ends a prolongation, and sets the steady time of the next one.
+    pub(crate) fn prolong_at(&self, next: Option<TimestampMs>) {
+        self.renew_at_ms.store(next.map_or(i64::MAX, |next| next.0), Ordering::Release);
+        self.renewing.store(false, Ordering::Release);
+    }
+
+    /// Returns the steady time from which the worker's grace counts. The first call sets it.
+    pub(crate) fn lingering_since(&self, now: TimestampMs) -> TimestampMs {
+        *self.lingering_since.get_or_init(|| now)
     }
 
     /// Records a renewal that was sent at the steady time `sent` and promised until a date.
@@ -200,11 +234,7 @@ impl Lease {
             if self.is_presumed_lost() {
                 return Returned::Lapsed;
             }
-            let claimed_at = self.claimed.lease_expires_at.minus(self.claimed.lease_ttl_ms);
-            let limit =
-                self.terms.iter().flat_map(|terms| [terms.attempt_timeout_at, terms.deadline_at]).flatten().min();
-            let passed = limit.filter(|limit| claimed_at.plus(host.steady_now().since(self.begun)) > *limit);
-            passed.map_or(Returned::InTime, Returned::Overdue)
+            self.passed_limit(host.steady_now()).map_or(Returned::InTime, Returned::Overdue)
         })
     }
 
@@ -220,10 +250,15 @@ impl Lease {
 
     /// Notes what an error of the engine says of it.
     pub(crate) fn learn(&self, error: &EngineError) {
-        if let EngineError::Contention { kind: ContentionKind::ExecutionNotActive(state) } = error.root()
-            && matches!(state.terminal_outcome, TerminalOutcome::Cancelled | TerminalOutcome::Expired)
-        {
-            self.ended.store(true, Ordering::Release);
+        if let EngineError::Contention { kind: ContentionKind::ExecutionNotActive(state) } = error.root() {
+            let can_time_out = self.terms.as_ref().is_some_and(|terms| terms.attempt_timeout_at.is_some());
+            match state.terminal_outcome {
+                TerminalOutcome::Cancelled | TerminalOutcome::Expired => self.ended.store(true, Ordering::Release),
+                TerminalOutcome::None if can_time_out && self.is_exclusive() => {
+                    self.timed_out.store(true, Ordering::Release);
+                }
+                _ => {}
+            }
         }
         if means_lost(error) && (!self.is_lost() || self.is_presumed_lost()) {
             tracing::debug!(execution = %self.claimed.execution_id, %error, "a lease is lost");
@@ -234,6 +269,11 @@ impl Lease {
     /// Returns true after a cancel or an expiry. The engine may then wait for this lease before it unwinds the execution.
     pub(crate) fn has_ended(&self) -> bool {
         self.ended.load(Ordering::Acquire)
+    }
+
+    /// Returns true if the engine has ended it, and may [wait](crate::linger) until it is given back.
+    pub(crate) fn is_lingering(&self) -> bool {
+        self.has_ended() || self.timed_out.load(Ordering::Acquire)
     }
 
     /// Records that the engine waits for an ended lease until this steady time.

@@ -38,6 +38,8 @@
 //! occupied until its future ends.
 //!
 //! After a cancel or an expiry the fleet gives the lease back once the handler has ended. Undos wait for that.
+//! So do the retry of a message or of a task with a quota, the next message and the quota's slot, also after a timeout.
+//! The fleet prolongs that wait up to its `cancel_grace`, and at least for one lease.
 //!
 //! An outcome or a write of steps is repeated until the engine answers it, however long an outage lasts.
 //! A handler that still runs when its lease runs out may stop halfway, so its task is given back instead.
@@ -48,6 +50,7 @@ mod handle;
 mod intake;
 mod intensity;
 mod lease;
+mod linger;
 mod messages;
 mod options;
 mod outcome;

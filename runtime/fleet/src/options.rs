@@ -5,6 +5,7 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
 use leasehold_core::steps::STEPS_2_CAPABILITY;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The most slots a fleet may have.
@@ -30,6 +31,8 @@ pub struct FleetOptions {
     /// See [`Self::panics_max`].
     pub panics_window: Duration,
     /// Time that a drain waits between cancelling the tokens and dropping the futures of running handlers.
+    ///
+    /// A mailbox waits so long for a handler whose attempt was cancelled or has timed out, and at least for one lease.
     pub cancel_grace: Duration,
 }
 
@@ -110,6 +113,8 @@ pub struct FleetProfile {
     pub tasks: Vec<TaskDeclaration>,
     /// True if it claims nothing, as a worker that only declares schedules.
     pub has_no_handler: bool,
+    /// The schema of each durable actor whose methods are among its tasks.
+    pub actors: BTreeMap<String, u32>,
 }
 
 impl FleetProfile {

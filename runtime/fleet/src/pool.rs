@@ -384,7 +384,7 @@ impl Pool {
             if lease.has_lapsed(now) {
                 lease.presume_lost();
             }
-            if lease.begin_renewal(by) {
+            if lease.begin_renewal(now, by) {
                 due.push(lease.clone());
             }
         }

@@ -1,7 +1,8 @@
-//! Renews one lease, and records the answer in it.
+//! Renews or prolongs one lease, and records the answer in it.
 
 use crate::lease::Lease;
 use crate::pool::Pool;
+use crate::{Fault, linger};
 use leasehold_contract::{EngineError, RenewLease};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,24 +21,34 @@ pub(crate) fn renewal(lease: &Lease, ttl_ms: u64) -> RenewLease {
 
 pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     let sent = pool.host.steady_now();
+    let is_lingering = lease.is_lingering();
+    let call = async {
+        if is_lingering {
+            return linger::prolong(pool, &lease).await;
+        }
+        let renewed = pool.host.engine().renew_lease(renewal(&lease, ttl_ms)).await?;
+        lease.renewed(renewed.expires_at, sent, &*pool.host);
+        Ok(())
+    };
     // A connection that has gone silent must leave time for another try.
     let elapsed_ms = (ttl_ms / 3).max(DEADLINE_MS_MIN);
     let answer = tokio::select! {
         biased;
-        answer = pool.host.engine().renew_lease(renewal(&lease, ttl_ms)) => answer,
+        answer = call => answer,
         () = pool.sleep(Duration::from_millis(elapsed_ms)) => {
             Err(EngineError::Timeout { op: "renew_lease", elapsed_ms })
         }
     };
-    match answer {
-        Ok(renewed) => lease.renewed(renewed.expires_at, sent, &*pool.host),
-        Err(error) => {
-            lease.renewal_failed();
-            lease.learn(&error);
-            // A failing store is logged once, not for each lease.
-            if !lease.is_lost() && !pool.host.logs_outage() {
-                tracing::warn!(execution = %lease.claimed.execution_id, %error, "a lease was not renewed");
-            }
-        }
+    let Err(error) = answer else { return };
+    if is_lingering {
+        tracing::debug!(execution = %lease.claimed.execution_id, %error, "an ended lease was not prolonged");
+        let may_pass = pool.host.fault(&error) == Fault::Outage && sent < lease.lapses_at();
+        return lease.prolong_at(may_pass.then_some(sent));
+    }
+    lease.renewal_failed();
+    lease.learn(&error);
+    // A failing store is logged once, not for each lease.
+    if !lease.is_lost() && !pool.host.logs_outage() {
+        tracing::warn!(execution = %lease.claimed.execution_id, %error, "a lease was not renewed");
     }
 }

@@ -26,7 +26,7 @@ pub(crate) enum Until {
 
 impl Until {
     fn has_come(self, pool: &Pool, lease: &Lease) -> bool {
-        let is_gone = lease.is_lost() && !lease.has_ended();
+        let is_gone = lease.is_lost() && !lease.is_lingering();
         if self == Self::Refused && !pool.abandon.is_cancelled() {
             return is_gone && !lease.is_presumed_lost();
         }
@@ -42,7 +42,7 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
     mut call: impl FnMut() -> F,
 ) -> EngineResult<T> {
     let mut pause = PAUSE_MIN;
-    let mut is_last = lease.is_lost() && !lease.has_ended() && until.has_come(pool, lease);
+    let mut is_last = lease.is_lost() && !lease.is_lingering() && until.has_come(pool, lease);
     loop {
         let error = match call().await {
             Ok(answer) => return Ok(answer),

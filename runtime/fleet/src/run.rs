@@ -115,7 +115,7 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
             advance(&pool);
         }
         match settle::settle(&pool, &lease, outcome).await {
-            Settled::Ended if lease.has_ended() => break settle::give_back(&pool, &lease, true).await,
+            Settled::Ended if lease.is_lingering() => break settle::give_back(&pool, &lease, true).await,
             Settled::Ended => break,
             Settled::Satisfied if pool.abandon.is_cancelled() || !lease.run_again() => {
                 break settle::give_back(&pool, &lease, true).await;

@@ -120,7 +120,7 @@ pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutco
 pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
     let runs_once = lease.terms.as_ref().is_some_and(|terms| terms.max_reclaim_count == 0);
     let is_cut_off = lease.is_presumed_lost() || lease.is_cut_off.load(Ordering::Acquire);
-    if started && runs_once && is_cut_off && !lease.has_ended() {
+    if started && runs_once && is_cut_off && !lease.is_lingering() {
         return;
     }
     let (engine, claimed) = (pool.host.engine(), &lease.claimed);
@@ -129,7 +129,7 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
     let send = || async {
         match engine.give_back(args.clone()).await {
             // An older server, its proxy and a store of format 3 refuse the operation, each in its own way.
-            Err(error) if !lease.has_ended() && !means_lost(&error) && !is_passing(&error) => {
+            Err(error) if !lease.is_lingering() && !means_lost(&error) && !is_passing(&error) => {
                 // The time of the claim is past on the engine's clock, whatever this one says.
                 let claimed_at = claimed.lease_expires_at.minus(claimed.lease_ttl_ms);
                 engine.delay(&pool.host.handle(claimed), claimed_at).await.map(drop)
@@ -138,10 +138,10 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
         }
     };
     // An ended lease lapses without harm, and an older server never answers this call.
-    let until = if lease.has_ended() { Until::Lapsed } else { Until::Refused };
+    let until = if lease.is_lingering() { Until::Lapsed } else { Until::Refused };
     match repeat(pool, lease, until, send).await {
         // An engine that does not wait for an ended lease refuses it.
-        _ if lease.has_ended() => {}
+        _ if lease.is_lingering() => {}
         Ok(()) => pool.gave_back(),
         Err(error) => {
             lost(lease, &error);

@@ -1,13 +1,12 @@
 //! Lets a handler read and write the journal of its execution.
 
-use crate::Host;
 use crate::context::{HandlerContext, unless_full};
 use crate::repeat::Until;
+use crate::{Host, linger};
 use futures::FutureExt;
 use leasehold_contract::{
     EngineResult, ListSteps, NewEntry, StepPage, StepPark, StepsWritten, TaskSteps, WriteOutcome, WriteSteps,
 };
-use leasehold_core::steps::LINGER_MS_MAX;
 
 impl<H: Host + ?Sized> HandlerContext<H> {
     /// Returns the journal as it was at the claim.
@@ -48,7 +47,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         Ok(written)
     }
 
-    /// Appends the results of bodies after [the end](Self::has_ended), and delays the unwinding by one more lease.
+    /// Appends the results of bodies after [the end](Self::has_ended) or a timeout. The undos or the retry then wait
+    /// for one more lease.
     ///
     /// # Errors
     ///
@@ -56,11 +56,10 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     pub async fn linger(&self, seen: u64, entries: Vec<NewEntry>) -> EngineResult<()> {
         let mut sequence = self.lease.writes.lock().await;
         *sequence += 1;
-        let (sent, linger_ms) = (self.host.steady_now(), self.lease.claimed.lease_ttl_ms.min(LINGER_MS_MAX));
-        let mut args = WriteSteps::new(self.execution_id(), self.fence(), *sequence, seen);
-        (args.entries, args.linger_ms) = (entries, Some(linger_ms));
+        let sent = self.host.steady_now();
+        let args = linger::write(&self.lease, *sequence, seen, entries);
         self.repeat_until(Until::Refused, || self.host.engine().write_steps(args.clone())).await?;
-        self.lease.lingers(sent.plus(linger_ms));
+        self.lease.lingers(sent.plus(linger::duration_ms(&self.lease)));
         Ok(())
     }
 
