@@ -40,6 +40,10 @@ impl Call {
 
     /// Calls a derived operation. Arguments that the path does not name become the query of a `GET`, or else the body.
     pub fn with_arguments(row: &Operation, arguments: &impl Serialize) -> Self {
+        if row.is_verbatim && row.path_parameters().next().is_none() {
+            // A `Value` cannot hold all that is JSON, such as 1e400.
+            return Self::new(row, &[]).json(arguments);
+        }
         let Ok(Value::Object(mut fields)) = serde_json::to_value(arguments) else {
             return Self { fault: Some("arguments: not an object".to_owned()), ..Self::new(row, &[]) };
         };

@@ -1,13 +1,20 @@
 //! The arguments of the operations on durable actors and their mailboxes.
 
+mod keys;
 mod sends;
+mod transfer;
 mod views;
 
+pub use keys::{DeleteActors, ForgetReminder, KeysChanged, RefusedKey};
 pub use leasehold_core::mailbox::{
     ActorSnapshot, ActorTask, FinishMessages, FinishOutcome, FinishedMessage, Follower, MailboxAddress, MailboxPolicy,
     MessageRejection, MessagesFinished, OnFailure, PoisonChoice, ReminderChange, ReplayKeepingSteps,
 };
 pub use sends::{ActorMessage, SEND_ITEMS_MAX, SEND_WAIT_MS_MAX, SentMessage, SentToActor};
+pub use transfer::{
+    ActorExport, ActorsImported, ExportActors, ExportedActor, IMPORT_ITEMS_MAX, ImportActors, RefusedImport,
+    TRANSFER_BYTES,
+};
 pub use views::{ActorPage, MailboxPauseView, MailboxView, ReminderView};
 
 use crate::{EngineResult, Feed, JsonText, Resumable};
@@ -95,6 +102,7 @@ addressed! {
     #[derive(Default)]
     ResumeMailbox {
         /// The choice about the failed message that has paused it. It is required if there is one.
+        /// Without a pause, `skip` cancels a front that has failed a try, lacks its method or is stuck.
         pub poison: Option<PoisonChoice>,
     }
 }
@@ -117,6 +125,31 @@ impl PutActor {
     pub fn new(name: impl Into<String>, key: impl Into<String>, state: JsonText) -> Self {
         let (name, key) = (name.into(), key.into());
         Self { name, key, namespace: None, state, schema: None, if_version: None, force: false }
+    }
+}
+
+/// Arguments of `put_actor_with_warnings`.
+pub type PutActorWithWarnings = PutActor;
+
+/// Outcome of `put_actor_with_warnings`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ActorStored {
+    /// The state, a JSON object.
+    #[schema(value_type = Option<Value>)]
+    pub state: Option<JsonText>,
+    /// The number of its layout.
+    pub schema: Option<u32>,
+    /// Its new version.
+    pub version: Option<Uuid>,
+    /// A sentence if a first state has got schema 1 by default, although workers declare a higher one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl From<ActorSnapshot> for ActorStored {
+    fn from(ActorSnapshot { state, schema, version, .. }: ActorSnapshot) -> Self {
+        Self { state, schema, version, warnings: Vec::new() }
     }
 }
 
@@ -143,6 +176,25 @@ pub struct ListActors {
     pub cursor: Option<String>,
     /// The most mailboxes in the page, from 1 to 1,000; by default 100.
     pub limit: Option<u32>,
+    /// True to read each state for its `changed_at`, `state_bytes` and `schema`. A filter on states implies it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub details: bool,
+    /// Lists only actors without messages whose state has not changed for this time, or has no `changed_at`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_ms: Option<u64>,
+    /// Lists only states of at least this many bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_bytes: Option<u64>,
+    /// Lists only states with a lower schema than this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schema_below: Option<u32>,
+}
+
+impl ListActors {
+    /// Returns true if it has a condition on states.
+    pub const fn filters_states(&self) -> bool {
+        self.idle_ms.is_some() || self.min_bytes.is_some() || self.schema_below.is_some()
+    }
 }
 
 /// Arguments of `check_mailboxes`. Refused with `invalid_input` for a malformed cursor or limit.

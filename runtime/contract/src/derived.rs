@@ -4,6 +4,7 @@ pub use crate::actors::*;
 pub use crate::api_keys::*;
 pub use crate::audit::*;
 pub use crate::budget_calendar::*;
+use crate::erase::{EraseExecutions, ExecutionsErased};
 pub use crate::error_groups::*;
 pub use crate::lookups::*;
 use crate::method::method;

@@ -37,6 +37,7 @@ macro_rules! command_of {
 macro_rules! call_from {
     // An alias cannot have a conversion of its own.
     (ReplayStepsWithWarnings) => {};
+    (PutActorWithWarnings) => {};
     ($args:ident) => {
         impl From<$args> for Call {
             fn from(args: $args) -> Self {

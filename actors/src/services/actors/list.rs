@@ -3,14 +3,16 @@
 //! The mailboxes of one namespace and name are a *group*, whose records are adjacent and sorted by key. A scan leaps
 //! over the rest of an unwanted group. So a filter stays fast beside a million others, and no cursor has a foreign key.
 
+use super::states::{self, MAILBOXES_MAX};
 use crate::engine::EngineHandle;
 use crate::services::limits::pages::page_limit;
 use futures::future::try_join_all;
 use leasehold_contract::{ActorPage, EngineError, EngineResult, ListActors, MailboxAddress, MailboxView};
 use leasehold_core::format::Format;
-use leasehold_core::mailbox::{Mailbox, StuckMailbox};
+use leasehold_core::mailbox::{ActorState, Mailbox, StuckMailbox};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{KeptKind, Kinded, Record};
+use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -143,10 +145,38 @@ pub(super) async fn page(
 }
 
 pub(crate) async fn list_actors(engine: &EngineHandle, args: ListActors) -> EngineResult<ActorPage> {
-    let (mut found, next) = page(engine, "list_actors", &args).await?;
-    found.sort_by(|one, other| one.1.address.cmp(&other.1.address));
-    let mut page = ActorPage::default();
-    page.items.extend(found.iter().map(|(_, mailbox)| MailboxView::of(mailbox)));
-    page.next = next.as_ref().map(Place::cursor);
-    Ok(page)
+    const OP: &str = "list_actors";
+    let mut listed = ActorPage::default();
+    if args.details || args.filters_states() {
+        let limit = page_limit(args.limit)?;
+        let now = engine.env.time.now();
+        let mut wide = args.clone();
+        wide.limit = Some(if args.filters_states() { MAILBOXES_MAX } else { limit });
+        let next = states::walk(engine, OP, &wide, |mailbox, state| {
+            if !args.filters_states() || state.is_some_and(|state| matches(&args, mailbox, state, now)) {
+                let mut view = MailboxView::of(mailbox);
+                view.changed_at = state.and_then(ActorState::changed_at).map(Rfc3339);
+                view.state_bytes = state.map(|state| state.json.bytes().len() as u64);
+                view.schema = state.map(|state| state.schema);
+                listed.items.push(view);
+            }
+            states::until(listed.items.len() == limit as usize)
+        });
+        listed.next = next.await?;
+    } else {
+        let (found, next) = page(engine, OP, &args).await?;
+        listed.items.extend(found.iter().map(|(_, mailbox)| MailboxView::of(mailbox)));
+        listed.next = next.as_ref().map(Place::cursor);
+    }
+    listed
+        .items
+        .sort_by(|one, other| (&one.namespace, &one.name, &one.key).cmp(&(&other.namespace, &other.name, &other.key)));
+    Ok(listed)
+}
+
+/// Returns true if a state meets the conditions on states. One without a time is older than all that have one.
+fn matches(args: &ListActors, mailbox: &Mailbox, state: &ActorState, now: TimestampMs) -> bool {
+    args.idle_ms.is_none_or(|idle| mailbox.count == 0 && state.changed_at().is_none_or(|at| now.since(at) >= idle))
+        && args.min_bytes.is_none_or(|least| state.json.bytes().len() as u64 >= least)
+        && args.schema_below.is_none_or(|schema| state.schema < schema)
 }

@@ -1,17 +1,24 @@
 //! Sends messages to durable actors, and reads and controls their states and mailboxes.
 
 pub(crate) mod check;
+mod keys;
 mod list;
 pub(crate) mod order;
 mod records;
+mod schema;
 mod send;
+mod states;
+mod transfer;
 pub(crate) mod watch;
 
 pub(crate) use super::executions::replays::replay_keeping_steps;
 pub(crate) use check::check_mailboxes;
+pub(crate) use keys::{delete_actors, forget_reminder};
 pub(crate) use list::list_actors;
 pub(crate) use records::task_of;
+pub(crate) use schema::put_actor_with_warnings;
 pub(crate) use send::send_to_actor;
+pub(crate) use transfer::{export_actors, import_actors};
 pub(crate) use watch::watch_actor;
 
 use crate::engine::EngineHandle;
@@ -20,6 +27,7 @@ use leasehold_contract::{
     PauseMailbox, PoisonChoice, PutActor, ReadActor, ResumeMailbox,
 };
 use leasehold_core::command::{EditActor, ReadMailbox, RemoveActor, StartMailbox, StopMailbox};
+use leasehold_core::time::Rfc3339;
 
 pub(crate) async fn read_actor(engine: &EngineHandle, args: ReadActor) -> EngineResult<ActorSnapshot> {
     records::state_of(engine, args.address()?).await
@@ -37,8 +45,12 @@ pub(crate) async fn delete_actor(engine: &EngineHandle, args: DeleteActor) -> En
 }
 
 pub(crate) async fn describe_mailbox(engine: &EngineHandle, args: DescribeMailbox) -> EngineResult<MailboxView> {
-    let records = engine.router.submit(ReadMailbox { address: args.address()?, with_state: false }).await?;
-    Ok(MailboxView::of(&records.mailbox))
+    let records = engine.router.submit(ReadMailbox { address: args.address()?, with_state: true }).await?;
+    let mut view = MailboxView::of(&records.mailbox);
+    view.changed_at = records.changed_at.map(Rfc3339);
+    view.state_bytes = records.stored.state.map(|state| state.bytes().len() as u64);
+    view.schema = records.stored.schema;
+    Ok(view)
 }
 
 pub(crate) async fn pause_mailbox(engine: &EngineHandle, args: PauseMailbox) -> EngineResult<MailboxView> {

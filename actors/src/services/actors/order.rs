@@ -80,6 +80,12 @@ fn take(address: &MailboxAddress, queue: &mut Queue) -> (Vec<usize>, (Command, b
     (indexes, (SendMessages { address: address.clone(), creates }.into_command(), false))
 }
 
+/// Sends commands of one type together, and returns their outcomes in order.
+pub(super) async fn submit_all<O: Operation>(engine: &EngineHandle, commands: Vec<O>) -> Vec<EngineResult<O::Outcome>> {
+    let commands = commands.into_iter().map(|command| (command.into_command(), false)).collect();
+    engine.router.submit_bulk(commands).await.into_iter().map(typed::<O>).collect()
+}
+
 fn typed<O: Operation>(reply: EngineResult<Reply>) -> EngineResult<O::Outcome> {
     O::outcome(reply?).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
 }

@@ -1,4 +1,4 @@
-//! The read tokens of actors, and the scopes that their results and tells need.
+//! The read tokens of actors, the scopes that their results and tells need, and calls on many of them.
 
 use crate::scopes::with_scopes;
 use crate::world::*;
@@ -63,4 +63,36 @@ async fn a_tell_needs_submit_and_the_result_of_an_ask_needs_payloads() {
     for (caller, result) in [(sender, None), (world.guard(ROOT).await, JsonText::new("7"))] {
         assert_eq!(caller.send_to_actor(ask.clone()).await.unwrap().items.remove(0).unwrap().result, result);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_imports_exports_deletes_and_erases_only_in_its_namespace_with_one_entry_a_call() {
+    let world = World::new().await;
+    let (a, root) = (world.tenant("a").await, world.guard(ROOT).await);
+    let item = |namespace: &str, name: &str, key: u32| serde_json::json!({"namespace": namespace, "name": name, "key": key.to_string(), "schema": 1, "state": {"is": "MARKER"}});
+    root.import_actors(args!(ImportActors, {"items": [item("b", "a:cart", 0), item("a", "cart", 0)]})).await.unwrap();
+    for (last, expected) in [
+        (item("b", "a:cart", 2), "namespace_refused"),
+        (item("a", "cart", 2), "lane_refused"),
+        (item("a", "a:cart", 2), "ok"),
+    ] {
+        assert_eq!(a.export_actors(ExportActors::default()).await.unwrap().items.len(), 1);
+        assert_eq!(
+            code(a.import_actors(args!(ImportActors, {"items": [item("a", "a:cart", 1), last]})).await),
+            expected
+        );
+    }
+    assert_eq!(code(a.delete_actors(args!(DeleteActors, {"name": "cart", "all": true})).await), "lane_refused");
+    assert_eq!(a.delete_actors(args!(DeleteActors, {"name": "a:cart", "all": true})).await.unwrap().keys.len(), 2);
+    assert_eq!(root.export_actors(ExportActors::default()).await.unwrap().items.len(), 2);
+
+    let (_, handle) = running(&root, create(id(1), "b", "a:alpha")).await;
+    root.complete(&handle, None).await.unwrap();
+    for (caller, outcome) in [(&a, EraseOutcome::NotFound), (&root, EraseOutcome::Erased)] {
+        assert_eq!(caller.erase_executions(EraseExecutions::new(vec![id(1)])).await.unwrap().items[0].outcome, outcome);
+    }
+    let audit = root.list_audit(ListAudit::default()).await.unwrap().items;
+    let entries = |name| audit.iter().filter(|entry| entry.call.operation == name).count();
+    assert_eq!(["import_actors", "delete_actors", "erase_executions"].map(entries), [4, 2, 2]);
+    assert!(!format!("{audit:?}").contains("MARKER"));
 }

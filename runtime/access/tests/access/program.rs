@@ -90,11 +90,19 @@ impl Program {
             | Call::ReadActor(ReadActor { name, namespace, .. })
             | Call::WatchActor(WatchActor { name, namespace, .. })
             | Call::DeleteActor(DeleteActor { name, namespace, .. })
+            | Call::DeleteActors(DeleteActors { name, namespace, .. })
+            | Call::ForgetReminder(ForgetReminder { name, namespace, .. })
             | Call::DescribeMailbox(DescribeMailbox { name, namespace, .. })
             | Call::PauseMailbox(PauseMailbox { name, namespace, .. })
             | Call::ResumeMailbox(ResumeMailbox { name, namespace, .. }) => {
                 *name = format!("{}:{name}", self.namespace());
                 self.maybe_namespace(namespace);
+            }
+            Call::ImportActors(args) => {
+                for item in &mut args.items {
+                    item.name = format!("{}:{}", self.namespace(), item.name);
+                    self.maybe_namespace(&mut item.namespace);
+                }
             }
             Call::CreateExecution(args) | Call::CompareExecution(_, args) => self.create(args),
             Call::CreateExecutions(all) => all.iter_mut().for_each(|args| self.create(args)),
@@ -130,6 +138,8 @@ impl Program {
             }
             Call::HeartbeatWorker(HeartbeatWorker { namespace, .. })
             | Call::MarkWorkerDead(MarkWorkerDead { namespace, .. })
+            | Call::ExportActors(ExportActors { namespace, .. })
+            | Call::EraseExecutions(EraseExecutions { namespace, .. })
             | Call::ListTasks(ListTasks { namespace, .. })
             | Call::ListWorkers(ListWorkers { namespace, .. })
             | Call::FindExecution(FindExecution { namespace, .. })
@@ -174,6 +184,7 @@ pub async fn answer(engine: &dyn Engine, call: &Call) -> Option<(EngineResult<Re
         Ok(Reply::ListWorkers(page)) => format!("{:?}", page.items),
         Ok(Reply::ListExecutionEvents(page)) => format!("{:?}", page.items.iter().map(event).collect::<Vec<_>>()),
         Ok(Reply::ListActors(page)) => format!("{:?}", page.items),
+        Ok(Reply::ExportActors(page)) => format!("{:?}", page.items),
         Ok(Reply::WatchActor(feed)) => format!("{:?}", drain(feed).await),
         Ok(Reply::FollowExecution(feed)) => format!("{:?}", drain(feed).await),
         Ok(

@@ -68,6 +68,7 @@ async fn mark(world: &World) -> (Vec<Call>, Held) {
         shown.into(),
         ListApprovals::default().into(),
         ListActors::default().into(),
+        ExportActors::default().into(),
         ReadActor::new("a:cart", "ann").in_namespace(namespace("a")).into(),
         WatchActor::new("a:cart", "ann").in_namespace(namespace("a")).into(),
         news.into(),

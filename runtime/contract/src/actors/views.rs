@@ -30,6 +30,15 @@ pub struct MailboxView {
     pub has_state: bool,
     /// The reminders.
     pub reminders: Vec<ReminderView>,
+    /// The time of the state's last change, unless that was before format 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<Rfc3339>,
+    /// The size of the state. Only `describe_mailbox` and a list with `details` tell this, the time and the schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_bytes: Option<u64>,
+    /// The schema of the state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<u32>,
 }
 
 /// The pause of a mailbox.
@@ -87,6 +96,9 @@ impl MailboxView {
             stuck_since: stuck_since.map(Rfc3339),
             has_state,
             reminders: reminders.collect(),
+            changed_at: None,
+            state_bytes: None,
+            schema: None,
         }
     }
 }

@@ -90,15 +90,47 @@ macro_rules! rows_of_streams {
                 feed watch_actor(WatchActor) -> ActorFeed:
                     GET "/v1/actors/{name}/watch" [needs(Payloads, Filter), topic(actors), added, cli("actor watch")];
                 /// Replace the state of an actor, if it still has a version.
+                call put_actor_with_warnings(PutActorWithWarnings) -> ActorStored:
+                    PUT "/v1/actors/{name}/state" [
+                        needs(Operate, Filter), released_name, topic(actors), extends(put_actor), at_address, verbatim,
+                        body_kib(1536), cli("actor edit")
+                    ];
+                /// Replace the state of an actor, and return no warnings.
                 call put_actor(PutActor) -> ActorSnapshot:
                     PUT "/v1/actors/{name}/state" [
-                        needs(Operate, Filter), topic(actors), added, at_address, verbatim, body_kib(1536),
-                        cli("actor edit")
+                        needs(Operate, Filter), topic(actors), added, at_address, verbatim, body_kib(1536)
                     ];
                 /// Delete the state, the reminders and the pause of an actor that has no messages.
                 call delete_actor(DeleteActor) -> ActorSnapshot:
                     DELETE "/v1/actors/{name}/state" [
                         needs(Operate, Filter), topic(actors), added, cli("actor delete")
+                    ];
+                /// Delete the actors of a name whose keys have a prefix, or all of them.
+                ///
+                /// One with open messages stays. A call deals with 1,000 keys; repeat with `next` until it is absent.
+                call delete_actors(DeleteActors) -> KeysChanged:
+                    POST "/v1/actors/{name}/delete" [
+                        needs(Operate, Filter), topic(actors), added, in_namespace, repeatable
+                    ];
+                /// Remove a reminder from one key of an actor, or from many.
+                ///
+                /// Its message is cancelled unless that has begun. Repeat with `next` until it is absent.
+                call forget_reminder(ForgetReminder) -> KeysChanged:
+                    POST "/v1/actors/{name}/forget" [
+                        needs(Operate, Filter), topic(actors), added, at_address, repeatable, cli("actor forget")
+                    ];
+                /// List the states of actors with their schemas.
+                ///
+                /// A page ends after 1,000 mailboxes or about 4 MiB. The pages are no snapshot of one moment.
+                call export_actors(ExportActors) -> ActorExport:
+                    GET "/v1/actor-states" [needs(Payloads, Filter), topic(actors), added, cli("actor export")];
+                /// Store many states with their schemas, each in a commit of its own.
+                ///
+                /// An equal state counts as unchanged, and a different one stays unless `overwrite` is set.
+                call import_actors(ImportActors) -> ActorsImported:
+                    POST "/v1/actor-states" [
+                        needs(Operate, Filter), and(Payloads), topic(actors), added, verbatim, body_kib(8192), grows,
+                        repeatable, cli("actor import")
                     ];
                 /// Show a mailbox with its first messages, its pause and its reminders.
                 ///
@@ -122,6 +154,7 @@ macro_rules! rows_of_streams {
                 /// List the mailboxes that have messages, a state, reminders or a pause.
                 ///
                 /// There is no order across pages. A page may be short although more follow.
+                /// It reads no state, unless `details` or a filter on states is set.
                 call list_actors(ListActors) -> ActorPage:
                     GET "/v1/actors" [needs(Read, Filter), topic(actors), added, cli("actor list")];
                 /// End messages of an actor, and store its state, tells and reminders in the same commit.

@@ -28,6 +28,13 @@ macro_rules! rows_of_upkeep {
                 /// Remove now what the rules no longer keep.
                 call trim_retention(TrimRetention) -> RetentionTrimmed:
                     POST "/v1/retention/trim" [needs(Admin, Server), repeatable, cli("retention trim")];
+                /// Erase the arguments, results, steps and errors of settled executions.
+                ///
+                /// Ids, outcomes and keys stay until retention removes them. The answer lists the copies elsewhere.
+                call erase_executions(EraseExecutions) -> ExecutionsErased:
+                    POST "/v1/erasures" [
+                        needs(Operate, Filter), topic(erase), added, in_namespace, repeatable, cli("erase")
+                    ];
                 /// Show the time up to which the partition of an id has removed.
                 call read_removal_horizon(ReadRemovalHorizon) -> RemovalHorizon:
                     GET "/v1/retention/horizon" [needs(Read, Server), cli("retention horizon")];

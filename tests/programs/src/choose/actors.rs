@@ -31,7 +31,11 @@ impl Chooser<'_> {
         let mut finish = c::FinishMessages::new(execution_id, fence, dice.one_in(8).then(|| dice.uuid()));
         (finish.state, finish.messages) = (Some(self.state_of_actor()), vec![c::FinishedMessage::new(execution_id)]);
         let (cancel, replay) = (ending::cancel(execution_id), c::ReplayKeepingSteps::new(execution_id));
-        vec![create.into(), cancel, replay.into(), claim.into(), finish.into(), read.into()]
+        // The judges of a program compare results with what was written, so nothing is really erased.
+        let mut erase = c::EraseExecutions::new(vec![execution_id]);
+        erase.dry_run = true;
+        let last = if dice.one_in(3) { erase.into() } else { read.into() };
+        vec![create.into(), cancel, replay.into(), claim.into(), finish.into(), last]
     }
 
     /// Chooses an operator's calls on a new actor, and a message that expires within the step.
@@ -40,6 +44,7 @@ impl Chooser<'_> {
         let (mut pause, mut list) = (c::PauseMailbox::new(NAME, key), c::ListActors::default());
         pause.reason = self.maybe_text();
         (list.stuck, list.prefix) = (dice.one_in(2), dice.one_in(2).then(|| "grö".to_owned()));
+        list.details = dice.one_in(2);
         let (mut send, mut ask) = (c::SendToActor::new(NAME, key), c::ActorMessage::new("add"));
         (ask.ask, ask.execution_deadline_at) = (true, Some(self.now.plus(1)));
         send.items = vec![c::ActorMessage::new(""), ask];
@@ -58,7 +63,35 @@ impl Chooser<'_> {
                 c::WatchActor::new(NAME, key).into()
             },
             if dice.one_in(2) { c::CheckMailboxes::default().into() } else { send.into() },
+            self.on_many_keys(key),
         ]
+    }
+
+    /// Chooses a call that could concern many keys. It changes only the key of its step.
+    fn on_many_keys(&self, key: &str) -> Call {
+        let dice = self.dice;
+        match dice.below(4) {
+            0 => c::ExportActors::default().into(),
+            1 => {
+                let mut import = c::ImportActors::default();
+                import.items.push(c::ExportedActor::new(NAME, key, 2, self.state_of_actor()));
+                import.overwrite = dice.one_in(2);
+                import.into()
+            }
+            2 => {
+                let mut delete = c::DeleteActors::new(NAME);
+                delete.dry_run = dice.one_in(2);
+                delete.all = delete.dry_run;
+                delete.prefix = (!delete.all).then(|| key.to_owned());
+                delete.into()
+            }
+            _ => {
+                let mut forget = c::ForgetReminder::new(NAME, "bill");
+                forget.key = dice.one_in(2).then(|| key.to_owned());
+                forget.all = forget.key.is_none();
+                forget.into()
+            }
+        }
     }
 
     fn key_of_actor(&self) -> String {

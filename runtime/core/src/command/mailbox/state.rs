@@ -4,8 +4,11 @@ use super::open;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::{EngineError, ValidationKind};
+use crate::format::Format;
 use crate::log::Notice;
-use crate::mailbox::{ActorSnapshot, ActorState, Mailbox, MailboxAddress, MailboxPolicy, STATE_BYTES_MAX};
+use crate::mailbox::{
+    ActorSnapshot, ActorState, Mailbox, MailboxAddress, MailboxPolicy, STATE_BYTES_MAX, StateChangedAt,
+};
 use crate::record::KeptKind;
 use crate::steps::JsonText;
 use crate::time::TimestampMs;
@@ -43,7 +46,8 @@ impl Mailbox {
             view.notify(now, Notice::ActorStateLarge { namespace, name, key, bytes: bytes as u64 });
         }
         let schema = schema.or(old.as_ref().map(|old| old.schema)).unwrap_or(1);
-        let extensions = old.map(|old| old.extensions.clone()).unwrap_or_default();
+        let mut extensions = old.map(|old| old.extensions.clone()).unwrap_or_default();
+        extensions.keep((view.format() >= Format::SIX).then_some(&StateChangedAt(now)))?;
         view.put_named(ActorState { address, version: version.as_u128(), schema, json: json.clone(), extensions });
         self.has_state = true;
         Ok(())
@@ -82,6 +86,9 @@ pub struct ActorRecords {
     pub mailbox: Arc<Mailbox>,
     /// The state, if it was asked for.
     pub stored: ActorSnapshot,
+    /// The time of that state's last change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<TimestampMs>,
 }
 
 impl Step for ReadMailbox {
@@ -90,8 +97,13 @@ impl Step for ReadMailbox {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<ActorRecords, Halt> {
-        let stored = if self.with_state { read(&mut view.view, &self.address) } else { ActorSnapshot::default() };
-        Ok(ActorRecords { mailbox: Arc::new(open(&mut view.view, &self.address)), stored })
+        let (view, key) = (&mut view.view, self.address.record_key(KeptKind::ActorState));
+        let state = self.with_state.then(|| view.named::<ActorState>(&key)).flatten();
+        Ok(ActorRecords {
+            mailbox: Arc::new(open(view, &self.address)),
+            stored: ActorSnapshot::of(state.as_deref()),
+            changed_at: state.and_then(|state| state.changed_at()),
+        })
     }
 }
 

@@ -1,0 +1,128 @@
+//! Exports the states of actors, and imports them.
+
+use super::order::submit_all;
+use super::states::{self, MAILBOXES_MAX};
+use crate::engine::EngineHandle;
+use leasehold_contract::{
+    ActorExport, ActorSnapshot, ActorsImported, EngineError, EngineResult, ExportActors, ExportedActor,
+    IMPORT_ITEMS_MAX, ImportActors, JsonText, ListActors, MailboxAddress, RefusedImport, TRANSFER_BYTES,
+};
+use leasehold_core::command::{EditActor, ReadMailbox};
+use leasehold_core::format::Format;
+use leasehold_core::mailbox::ORDERED;
+
+/// The states that an import compares and stores at once.
+const ROUND_ITEMS: usize = 128;
+
+pub(crate) async fn export_actors(engine: &EngineHandle, args: ExportActors) -> EngineResult<ActorExport> {
+    let mut list = ListActors::default();
+    list.namespace = args.namespace;
+    list.name = args.name;
+    list.prefix = args.prefix;
+    list.cursor = args.cursor;
+    list.limit = Some(MAILBOXES_MAX);
+    let mut page = ActorExport::default();
+    let mut bytes = 0;
+    let next = states::walk(engine, "export_actors", &list, |mailbox, state| {
+        let address = &mailbox.address;
+        if address.name != ORDERED {
+            page.reminders += mailbox.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count() as u64;
+            page.messages += mailbox.count;
+            page.pauses += u64::from(mailbox.pause.is_some());
+        }
+        if let Some(state) = state {
+            let mut item = ExportedActor::new(&address.name, &address.key, state.schema, state.json.clone());
+            item.namespace = Some(address.namespace.clone());
+            bytes += state.json.bytes().len();
+            page.items.push(item);
+        }
+        states::until(bytes >= TRANSFER_BYTES)
+    });
+    page.next = next.await?;
+    Ok(page)
+}
+
+/// An item of an import with its place and its address.
+type Item<'a> = (u32, MailboxAddress, &'a ExportedActor);
+
+pub(crate) async fn import_actors(engine: &EngineHandle, args: ImportActors) -> EngineResult<ActorsImported> {
+    engine.env.format.in_force().require(Format::FIVE, "import_actors")?;
+    if args.items.len() > IMPORT_ITEMS_MAX {
+        return Err(EngineError::invalid_input(format!("items: {}, at most {IMPORT_ITEMS_MAX}", args.items.len())));
+    }
+    let mut rounds: Vec<Vec<Item<'_>>> = Vec::new();
+    for (index, item) in (0..).zip(&args.items) {
+        let address = item.checked().map_err(|fault| EngineError::invalid_input(format!("items[{index}]: {fault}")))?;
+        // A second state of an address must see the first.
+        match rounds.last_mut().filter(|round| round.len() < ROUND_ITEMS && round.iter().all(|one| one.1 != address)) {
+            Some(round) => round.push((index, address, item)),
+            None => rounds.push(vec![(index, address, item)]),
+        }
+    }
+    let mut report = ActorsImported::default();
+    for round in rounds {
+        import_round(engine, &args, round, &mut report).await?;
+    }
+    report.refused.sort_by_key(|refused| refused.index);
+    Ok(report)
+}
+
+/// Compares states with the stored ones, and writes each under the version that it was compared with.
+async fn import_round(
+    engine: &EngineHandle,
+    args: &ImportActors,
+    round: Vec<Item<'_>>,
+    report: &mut ActorsImported,
+) -> EngineResult<()> {
+    let reads =
+        round.iter().map(|(_, address, _)| ReadMailbox { address: address.clone(), with_state: true }).collect();
+    let mut edits = Vec::new();
+    let mut written = Vec::new();
+    for (read, (index, address, item)) in submit_all(engine, reads).await.into_iter().zip(round) {
+        let stored = read?.stored;
+        if is_same(&stored, item) {
+            report.unchanged += 1;
+        } else if stored.version.is_some() && !args.overwrite {
+            report.refused.push(RefusedImport::new(index, true, format!("{address} has another state or schema")));
+        } else {
+            written.push((index, stored.version.is_some()));
+            edits.push(EditActor {
+                address,
+                state: item.state.clone(),
+                schema: Some(item.schema),
+                if_version: stored.version,
+                version: engine.env.entropy.uuid(),
+                force: false,
+            });
+        }
+    }
+    let outcomes =
+        if args.dry_run { vec![Ok(ActorSnapshot::default()); edits.len()] } else { submit_all(engine, edits).await };
+    for ((index, had_state), outcome) in written.into_iter().zip(outcomes) {
+        match outcome {
+            Ok(_) if had_state => report.replaced += 1,
+            Ok(_) => report.created += 1,
+            Err(EngineError::Validation { detail, .. }) => {
+                report.refused.push(RefusedImport::new(index, false, detail));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+fn is_same(stored: &ActorSnapshot, item: &ExportedActor) -> bool {
+    stored.schema == Some(item.schema)
+        && stored.state.as_ref().is_some_and(|state| tokens(state).eq(tokens(&item.state)))
+}
+
+/// Returns the bytes of JSON without the space between its tokens, which a line of a file cannot always keep.
+fn tokens(json: &JsonText) -> impl Iterator<Item = u8> {
+    let mut is_in_text = false;
+    let mut is_escaped = false;
+    json.bytes().iter().copied().filter(move |byte| {
+        is_in_text ^= *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        is_in_text || !byte.is_ascii_whitespace()
+    })
+}
