@@ -10,7 +10,7 @@ use crate::ownership;
 use crate::pool::Transaction;
 use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT, WITH_LEASES, format_of};
 use crate::wire::Purpose;
-use crate::{PostgresBackend, PostgresOptions};
+use crate::{PostgresBackend, PostgresOptions, triggers};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::upgrade::Remaining;
 use leasehold_backend::{Clock as _, ClockReading, Holdings, Lifecycle as _, Obstacle, StoreResult, SystemClock};
@@ -19,6 +19,8 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use uuid::Uuid;
+
+pub use triggers::restore_triggers;
 
 /// The oldest server that will do, as `server_version_num` counts.
 const SERVER_VERSION_MIN: i32 = 140_000;
@@ -160,6 +162,8 @@ pub struct Report {
     pub server: Server,
     /// The contents of the schema.
     pub contents: Contents,
+    /// The triggers that are missing, disabled or outdated. [`restore_triggers`] mends them.
+    pub broken_triggers: Vec<&'static str>,
     /// The remaining work, if the store has an older format.
     pub upgrade: Option<Remaining>,
     /// The newest schema version this program knows.
@@ -175,6 +179,11 @@ impl Report {
     /// must not.
     pub fn obstacle(&self, config: &PartitionConfig) -> Option<Obstacle> {
         self.server.obstacle().or_else(|| self.contents.obstacle(&self.schema, config))
+    }
+
+    /// Returns the reason why the engine must not run until the triggers are restored, if there is one.
+    pub fn trigger_obstacle(&self) -> Option<Obstacle> {
+        triggers::obstacle(&self.schema, &self.broken_triggers)
     }
 
     /// Returns true if this program can serve the store as it is, and only the switch of its format remains.
@@ -226,9 +235,11 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
         }
         _ => None,
     };
+    let broken_triggers = triggers::broken(store, &mut transaction, &contents).await?;
     transaction.commit().await?;
     let schema = store.texts().schema().to_owned();
-    Ok(Report { url, schema, server, contents, upgrade, known_version: MIGRATIONS.len() as u32, clock, holdings })
+    let known_version = MIGRATIONS.len() as u32;
+    Ok(Report { url, schema, server, contents, broken_triggers, upgrade, known_version, clock, holdings })
 }
 
 /// Returns the server and the contents of the store's schema.

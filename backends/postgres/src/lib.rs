@@ -68,6 +68,7 @@ mod switch;
 mod takeover;
 mod texts;
 mod timeouts;
+mod triggers;
 mod upgrade;
 mod watch;
 mod wire;

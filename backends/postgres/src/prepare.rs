@@ -5,6 +5,7 @@ use crate::binds::Binds;
 use crate::inspect::{self, Contents};
 use crate::pool::Transaction;
 use crate::schema::{MARK, MIGRATIONS, WITH_HEADS, WITH_LEASES, format_of};
+use crate::triggers;
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{StoreError, StoreIdentity, StoreResult, SystemClock, upgrade};
 use leasehold_core::partition::PartitionConfig;
@@ -39,6 +40,10 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
     binds.text(store.texts().schema());
     transaction.run(store.texts().get(ALONE), binds).await?;
     let (server, contents) = inspect::look(store, &mut transaction, config).await?;
+    let broken = triggers::broken(store, &mut transaction, &contents).await?;
+    if let Some(obstacle) = triggers::obstacle(store.texts().schema(), &broken) {
+        return Err(obstacle.into());
+    }
     if contents == Contents::Missing {
         create(store, &mut transaction).await?;
     }

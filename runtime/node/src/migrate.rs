@@ -36,6 +36,8 @@ enum MigrateError {
 #[derive(Default)]
 struct Plan {
     steps: Vec<Step>,
+    /// The triggers of PostgreSQL to create anew.
+    triggers: Vec<&'static str>,
     upgrade: Option<Remaining>,
     obstacle: Option<Obstacle>,
 }
@@ -83,22 +85,29 @@ pub async fn run(args: MigrateArgs) -> ExitCode {
     }
 }
 
-fn tell(args: &MigrateArgs, Plan { steps, upgrade, .. }: &Plan) {
+fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
     if args.json {
         let steps: Vec<Value> = steps.iter().map(Step::json).collect();
         let upgrade = upgrade.as_ref().map(|Remaining { partitions, nodes }| {
             let nodes: Vec<_> = nodes.iter().map(|row| row.node.to_string()).collect();
             json!({ "to_format": FORMAT, "partitions": partitions, "waits_for": nodes })
         });
-        output::json(&json!({ "dry_run": args.dry_run, "steps": steps, "upgrade": upgrade }));
+        let mut told = json!({ "dry_run": args.dry_run, "steps": steps, "upgrade": upgrade });
+        if !triggers.is_empty() {
+            told["triggers"] = json!(triggers);
+        }
+        output::json(&told);
     } else if steps.is_empty() {
         output::data("the store is in memory and made anew at each start");
     } else {
         for step in steps {
             output::data(&step.told(args.dry_run));
         }
+        let (were, was) = if args.dry_run { ("would be", "would be") } else { ("were", "was") };
+        for trigger in triggers {
+            output::data(&format!("the trigger {trigger} {was} restored"));
+        }
         if let Some(Remaining { partitions, nodes }) = upgrade {
-            let (were, was) = if args.dry_run { ("would be", "would be") } else { ("were", "was") };
             if *partitions > 0 {
                 output::data(&format!("partitions whose records {were} converted: {partitions}"));
             }
@@ -125,6 +134,11 @@ async fn migrate(args: &MigrateArgs) -> Result<Plan, MigrateError> {
         }
         if matches!(&target, Target::Sqlite(options) if leasehold_sqlite::is_backup(&options.path)) {
             output::note("warning: this is a backup, in which revoked keys work again; see `leasehold api-key list`");
+        }
+        if let Target::Postgres(options) = &target
+            && !plan.triggers.is_empty()
+        {
+            postgres::restore_triggers(options.clone(), &counts).await?;
         }
         let store = target.open().await?;
         let older = plan.upgrade.as_ref().map_or(&[][..], |upgrade| &upgrade.nodes);
@@ -179,16 +193,23 @@ impl Target {
                 Plan {
                     steps: vec![of_sqlite(&report)],
                     obstacle: report.obstacle(counts).or_else(|| in_use(&report)),
+                    triggers: Vec::new(),
                     upgrade: report.upgrade,
                 }
             }
             Self::Postgres(options) => {
                 let report = postgres::inspect(options.clone()).await?;
-                Plan { steps: vec![of_postgres(&report)], obstacle: report.obstacle(counts), upgrade: report.upgrade }
+                Plan {
+                    steps: vec![of_postgres(&report)],
+                    obstacle: report.obstacle(counts),
+                    triggers: report.broken_triggers,
+                    upgrade: report.upgrade,
+                }
             }
             Self::Redis(options) => {
                 let report = redis::inspect(options.clone(), counts, false).await?;
-                Plan { steps: of_redis(&report), obstacle: report.obstacle(counts), upgrade: report.upgrade }
+                let obstacle = report.obstacle(counts);
+                Plan { steps: of_redis(&report), obstacle, triggers: Vec::new(), upgrade: report.upgrade }
             }
         })
     }

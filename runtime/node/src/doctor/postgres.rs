@@ -36,7 +36,7 @@ fn durability(server: &Server) -> Vec<Finding> {
 
 fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     const CHECK: &str = "schema";
-    if let Some(obstacle) = report.contents.obstacle(&report.schema, config) {
+    if let Some(obstacle) = report.contents.obstacle(&report.schema, config).or_else(|| report.trigger_obstacle()) {
         return of_obstacle(CHECK, &obstacle);
     }
     let (name, known) = (&report.schema, report.known_version);
@@ -85,6 +85,7 @@ mod tests {
                 store_id: "00000000-0000-4000-8000-000000000007".parse().unwrap(),
                 partitions: PartitionConfig::default(),
             },
+            broken_triggers: Vec::new(),
             known_version: 2,
             upgrade: None,
             clock: ClockReading { before: TIME, store: TIME, after: TIME },
@@ -149,6 +150,12 @@ mod tests {
         }
         let other = PartitionConfig { num_flow_partitions: 4, ..PartitionConfig::default() };
         assert_eq!(schema(&report(), &other).verdict, Verdict::Failure);
+    }
+
+    #[test]
+    fn a_schema_without_its_trigger_is_a_failure() {
+        let found = schema(&Report { broken_triggers: vec!["keep_heads"], ..report() }, &PartitionConfig::default());
+        assert!(found.verdict == Verdict::Failure && found.detail.contains("keep_heads"), "{found:?}");
     }
 
     #[test]

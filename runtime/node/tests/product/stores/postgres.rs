@@ -167,6 +167,40 @@ async fn a_schema_is_brought_up_to_date_once_and_told_beforehand() {
 }
 
 #[tokio::test]
+async fn a_trigger_that_a_subscriber_lacks_stops_the_start_until_migrate_restores_it() {
+    let server = Server::start();
+    let store = server.database("shop");
+    store.done(&["migrate"]).await;
+    let older = "CREATE OR REPLACE FUNCTION leasehold.refuse_older_program() RETURNS trigger LANGUAGE plpgsql AS \
+        $$ BEGIN RAISE check_violation USING MESSAGE = 'it was switched to format 5'; END $$";
+    // A node of 0.3.0 that starts without the trigger leaves a row without heads.
+    let lost = "DROP FUNCTION leasehold.keep_heads CASCADE; \
+        INSERT INTO leasehold.nodes (node, expires_at, dead, fence, commit_seq, time, format, program) \
+        VALUES (gen_random_uuid(), 0, true, 0, 0, 0, 3, 11)";
+    let fenced = "SELECT count(*) FROM leasehold.heads WHERE committer < 4 AND fence = -1";
+    for (damage, trigger) in [
+        (lost, "keep_heads"),
+        ("ALTER TABLE leasehold.nodes DISABLE TRIGGER keep_heads", "keep_heads"),
+        (older, "this_store_needs_a_newer_program"),
+    ] {
+        server.sql("shop", damage);
+        let before = server.dump("shop");
+        let serve = store.run(&["serve"]).await;
+        assert_eq!(serve.code, Some(1));
+        assert!(serve.notes.contains(trigger) && serve.notes.contains("leasehold migrate"), "{}", serve.notes);
+        assert_found(&store.diagnosis("schema", &[]).await, "failure", trigger);
+        assert!(store.done(&["migrate", "--dry-run"]).await.contains(&format!("{trigger} would be restored")));
+        assert_eq!(server.dump("shop"), before, "it was only told");
+        assert!(store.done(&["migrate"]).await.contains(&format!("{trigger} was restored")));
+        assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 12");
+        assert_eq!(server.sql("shop", fenced).trim(), "4");
+    }
+    let serving = store.serve().await;
+    assert_found(&store.diagnosis("partitions", &[]).await, "ok", "all 69 are held by live nodes");
+    drop(serving);
+}
+
+#[tokio::test]
 async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
     let server = Server::start();
     let store = server.database("shop");
