@@ -1,4 +1,4 @@
-//! The arguments of the operations that can give a budget a calendar for its resets.
+//! The arguments of the operations that can give a budget a calendar for its resets, and later options.
 
 use crate::budgets::{CreateBudget, StopWork, UpdateBudget};
 use leasehold_core::ids::BudgetId;
@@ -24,6 +24,9 @@ macro_rules! with_calendar {
             /// The zone of that text, such as `Europe/Berlin`. It is UTC until one is named.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub reset_time_zone: Option<String>,
+            /// True lets executions that have started go on while the budget is spent, so that it holds only new work.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub finish_started: Option<bool>,
             $(#[$meaning] #[serde(skip_serializing_if = "Option::is_none")] pub $label: Option<String>,)?
         }
 
@@ -37,7 +40,13 @@ macro_rules! with_calendar {
 
         impl From<$released> for $name {
             fn from(args: $released) -> Self {
-                Self { $($field: args.$field,)* reset_cron: None, reset_time_zone: None, $($label: None)? }
+                Self {
+                    $($field: args.$field,)*
+                    reset_cron: None,
+                    reset_time_zone: None,
+                    finish_started: None,
+                    $($label: None)?
+                }
             }
         }
 
@@ -45,6 +54,9 @@ macro_rules! with_calendar {
             type Error = crate::EngineError;
 
             fn try_from(args: $name) -> Result<Self, Self::Error> {
+                if args.finish_started == Some(true) {
+                    return Err(crate::EngineError::Unavailable { op: "finish_started" });
+                }
                 match args.into_parts() {
                     (released, None, None) => Ok(released),
                     _ => Err(crate::EngineError::Unavailable { op: "reset_cron" }),

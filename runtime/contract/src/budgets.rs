@@ -121,6 +121,9 @@ pub struct BudgetStatus {
     pub reset_time_zone: Option<String>,
     /// The fate of a running execution whose report breaches a hard limit.
     pub stop_work: StopWork,
+    /// True if executions that have started go on while it is spent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub finish_started: bool,
     /// The dimension that keeps attached executions from starting.
     pub spent_dimension: Option<String>,
     /// True if an operator has stopped it.
@@ -174,6 +177,7 @@ impl BudgetStatus {
             reset_cron: None,
             reset_time_zone: None,
             stop_work: terms.stop_work,
+            finish_started: budget.finishes_started(),
             spent_dimension: budget.spent().cloned(),
             stopped: budget.is_stopped(),
             waiting: budget.head.waiting,

@@ -2,7 +2,7 @@
 
 use super::names;
 use super::pages::{Family, check_home};
-use super::warnings::{budget_differences, budget_zeros, calendar_differences};
+use super::warnings::{budget_differences, budget_zeros, calendar_differences, finishing_differences};
 use crate::engine::EngineHandle;
 use leasehold_contract::{
     BudgetPage, BudgetStatus, BudgetUsage, CountersReconciled, CreateBudget, CreateBudgetWithWarnings, DeleteBudget,
@@ -17,6 +17,7 @@ use leasehold_core::command::limits::{
     SetResetCalendar, SpendBudget, Spending, StopLease, StopLimit,
 };
 use leasehold_core::error::Entity;
+use leasehold_core::format::Format;
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Amounts, Budget, BudgetTerms, Effect, LimitId};
@@ -56,6 +57,15 @@ fn terms(args: CreateBudget) -> BudgetTerms {
     }
 }
 
+/// Returns the option `finish_started` as a command takes it. Before format 6 no budget has it, so false is no change.
+fn finishing(engine: &EngineHandle, given: Option<bool>) -> EngineResult<Option<bool>> {
+    let format = engine.env.format.in_force();
+    if given == Some(true) {
+        format.require(Format::SIX, "finish_started")?;
+    }
+    Ok(given.filter(|_| format >= Format::SIX))
+}
+
 pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitOutcome> {
     let id = args.budget_id;
     engine.router.submit(DefineBudget { home: home(engine, id), id, terms: terms(args) }).await
@@ -66,16 +76,17 @@ pub(crate) async fn create_budget_with_warnings(
     args: CreateBudgetWithWarnings,
 ) -> EngineResult<LimitAnswer> {
     let name = names::check(engine, LimitId::Budget(args.budget_id), args.name.as_deref())?;
+    let finish_started = finishing(engine, args.finish_started)?;
     let (args, cron, time_zone) = args.into_parts();
     let (id, home, terms) = (args.budget_id, home(engine, args.budget_id), terms(args));
     let define = DefineBudget { home, id, terms: terms.clone() };
-    let (outcome, calendar) = if cron.is_none() && time_zone.is_none() {
+    let (outcome, calendar) = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
         (engine.router.submit(define).await?, None)
     } else {
-        let step = SetResetCalendar { home, change: BudgetChange::Define(define), cron, time_zone };
-        let calendar = step.calendar(None)?;
+        let step = SetResetCalendar { home, change: BudgetChange::Define(define), cron, time_zone, finish_started };
+        let calendar = step.has_calendar().then(|| step.calendar(None)).transpose()?;
         let is_new = engine.router.submit(step).await?;
-        (if is_new { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }, Some(calendar))
+        (if is_new { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }, calendar)
     };
     let mut answer = LimitAnswer::from(outcome);
     answer.warnings = budget_zeros(&terms.hard_limits, &terms.soft_limits);
@@ -83,6 +94,7 @@ pub(crate) async fn create_budget_with_warnings(
         let stored = load(engine, id).await?;
         answer.warnings.extend(budget_differences(&stored.terms, terms));
         answer.warnings.extend(calendar_differences(stored.reset_calendar()?.as_ref(), calendar.as_ref()));
+        answer.warnings.extend(finishing_differences(stored.finishes_started(), finish_started == Some(true)));
     }
     answer.warnings.extend(names::store(engine, name).await?);
     Ok(answer)
@@ -96,14 +108,16 @@ pub(crate) async fn update_budget_with_calendar(
     engine: &EngineHandle,
     args: UpdateBudgetWithCalendar,
 ) -> EngineResult<BudgetStatus> {
+    let finish_started = finishing(engine, args.finish_started)?;
     let (args, cron, time_zone) = args.into_parts();
     let UpdateBudget { budget_id: id, hard_limits, soft_limits, reset_interval_ms, stop_work } = args;
     let (home, warnings) = (home(engine, id), budget_zeros(&hard_limits, &soft_limits));
     let adjust = AdjustBudget { home, id, hard_limits, soft_limits, reset_interval_ms, stop_work };
-    let mut status = if cron.is_none() && time_zone.is_none() {
+    let mut status = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
         status(&*engine.router.submit(adjust).await?)?
     } else {
-        engine.router.submit(SetResetCalendar { home, change: BudgetChange::Adjust(adjust), cron, time_zone }).await?;
+        let change = BudgetChange::Adjust(adjust);
+        engine.router.submit(SetResetCalendar { home, change, cron, time_zone, finish_started }).await?;
         status(&*load(engine, id).await?)?
     };
     status.warnings = warnings;

@@ -46,6 +46,11 @@ pub(super) fn calendar_differences(stored: Option<&ResetCalendar>, given: Option
     differences("budget", &fields(stored), &fields(given))
 }
 
+/// Compares the stored option `finish_started` of a budget with a second one.
+pub(super) fn finishing_differences(stored: bool, given: bool) -> Vec<String> {
+    differences("budget", &json!({"finish_started": stored}), &json!({"finish_started": given}))
+}
+
 /// Compares the stored definition of a quota policy with a second one.
 pub(super) fn quota_differences(stored: QuotaTerms, given: QuotaTerms) -> Vec<String> {
     let fields = |terms: QuotaTerms| {

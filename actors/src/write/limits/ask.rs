@@ -1,15 +1,16 @@
 //! Obtains the rulings of budgets and quota policies.
 
 use crate::env::Env;
+use crate::env::store_error::engine_error;
 use crate::write::line::{Place, Request, Rulings, Word};
 use crate::write::router::Router;
 use futures::future::join_all;
 use leasehold_contract::{EngineError, EngineResult};
-use leasehold_core::command::limits::{ApplyEffects, CheckBudget, Ruling, TakeKeySlots, TakeSlots};
+use leasehold_core::command::limits::{ApplyEffects, CheckBudget, Refusal, Ruling, TakeKeySlots, TakeSlots};
 use leasehold_core::format::Format;
-use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
-use leasehold_core::record::Execution;
-use leasehold_core::record::limits::{Effect, LimitId};
+use leasehold_core::ids::{BudgetId, ExecutionId, QuotaPolicyId};
+use leasehold_core::record::limits::{Budget, Effect, LimitId};
+use leasehold_core::record::{Execution, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -23,14 +24,15 @@ pub(crate) async fn rulings(
     executions: &[Arc<Execution>],
     place: Option<Arc<Place>>,
 ) -> Rulings {
-    let config = &env.options.partitions;
     let ids: BTreeSet<_> = executions.iter().flat_map(|execution| execution.budget_ids()).copied().collect();
-    let check =
-        |id| async move { (id, router.submit(CheckBudget { home: LimitId::Budget(id).home(config), id }).await) };
+    let check = |id| async move { (id, check_budget(env, router, id, executions).await) };
     let budgets = BTreeMap::from_iter(join_all(ids.into_iter().map(check)).await);
     let (mut rulings, mut quotas) = (Vec::new(), BTreeMap::<QuotaPolicyId, Vec<_>>::new());
     for execution in executions {
-        let refusal = execution.budget_ids().iter().find_map(|id| budgets[id].clone().transpose());
+        let refusal = execution.budget_ids().iter().find_map(|id| match &budgets[id] {
+            Ok(closed) => closed.as_ref()?.refusal_of(execution).map(Ok),
+            Err(error) => Some(Err(error.clone())),
+        });
         match (refusal.or_else(|| execution.quota_key().err().map(Err)), execution.quota_policy_id()) {
             (Some(refusal), _) => rulings.push((execution.id, refusal.map(Err))),
             (None, Some(id)) => quotas.entry(id).or_default().push(execution.clone()),
@@ -47,6 +49,39 @@ pub(crate) async fn rulings(
     drop(place);
     rulings.extend(join_all(takes).await.into_iter().flatten());
     rulings
+}
+
+/// A budget that is spent or stopped.
+struct Closed {
+    refusal: Refusal,
+    /// Its record, if one of the executions is under way and may therefore pass.
+    budget: Option<Arc<Budget>>,
+}
+
+impl Closed {
+    fn refusal_of(&self, execution: &Execution) -> Option<Refusal> {
+        let passes = self.budget.as_ref().is_some_and(|budget| budget.lets_finish(execution));
+        (!passes).then(|| self.refusal.clone())
+    }
+}
+
+/// Returns `None` if a budget admits all work.
+async fn check_budget(
+    env: &Env,
+    router: &Router,
+    id: BudgetId,
+    executions: &[Arc<Execution>],
+) -> EngineResult<Option<Closed>> {
+    let limit = LimitId::Budget(id);
+    let home = limit.home(&env.options.partitions);
+    let Some(refusal) = router.submit(CheckBudget { home, id }).await? else { return Ok(None) };
+    let may_pass = |execution: &Arc<Execution>| execution.is_under_way() && execution.budget_ids().contains(&id);
+    if env.format.in_force() < Format::SIX || !executions.iter().any(may_pass) {
+        return Ok(Some(Closed { refusal, budget: None }));
+    }
+    let loaded = env.backend.load(home, &[limit.key()], &[]).await;
+    let loaded = loaded.map_err(|error| engine_error("load", env.backend.tag(), error))?;
+    Ok(Some(Closed { refusal, budget: loaded.records.iter().flatten().find_map(Record::named) }))
 }
 
 /// Asks a quota policy once the line allows it, also for the requests that became free at the same time.

@@ -1,9 +1,10 @@
-//! Lets a budget reset at the times of a cron text.
+//! Sets the options of a budget that lie outside its terms: a calendar for its resets, and `finish_started`.
 
 use super::books::Books;
 use super::define::{AdjustBudget, DefineBudget, LimitOutcome};
 use crate::calendar::{Calendar, names_zone};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::partition::Partition;
 use crate::record::limits::ResetCalendar;
 
@@ -16,7 +17,7 @@ pub enum BudgetChange {
     Adjust(AdjustBudget),
 }
 
-/// Creates or changes a budget together with its calendar. Answers true if it has created the budget.
+/// Creates or changes a budget together with its options. Answers true if it has created the budget.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SetResetCalendar {
     /// The partition that decides.
@@ -27,6 +28,9 @@ pub struct SetResetCalendar {
     pub cron: Option<String>,
     /// The zone. An update that names none keeps the present zone.
     pub time_zone: Option<String>,
+    /// True lets executions that have started go on while the budget is spent. It needs format 6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub finish_started: Option<bool>,
 }
 
 impl SetResetCalendar {
@@ -52,7 +56,29 @@ impl SetResetCalendar {
         Ok(ResetCalendar { cron: owned(calendar.text()), time_zone: owned(calendar.time_zone()) })
     }
 
+    /// Returns true if it has a cron text or a zone.
+    pub const fn has_calendar(&self) -> bool {
+        self.cron.is_some() || self.time_zone.is_some()
+    }
+
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
+        let Some(finishes) = self.finish_started else { return self.set_calendar(books) };
+        books.view.format().require(Format::SIX, "finish_started")?;
+        let is_created = match &self.change {
+            _ if self.has_calendar() => self.set_calendar(books)?,
+            BudgetChange::Define(define) => define.rule(books)? == LimitOutcome::Created,
+            BudgetChange::Adjust(adjust) => adjust.rule(books).map(|_| false)?,
+        };
+        match &self.change {
+            BudgetChange::Define(_) if !is_created => {}
+            BudgetChange::Define(DefineBudget { id, .. }) | BudgetChange::Adjust(AdjustBudget { id, .. }) => {
+                books.budget(*id).finish_started(finishes)?;
+            }
+        }
+        Ok(is_created)
+    }
+
+    fn set_calendar(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
         let (id, calendar) = match &self.change {
             BudgetChange::Define(define) => {
                 let calendar = self.calendar(None)?;

@@ -1,9 +1,10 @@
 //! Closes a budget to new claims after it has refused amounts that were spent, and defines the operator's stop.
 
-use super::budget::{Amounts, Budget, DIMENSIONS_MAX, add};
+use super::budget::{Amounts, Budget, DIMENSIONS_MAX, StopWork, add};
 use super::quota::Quota;
 use crate::error::EngineError;
-use crate::record::{Extension, Tag};
+use crate::record::{Execution, Extension, Tag};
+use crate::state::AttemptState;
 use bincode::{Decode, Encode};
 
 /// The room that a closed budget needs in order to open. `Budget::closed` follows from it.
@@ -30,6 +31,22 @@ impl Extension for StopOrder {
     const TAG: u16 = Tag::StopOrder as u16;
 }
 
+/// Marks a budget that holds only new work while it is spent.
+#[derive(Encode, Decode)]
+struct FinishStarted;
+
+impl Extension for FinishStarted {
+    const TAG: u16 = Tag::FinishStarted as u16;
+}
+
+impl Execution {
+    /// Returns true if its next run continues or retries an earlier one. A replay is a new start.
+    #[doc(hidden)]
+    pub fn is_under_way(&self) -> bool {
+        self.attempt.is_some() && self.vector().attempt_state() != AttemptState::PendingReplayAttempt
+    }
+}
+
 impl Quota {
     /// Returns true if an operator has stopped it.
     pub fn is_stopped(&self) -> bool {
@@ -46,6 +63,25 @@ impl Budget {
     /// Returns true if attached executions may start.
     pub fn admits(&self) -> bool {
         self.spent().is_none() && !self.is_stopped()
+    }
+
+    /// Returns true if executions that have started go on while it is spent.
+    pub fn finishes_started(&self) -> bool {
+        self.extensions.contains::<FinishStarted>()
+    }
+
+    pub(crate) fn finish_started(&mut self, finishes: bool) -> Result<(), EngineError> {
+        self.extensions.keep(finishes.then_some(&FinishStarted))
+    }
+
+    /// Returns true if this execution may run although the budget is spent.
+    ///
+    /// One that the budget may have suspended still waits for room, because its next run would only breach it again.
+    #[doc(hidden)]
+    pub fn lets_finish(&self, execution: &Execution) -> bool {
+        let cause = execution.attempt.as_ref().and_then(|attempt| attempt.suspension_id.as_deref());
+        let has_suspended = self.terms.stop_work != StopWork::None && cause == Some("budget_exceeded");
+        self.finishes_started() && !self.is_stopped() && execution.is_under_way() && !has_suspended
     }
 
     /// Returns the amounts that were spent since the last reset and did not count.

@@ -26,7 +26,8 @@ fn adjust(reset_interval_ms: Option<u64>) -> AdjustBudget {
 }
 
 fn set(w: &mut World, change: BudgetChange, cron: Option<&str>, zone: Option<&str>) -> Result<bool, EngineError> {
-    w.run(SetResetCalendar { home: HOME, change, cron: cron.map(Into::into), time_zone: zone.map(Into::into) })
+    let cron = cron.map(Into::into);
+    w.run(SetResetCalendar { home: HOME, change, cron, time_zone: zone.map(Into::into), finish_started: None })
 }
 
 fn budget(w: &World) -> Arc<Budget> {
