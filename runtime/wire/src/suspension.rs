@@ -103,6 +103,9 @@ pub struct SuspendRequest {
     /// The matter that approvers decide, at most 4,096 bytes. Reading it needs the scope `payloads`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// True ends a quorum once so many have voted `rejected` that it cannot be reached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub until_rejected: bool,
     /// Makes a repeat safe.
     pub idempotency_key: Option<String>,
     /// The `kind` that came with the handle. One of a suspension cannot suspend again.
@@ -124,6 +127,7 @@ impl From<SuspendArgs> for SuspendRequest {
             timeout_behavior: Some(args.timeout_behavior.to_string()),
             continuation_metadata_pointer: note.pointer.map(str::to_owned),
             subject: note.subject.map(str::to_owned),
+            until_rejected: note.until_rejected,
             idempotency_key: args.idempotency_key,
             execution_id: None,
             handle: None,

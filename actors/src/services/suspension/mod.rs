@@ -153,7 +153,9 @@ impl EngineHandle {
     }
 
     async fn suspend_with(&self, mut suspend: Suspend) -> EngineResult<SuspendOutcome> {
-        suspend.continuation_metadata_pointer = suspend.note_under(self.env.format.in_force()).map(str::to_owned);
+        let format = self.env.format.in_force();
+        suspend.check_format(format)?;
+        suspend.continuation_metadata_pointer = suspend.note_under(format).map(str::to_owned);
         self.submit(suspend.execution_id, suspend).await.map(|outcome| self.suspend_outcome(*outcome))
     }
 

@@ -83,15 +83,30 @@ impl SuspendArgs {
     /// Leaves a note on where to go on.
     #[must_use]
     pub fn with_continuation_metadata_pointer(mut self, pointer: impl Into<String>) -> Self {
-        self.continuation_metadata_pointer = Note::join(Some(&pointer.into()), self.subject());
+        let pointer = pointer.into();
+        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
+        note.pointer = Some(&pointer);
+        self.continuation_metadata_pointer = note.field();
         self
     }
 
     /// Tells approvers what they decide, in at most 4,096 bytes. A store before format 5 drops it.
     #[must_use]
     pub fn with_subject(mut self, subject: &str) -> Self {
-        let pointer = Note::read(self.continuation_metadata_pointer.as_deref()).pointer;
-        self.continuation_metadata_pointer = Note::join(pointer, Some(subject));
+        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
+        note.subject = Some(subject);
+        self.continuation_metadata_pointer = note.field();
+        self
+    }
+
+    /// Ends a quorum once so many have voted `rejected` that it cannot be reached. It needs format 6.
+    ///
+    /// The suspension then closes as resumed, with neither `satisfied_at` nor a trigger.
+    #[must_use]
+    pub fn until_rejected(mut self) -> Self {
+        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
+        note.until_rejected = true;
+        self.continuation_metadata_pointer = note.field();
         self
     }
 

@@ -249,12 +249,13 @@ impl DeliverSignal {
             source_type: &self.source_type,
             source_identity: &self.source_identity,
         };
-        let effect = suspension.progress.hear(&suspension.condition, &heard);
+        let effect = suspension.hear(&heard)?;
         self.store(view, effect, now);
         waitpoint.signal_count += 1;
         waitpoint.matched_signal_count += u64::from(effect.is_match());
         waitpoint.last_signal_at = Some(now);
         let satisfied = effect == SignalEffect::ResumeConditionSatisfied;
+        let resumes = satisfied || suspension.is_rejected();
         let delay_ms = if self.resume_delay_ms > 0 {
             self.resume_delay_ms
         } else {
@@ -268,11 +269,11 @@ impl DeliverSignal {
         }
         view.put_waitpoint(waitpoint);
         waits.signal_count += 1;
-        if satisfied {
+        if resumes {
             let closed = Closed {
                 at: now,
                 reason: CloseReason::Resumed,
-                closer_signal_id: Some(self.signal_id),
+                closer_signal_id: satisfied.then_some(self.signal_id),
                 timeout_signal_id: None,
                 resume_trigger: None,
             };

@@ -18,7 +18,7 @@ use crate::record::{
     SuspensionReason, SuspensionTimeout, TimeoutBehavior, WaitKey, WaitRecord, Waitpoint, WaitpointState, Waits,
 };
 use crate::suspension::note::Note;
-use crate::suspension::{Progress, ResumeCondition, WaitpointBinding, validate};
+use crate::suspension::{Progress, ResumeCondition, WaitpointBinding, quorum, validate};
 use crate::time::TimestampMs;
 use crate::token::Bound;
 use crate::view::View;
@@ -87,6 +87,17 @@ impl Suspend {
         if format >= Format::FIVE { note } else { Note::read(note).pointer }
     }
 
+    /// Refuses options that the format does not have.
+    ///
+    /// # Errors
+    ///
+    /// `unavailable`.
+    #[doc(hidden)]
+    pub fn check_format(&self, format: Format) -> Result<(), EngineError> {
+        let note = Note::read(self.continuation_metadata_pointer.as_deref());
+        if note.until_rejected { format.require(Format::SIX, "until_rejected") } else { Ok(()) }
+    }
+
     fn dedup_key(&self) -> Option<SuspendDedupKey> {
         let key = self.idempotency_key.as_deref().filter(|key| !key.is_empty())?;
         Some(SuspendDedupKey { execution: self.execution_id.uuid(), key: key.into() })
@@ -110,6 +121,9 @@ impl Suspend {
         let note = Note::read(self.continuation_metadata_pointer.as_deref());
         text::optional(text::document, "continuation_metadata_pointer", note.pointer)?;
         text::optional(text::reason, "subject", note.subject)?;
+        if note.until_rejected {
+            quorum::check(&self.waitpoints, &self.resume_condition)?;
+        }
         text::optional(text::label, "idempotency_key", self.idempotency_key.as_deref())
     }
 
@@ -300,6 +314,7 @@ impl Decide for Suspend {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Box<SuspendOutcome>, Rejection> {
         self.check()?;
+        self.check_format(view.format())?;
         if self.handle_kind == Some(HandleKind::Suspended) {
             return Err(StateKind::AlreadySuspended.into());
         }

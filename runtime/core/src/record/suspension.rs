@@ -303,8 +303,10 @@ impl Suspension {
         else {
             return Vec::new();
         };
+        // Workers take a satisfied wait for approved only if all its signals are approvals.
+        let outvoted = self.satisfied_at.map(|_| self.progress.rejecting(&self.condition)).unwrap_or_default();
         let satisfiers = self.progress.satisfiers().iter().filter_map(|satisfier| {
-            let key = satisfier.waitpoint_key(&self.condition)?;
+            let key = satisfier.waitpoint_key(&self.condition).filter(|key| !outvoted.contains(key))?;
             let bound = self.waitpoints.iter().find(|bound| *bound.waitpoint_key == *key)?;
             Some(SignalKey { waitpoint_id: bound.waitpoint_id, signal_id: satisfier.signal_id })
         });

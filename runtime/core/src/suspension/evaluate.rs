@@ -179,7 +179,27 @@ impl Progress {
             let is_open = |key: &&str| lacks > 0 && counted.is_none_or(|ids| !ids.contains(&digest(["", key])));
             keys.extend(node.own_keys().iter().map(String::as_str).filter(is_open));
         }
-        (count, keys)
+        (count, &keys - &self.rejecting(condition))
+    }
+
+    /// Returns the keys at which a quorum has counted a rejection.
+    pub(crate) fn rejecting<'a>(&self, condition: &'a ResumeCondition) -> BTreeSet<&'a str> {
+        match (condition, self.seen.first()) {
+            (
+                ResumeCondition::Composite(CompositeBody::Count { count_kind: CountKind::DistinctWaitpoints, .. }),
+                Some(Seen::Count(ids)),
+            ) if ids.len() < self.satisfiers.len() => {
+                let keys = self.satisfiers.iter().filter_map(|satisfier| satisfier.waitpoint_key(condition));
+                keys.filter(|key| !ids.contains(&digest(["", key]))).collect()
+            }
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// Adds a signal to those that counted.
+    pub(super) fn note(&mut self, condition: &ResumeCondition, signal: &Heard<'_>) {
+        let key_at = condition.keys().take_while(|key| *key != signal.waitpoint_key).count() as u32;
+        self.satisfiers.push(Satisfier { signal_id: signal.signal_id, key_at });
     }
 
     /// Takes a signal in and tells what it did.
@@ -198,8 +218,7 @@ impl Progress {
             };
         }
         if further {
-            let key_at = condition.keys().take_while(|key| *key != signal.waitpoint_key).count() as u32;
-            self.satisfiers.push(Satisfier { signal_id: signal.signal_id, key_at });
+            self.note(condition, signal);
         }
         match (matched, further) {
             (false, _) if !condition.is_composite() => SignalEffect::NoOp,

@@ -56,7 +56,10 @@ fn word<T: Copy + Display>(
 async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal> {
     let suspension_id = ids::parse_optional("suspension_id", request.suspension_id.as_deref())?;
     let waitpoints = request.waitpoints.into_iter().map(|given| binding(api, given));
-    let note = Note::join(request.continuation_metadata_pointer.as_deref(), request.subject.as_deref());
+    let mut note = Note::default();
+    note.pointer = request.continuation_metadata_pointer.as_deref();
+    note.subject = request.subject.as_deref();
+    note.until_rejected = request.until_rejected;
     Ok(SuspendArgs {
         suspension_id: suspension_id.unwrap_or_else(|| api.entropy.uuid().into()),
         waitpoints: waitpoints.collect::<Result<_, _>>()?,
@@ -78,7 +81,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
             TimeoutBehavior::ALL,
             TimeoutBehavior::Fail,
         )?,
-        continuation_metadata_pointer: note,
+        continuation_metadata_pointer: note.field(),
         now: api.engine.server_time_ms().await?,
         idempotency_key: request.idempotency_key,
     })

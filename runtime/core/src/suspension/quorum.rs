@@ -1,0 +1,62 @@
+//! Ends a quorum that rejections have made unreachable, for a suspension with the option `until_rejected`.
+//!
+//! The first vote at each waitpoint counts. A rejection is stored as a satisfier whose waitpoint is not among the
+//! counted ones, so the record needs no further field.
+
+use super::condition::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
+use super::evaluate::{Heard, SignalEffect};
+use super::validate::WaitpointBinding;
+use crate::approval::voted_already;
+use crate::error::EngineError;
+use crate::record::Suspension;
+
+/// The name of a vote against.
+const REJECTED: &str = "rejected";
+
+/// Refuses the option `until_rejected` for a condition that is no quorum.
+pub(crate) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(), EngineError> {
+    let is_quorum = matches!(
+        condition,
+        ResumeCondition::Composite(CompositeBody::Count {
+            count_kind: CountKind::DistinctWaitpoints,
+            matcher: Some(SignalMatcher::ByName(name)),
+            ..
+        }) if name != REJECTED
+    );
+    // A pending waitpoint would bring votes that came before the suspension.
+    if is_quorum && bindings.iter().all(|binding| matches!(binding, WaitpointBinding::Fresh { .. })) {
+        return Ok(());
+    }
+    Err(EngineError::invalid_input(
+        "until_rejected: it needs a quorum, which counts distinct fresh waitpoints with signals of one name, \
+         such as `approved`",
+    ))
+}
+
+impl Suspension {
+    /// Counts a signal and returns its effect. Refuses an approval that would take back a counted rejection.
+    pub(crate) fn hear(&mut self, signal: &Heard<'_>) -> Result<SignalEffect, EngineError> {
+        if !self.note().until_rejected {
+            return Ok(self.progress.hear(&self.condition, signal));
+        }
+        let has_rejected = self.progress.rejecting(&self.condition).contains(signal.waitpoint_key);
+        let is_undecided = self.progress.lacking(&self.condition).1.contains(signal.waitpoint_key);
+        match signal.signal_name {
+            REJECTED if has_rejected => Ok(SignalEffect::AppendedToWaitpointDuplicate),
+            REJECTED if is_undecided => {
+                self.progress.note(&self.condition, signal);
+                Ok(SignalEffect::AppendedToWaitpoint)
+            }
+            _ if has_rejected => Err(voted_already(signal.waitpoint_key)),
+            _ => Ok(self.progress.hear(&self.condition, signal)),
+        }
+    }
+
+    /// Returns true if too few approvers are left to satisfy a quorum that ends by rejections.
+    pub(crate) fn is_rejected(&self) -> bool {
+        self.note().until_rejected && {
+            let (missing, undecided) = self.progress.lacking(&self.condition);
+            undecided.len() < missing as usize
+        }
+    }
+}
