@@ -194,6 +194,9 @@ pub struct FoundExecution {
     /// Words to show in place of its state, such as `waiting for a message`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
+    /// Only from `find_execution`: up to 16 earlier holders of the key that are still open, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_holders: Vec<ExecutionId>,
 }
 
 impl From<&Execution> for FoundExecution {
@@ -216,6 +219,7 @@ impl From<&Execution> for FoundExecution {
             due_at: due_at(execution).map(Rfc3339),
             waits_for: Cause::of(execution).map(|cause| cause.as_str().to_owned()),
             waiting: waiting(execution),
+            earlier_holders: Vec::new(),
         }
     }
 }

@@ -6,7 +6,8 @@ use leasehold_contract::{
 };
 use leasehold_core::command::KIND_BYTES_MAX;
 use leasehold_core::ids::{ExecutionId, Namespace};
-use leasehold_core::record::{IdempotencyKey, Record, RecordKey};
+use leasehold_core::record::{Execution, IdempotencyKey, Record, RecordKey};
+use std::sync::Arc;
 use uuid::Uuid;
 
 pub(crate) async fn read_execution_policy(
@@ -30,5 +31,12 @@ pub(crate) async fn find_execution(engine: &EngineHandle, args: FindExecution) -
     };
     // After a removal the id may return in another namespace.
     let execution = engine.find(OP, known.execution_id).await?.filter(|found| found.spec.namespace == namespace);
-    execution.map(|found| FoundExecution::from(&*found)).ok_or_else(EngineError::execution_not_found)
+    let execution = execution.ok_or_else(EngineError::execution_not_found)?;
+    let earlier: Vec<_> = execution.earlier_holders()?.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
+    let earlier = engine.read(OP, execution.id.home(), &earlier).await?;
+    let is_open = |holder: &&Arc<Execution>| holder.spec.namespace == namespace && !holder.vector().is_terminal();
+    let open = earlier.iter().flatten().filter_map(Record::as_execution).filter(is_open);
+    let mut found = FoundExecution::from(&*execution);
+    found.earlier_holders = open.map(|holder| holder.id).collect();
+    Ok(found)
 }

@@ -343,6 +343,7 @@ impl CreateExecution {
         );
         // A key that has outlived its execution may name the new one.
         let earlier = stored.and_then(|stored| holder_of(view, &stored)).filter(|found| found.id != self.execution_id);
+        crate::approval::note_earlier_holders(view, earlier.as_deref(), self.execution_id)?;
         if let Some(holder) = earlier.filter(|holder| holder.vector().is_terminal() || duplicates.waits()) {
             steps::succession::start_after(view, holder.id, self.execution_id)?;
             steps::settle_all(view, context)?;

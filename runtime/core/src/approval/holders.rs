@@ -1,0 +1,53 @@
+//! Lets the holder of a key name the earlier holders that are still open.
+//!
+//! A debounce starts a new execution beside one that waits for an approval, and the key then finds the new one. With
+//! these ids a client can refuse a vote that may be meant for the older.
+
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::ids::ExecutionId;
+use crate::record::{Execution, Extension, Tag};
+use crate::view::View;
+use std::sync::Arc;
+
+/// The most earlier holders that an execution names. The newest stay.
+const HOLDERS_MAX: usize = 16;
+
+#[derive(Default, bincode::Encode, bincode::Decode)]
+struct EarlierHolders(Vec<ExecutionId>);
+
+impl Extension for EarlierHolders {
+    const TAG: u16 = Tag::EarlierHolders as u16;
+}
+
+impl Execution {
+    /// Returns the earlier holders of its key that were open at its creation, oldest first.
+    ///
+    /// # Errors
+    ///
+    /// `corruption`.
+    #[doc(hidden)]
+    pub fn earlier_holders(&self) -> Result<Vec<ExecutionId>, EngineError> {
+        Ok(self.extension::<EarlierHolders>()?.unwrap_or_default().0)
+    }
+}
+
+/// Stores on a new execution which earlier holders of its key are open. Does nothing before format 6.
+pub(crate) fn note_earlier_holders(
+    view: &mut View<'_>,
+    holder: Option<&Execution>,
+    successor_id: ExecutionId,
+) -> Result<(), EngineError> {
+    let Some(holder) = holder.filter(|_| view.format() >= Format::SIX) else { return Ok(()) };
+    let mut open = holder.earlier_holders()?;
+    open.push(holder.id);
+    open.retain(|id| *id != successor_id && view.find_execution(*id).is_some_and(|one| !one.vector().is_terminal()));
+    if open.is_empty() {
+        return Ok(());
+    }
+    let newest = open.split_off(open.len().saturating_sub(HOLDERS_MAX));
+    let mut successor = Arc::unwrap_or_clone(view.execution(successor_id)?);
+    successor.set_extension(&EarlierHolders(newest))?;
+    view.put_execution(Arc::new(successor));
+    Ok(())
+}
