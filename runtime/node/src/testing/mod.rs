@@ -20,6 +20,7 @@
 
 mod actors;
 mod clock;
+mod ending;
 mod look;
 #[doc(hidden)]
 pub mod skip;
@@ -137,7 +138,7 @@ impl TestNode {
         self.insist(Skip { by: Some(time), ..Skip::default() }).await;
     }
 
-    /// Skips time until an execution has ended, and returns its outcome.
+    /// Skips time until an execution has ended and its undos have run, and returns its outcome.
     ///
     /// Panics at once if no time can end it, as when it waits for an approval.
     pub async fn outcome(&self, id: ExecutionId) -> Outcome {

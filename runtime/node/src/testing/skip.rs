@@ -4,6 +4,7 @@
 //! partition, and the node settles again. No jump passes an alarm, so timers fire in order and none is late.
 
 use super::clock::SkippingClock;
+use super::ending::{Ending, Endings};
 use super::look::Look;
 pub use super::look::{Held, held_leases};
 use crate::EngineHandle;
@@ -36,7 +37,7 @@ pub struct Skip {
     pub by: Option<Duration>,
     /// Skips up to this time.
     pub to: Option<TimestampMs>,
-    /// Stops once this execution has ended.
+    /// Stops once this execution has ended, and its undos have run or no time lets them.
     pub until: Option<ExecutionId>,
     /// Stops after so many timers.
     pub timers_max: Option<u32>,
@@ -107,6 +108,7 @@ pub(super) struct Skipper {
     clock: Arc<SkippingClock>,
     /// Is locked from a look to its jump.
     unclaimed: Mutex<Unclaimed>,
+    endings: Endings,
 }
 
 /// The progress of one skip.
@@ -126,7 +128,7 @@ enum Turn {
 
 impl Skipper {
     pub fn new(engine: EngineHandle, clock: Arc<SkippingClock>) -> Self {
-        Self { engine, clock, unclaimed: Mutex::default() }
+        Self { engine, clock, unclaimed: Mutex::default(), endings: Endings::default() }
     }
 
     pub async fn skip(&self, skip: &Skip) -> EngineResult<Skipped> {
@@ -195,14 +197,25 @@ impl Skipper {
         unclaimed.get_or_insert_with(|| (look.versions.clone(), Instant::now())).1.elapsed() >= UNCLAIMABLE_AFTER
     }
 
-    /// Stops, renews or jumps.
+    /// Stops at the end of the awaited execution, once it has unwound or the skip can go no further.
     async fn turn(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<Turn> {
-        let skip = course.skip;
-        if let Some(id) = skip.until
-            && self.engine.wait_terminal(id, Duration::ZERO).await?.is_some()
-        {
-            return Ok(Turn::Stop(Stop::Ended));
+        let Some(id) = course.skip.until else { return self.advance(course, look, is_settled).await };
+        if self.engine.wait_terminal(id, Duration::ZERO).await?.is_none() {
+            return self.advance(course, look, is_settled).await;
         }
+        match self.endings.of(&self.engine, id).await? {
+            Ending::Over => Ok(Turn::Stop(Stop::Ended)),
+            Ending::HandlerStops => Ok(Turn::Wait),
+            Ending::Unwinds => Ok(match self.advance(course, look, is_settled).await? {
+                Turn::Stop(_) => Turn::Stop(Stop::Ended),
+                further => further,
+            }),
+        }
+    }
+
+    /// Stops, renews or jumps.
+    async fn advance(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<Turn> {
+        let skip = course.skip;
         if !is_settled {
             if look.is_idle && look.timer.is_some_and(|at| at <= self.clock.now()) {
                 // An alarm rings in the next millisecond at the earliest, which a standing clock never reaches.

@@ -140,3 +140,23 @@ async fn a_result_is_read_through_a_layer_of_the_users_own() {
     assert_eq!(node.result::<u8>(id).await, 7);
     assert!(node.client().result(id).await.is_err());
 }
+
+#[tokio::test]
+async fn an_outcome_comes_after_the_undos_unless_no_time_runs_them() {
+    async fn book(Payload(lane): Payload<String>, steps: Steps) -> Result<Json<u32>, HandlerError> {
+        let reserve = steps.run("reserve", |_| async { Ok::<_, HandlerError>(1_u32) });
+        reserve.undo(move |_| Child::json("release", &()).lane(lane.as_str())).await?;
+        Err(HandlerError::permanent("sold out"))
+    }
+    let (node, tries) = (TestNode::start_at(START).await, Arc::new(AtomicU32::new(0)));
+    let counted = tries.clone();
+    let release = move || {
+        let before = counted.fetch_add(1, Ordering::Relaxed);
+        std::future::ready(if before < 2 { Err(HandlerError::transient("down")) } else { Ok(Json(before)) })
+    };
+    node.worker("w").on("book", book).on("release", release).start().await.unwrap();
+    for lane in ["default", "unserved"] {
+        let id = node.client().submit_json("book", &lane).await.unwrap().execution_id;
+        assert_eq!((node.outcome(id).await.public_state, tries.load(Ordering::Relaxed)), (PublicState::Failed, 3));
+    }
+}
