@@ -2,6 +2,7 @@
 
 mod issue;
 
+use crate::actor_lanes::ActorLanes;
 use crate::caller::{Caller, CallerKind, Credential};
 use crate::denial::{Denial, Tallies, unauthorized};
 use crate::keys::{Keys, READ_MAX, TRUST, undecided};
@@ -51,6 +52,7 @@ pub(crate) struct State {
     /// Draws ids that nobody can predict, so it is never a seeded source.
     pub entropy: SystemEntropy,
     pub leases: KnownLeases,
+    pub actor_lanes: ActorLanes,
     logouts: Logouts,
     token_digest: Option<[u8; 32]>,
     root: Caller,
@@ -96,6 +98,7 @@ impl Access {
         Self(Arc::new(State {
             engine,
             leases: KnownLeases::default(),
+            actor_lanes: ActorLanes::default(),
             logouts: Logouts::new(keystore.clone(), clock.clone()),
             token_digest: token.map(|token| Sha256::digest(token).into()),
             root: Caller::root(),

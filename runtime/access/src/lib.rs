@@ -9,6 +9,7 @@
 //! Each refusal is a [`Denial`].
 
 mod access;
+mod actor_lanes;
 mod caller;
 mod denial;
 mod guarded;

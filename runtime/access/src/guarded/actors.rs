@@ -6,9 +6,10 @@ use crate::caller::{Opened, beyond_token};
 use crate::denial::Denial;
 use futures::StreamExt;
 use leasehold_contract::{
-    ActorFeed, ActorMessage, ActorSnapshot, EngineError, EngineResult, Feed, FinishMessages, JsonText,
+    ActorFeed, ActorMessage, ActorSnapshot, EngineError, EngineResult, Feed, FinishMessages, JsonText, MailboxAddress,
     MessagesFinished, ReadActor, SEND_ITEMS_MAX, SendToActor, SentMessage, SentToActor, WatchActor,
 };
+use leasehold_core::access::lane_owner;
 use leasehold_core::ids::Namespace;
 use leasehold_operations::Scope;
 use serde_json::value::RawValue;
@@ -29,21 +30,48 @@ impl Checked {
     pub(super) fn check_actor(&self, name: &str) -> EngineResult<()> {
         match self.caller.confinement() {
             Some(own) if name.split_once(':').is_none_or(|(prefix, _)| prefix != own.as_str()) => {
-                Err(Denial::LaneRefused.error(format!(
-                    "{name} is no actor of {own}; name your own actors {own}:NAME, and send to others in a shared lane \
-                     that the key got by --lane"
-                )))
+                Err(Denial::LaneRefused.error(format!("{name} is no actor of {own}; name your own actors {own}:NAME")))
             }
             _ => Ok(()),
         }
     }
 
-    fn confine_message(&self, actor: &str, item: &mut ActorMessage) -> EngineResult<()> {
+    /// Refuses a message in a lane whose workers do not serve its actor, because it would block the mailbox.
+    ///
+    /// The caller's own actor may be in any of its private lanes.
+    pub(super) async fn check_receiver(&self, work: Work<'_>) -> EngineResult<()> {
+        let (Some(own), Some(actor)) = (self.caller.confinement(), work.actor) else { return Ok(()) };
+        let lane = work.lane()?;
+        let usual = MailboxAddress::lane_of(actor)?;
+        let is_own = self.check_actor(actor).is_ok();
+        if (is_own && self.caller.owns_lane(&lane)) || (lane == usual && self.caller.may_use_lane(&lane)) {
+            return Ok(());
+        }
+        let state = &self.access.0;
+        let mut lanes = state.actor_lanes.of(self.engine(), &*state.clock, actor, &lane).await?;
+        // The lanes of another tenant are not the caller's to know.
+        lanes.retain(|one| lane_owner(one).is_none() || self.caller.may_use_lane(one));
+        if lanes.contains(&lane) && self.caller.may_use_lane(&lane) {
+            return Ok(());
+        }
+        let served = lanes.iter().find(|one| self.caller.may_use_lane(one)).or_else(|| lanes.first()).unwrap_or(&usual);
+        let remedy = if self.caller.may_use_lane(served) {
+            "send the message in that lane".to_owned()
+        } else {
+            format!("the key needs --lane {served}, and its own actors are named {own}:NAME")
+        };
+        let name = self.caller.name();
+        let detail =
+            format!("{name} cannot send to {actor} in the lane {lane}; the actor's lane is {served}, so {remedy}");
+        Err(Denial::LaneRefused.error(detail))
+    }
+
+    async fn confine_message(&self, actor: &str, item: &mut ActorMessage) -> EngineResult<()> {
         if self.caller.confinement().is_none() {
             return Ok(());
         }
         let (lane, priority) = (item.lane_id.as_ref(), item.priority.unwrap_or(0));
-        let verdict = self.admit(Work { lane, priority, actor: Some(actor), inherited: &[] }, &mut item.policy);
+        let verdict = self.admit(Work { lane, priority, actor: Some(actor), inherited: &[] }, &mut item.policy).await;
         verdict.inspect_err(|error| self.access.note(error, &self.caller, "send_to_actor"))
     }
 
@@ -54,7 +82,7 @@ impl Checked {
         }
         let mut verdicts = Vec::with_capacity(args.items.len());
         for mut item in std::mem::take(&mut args.items) {
-            verdicts.push(self.confine_message(&args.name, &mut item).map(|()| args.items.push(item)));
+            verdicts.push(self.confine_message(&args.name, &mut item).await.map(|()| args.items.push(item)));
         }
         let mut stored = self.watched(self.engine().send_to_actor(args)).await?.items.into_iter();
         let mut next = || {
@@ -76,9 +104,13 @@ impl Checked {
             let front = front.ok_or_else(EngineError::execution_not_found)?;
             self.check_actor(&front.execution_kind)?;
             for message in &mut args.messages {
-                let reminded = message.reminders.iter_mut().filter_map(|reminder| reminder.message.as_mut());
-                for request in message.tells.iter_mut().chain(reminded) {
-                    self.confine_child(&front, Work::default(), request)?;
+                for request in &mut message.tells {
+                    self.confine_child(&front, Work::default(), request).await?;
+                }
+                for reminder in &mut message.reminders {
+                    if let Some(request) = &mut reminder.message {
+                        self.confine_child(&front, Work::default(), request).await?;
+                    }
                 }
             }
         }

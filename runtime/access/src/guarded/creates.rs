@@ -20,10 +20,11 @@ pub(super) fn taken(field: &str, id: &dyn Display) -> EngineError {
 }
 
 impl Checked {
-    fn confine_create(&self, args: &mut CreateExecution) -> EngineResult<()> {
+    async fn confine_create(&self, args: &mut CreateExecution) -> EngineResult<()> {
         self.caller.check_namespace(&args.namespace)?;
         let actor = actor_of(args.policy_json.as_deref())?;
         let work = Work { lane: Some(&args.lane_id), priority: args.priority, actor: actor.as_deref(), inherited: &[] };
+        self.check_receiver(work).await?;
         if let Some(policy) = self.admitted(work, args.policy_json.as_deref())? {
             args.policy_json = Some(policy.into());
         }
@@ -44,14 +45,14 @@ impl Checked {
         if self.caller.confinement().is_none() {
             return self.engine().create_execution(args).await;
         }
-        self.confine_create(&mut args)?;
+        self.confine_create(&mut args).await?;
         let chosen = args.execution_id;
         self.unless_taken(chosen, self.engine().create_execution(args).await?).await
     }
 
     pub(super) async fn create_under_new_id(&self, mut args: CreateExecution) -> EngineResult<CreateOutcome> {
         if self.caller.confinement().is_some() {
-            self.confine_create(&mut args)?;
+            self.confine_create(&mut args).await?;
         }
         self.engine().create_under_new_id(args).await
     }
@@ -65,7 +66,7 @@ impl Checked {
     }
 
     /// A denial is the outcome of its item, as every other refusal is.
-    async fn create_all(&self, mut all: Vec<CreateExecution>, has_new_ids: bool) -> Outcomes {
+    async fn create_all(&self, all: Vec<CreateExecution>, has_new_ids: bool) -> Outcomes {
         let engine = self.engine();
         let create = |all| if has_new_ids { engine.create_under_new_ids(all) } else { engine.create_executions(all) };
         if self.caller.confinement().is_none() {
@@ -75,13 +76,13 @@ impl Checked {
             return Err(EngineError::invalid_input(format!("{} executions at once, at most {BULK_MAX}", all.len())));
         }
         let mut verdicts = Vec::with_capacity(all.len());
-        all.retain_mut(|args| {
-            let verdict = self.confine_create(args).map(|()| args.execution_id);
-            let passes = verdict.is_ok();
+        let mut passed = Vec::with_capacity(all.len());
+        for mut args in all {
+            let verdict = self.confine_create(&mut args).await.map(|()| args.execution_id);
+            passed.extend(verdict.is_ok().then_some(args));
             verdicts.push(verdict);
-            passes
-        });
-        let mut created = create(all).await?.into_iter();
+        }
+        let mut created = create(passed).await?.into_iter();
         let mut outcomes = Vec::with_capacity(verdicts.len());
         for verdict in verdicts {
             let unanswered = EngineError::OutcomeUnknown { op: "create_executions" };
@@ -127,7 +128,9 @@ impl Checked {
             return self.engine().submit_flow(spec).await;
         }
         self.caller.check_namespace(&spec.namespace)?;
-        spec.nodes.iter_mut().try_for_each(|node| self.confine_create(&mut node.execution))?;
+        for node in &mut spec.nodes {
+            self.confine_create(&mut node.execution).await?;
+        }
         // A repeat is known by a digest that a caller could match. So the owner is read first.
         if self.sees_flow(spec.flow_id).await? == Some(false) {
             return Err(taken("flow_id", &spec.flow_id));
@@ -165,14 +168,15 @@ impl Checked {
         for entry in &mut args.entries {
             for (child, inherited) in [(&mut entry.child, &terms.budget_ids[..]), (&mut entry.undo, &[][..])] {
                 let Some(child) = child else { continue };
-                self.confine_child(&parent, Work { lane, priority: parent.priority, actor: None, inherited }, child)?;
+                let default = Work { lane, priority: parent.priority, actor: None, inherited };
+                self.confine_child(&parent, default, child).await?;
             }
         }
         Ok(())
     }
 
     /// Checks a child, an undo, a tell or a reminder. Unless it goes to an actor, it inherits from `default`.
-    pub(super) fn confine_child(
+    pub(super) async fn confine_child(
         &self,
         parent: &ExecutionInfo,
         default: Work<'_>,
@@ -187,6 +191,6 @@ impl Checked {
         // The worker has not chosen an inherited priority, so that is lowered and not refused.
         child.priority = child.priority.or(self.caller.max_priority().filter(|most| default.priority > *most));
         let (lane, priority) = (child.lane_id.as_ref().or(default.lane), child.priority.unwrap_or(default.priority));
-        self.admit(Work { lane, priority, ..default }, &mut child.policy)
+        self.admit(Work { lane, priority, ..default }, &mut child.policy).await
     }
 }

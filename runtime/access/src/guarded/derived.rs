@@ -74,6 +74,10 @@ names! {
         let change = json!({"if_version": args.if_version, "schema": args.schema, "force": args.force});
         vec![mailbox!(args), State(&args.name), Change(Ok(change))]
     };
+    ExportActors => |args| vec![Namespace(&mut args.namespace)];
+    DeleteActors ForgetReminder
+        => |args| vec![whole!(args), Label(&args.name), State(&args.name), Namespace(&mut args.namespace)];
+    EraseExecutions => |args| vec![whole!(args), Namespace(&mut args.namespace)];
 
     PutSchedule GetSchedule DeleteSchedule PauseSchedule ResumeSchedule TriggerSchedule
         => |args| vec![Label(&args.name), Namespace(&mut args.namespace)];
@@ -119,6 +123,11 @@ names! {
         let (change, priority) = (whole!(args), Name::Priority(args.priority.unwrap_or(0)));
         let job = (!args.dry_run || args.bulk_id.is_some()).then_some(Name::Job(&mut args.bulk_id));
         [change, priority, Label(if args.dry_run { &"preview" } else { &args.action })].into_iter().chain(job).collect()
+    };
+    ImportActors => |args| {
+        let names: std::collections::BTreeSet<_> = args.items.iter().map(|item| &item.name).collect();
+        let states = args.items.len();
+        vec![Change(Ok(json!({"states": states, "overwrite": args.overwrite, "dry_run": args.dry_run, "names": names})))]
     };
     DescribeBulk CancelBulk => |args| vec![Label(&args.bulk_id)];
     ListBulks ListBudgets ListQuotaPolicies => |_| Vec::new();

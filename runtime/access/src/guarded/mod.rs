@@ -36,7 +36,9 @@ macro_rules! guard {
 mod actors;
 mod audit;
 mod creates;
+mod declarations;
 mod derived;
+mod imports;
 mod limits;
 mod lists;
 mod payloads;

@@ -42,6 +42,16 @@ pub(super) struct Work<'a> {
     pub inherited: &'a [BudgetId],
 }
 
+impl Work<'_> {
+    pub fn lane(&self) -> EngineResult<LaneId> {
+        match (self.lane, self.actor) {
+            (Some(lane), _) => Ok(lane.clone()),
+            (None, Some(actor)) => MailboxAddress::lane_of(actor),
+            (None, None) => Ok(LaneId::new("default")),
+        }
+    }
+}
+
 /// Returns the place and the policy of a hook, which inherits neither.
 fn work_of(hook: &Hook) -> (Work<'_>, String) {
     let work = Work { lane: hook.lane_id.as_ref(), priority: hook.priority.unwrap_or(0), ..Work::default() };
@@ -79,26 +89,21 @@ impl Checked {
     }
 
     fn check_place(&self, work: Work<'_>) -> EngineResult<()> {
-        let lane = match (work.lane, work.actor) {
-            (Some(lane), _) => lane.clone(),
-            (None, Some(actor)) => MailboxAddress::lane_of(actor)?,
-            (None, None) => LaneId::new("default"),
-        };
-        // Only the workers of a shared lane can finish a message to another actor. Elsewhere it would block the key.
-        let is_shared = self.caller.may_use_lane(&lane) && !self.caller.owns_lane(&lane);
-        work.actor.filter(|_| !is_shared).map_or(Ok(()), |actor| self.check_actor(actor))?;
-        self.check_lane(&lane)?;
+        self.check_lane(&work.lane()?)?;
         self.check_priority(work.priority)
     }
 
     /// Checks new work. Returns its policy with the caller's limits, or none if that stays as it is.
+    ///
+    /// A message to an actor must also pass [`Self::check_receiver`].
     pub(super) fn admitted(&self, work: Work<'_>, policy: Option<&[u8]>) -> EngineResult<Option<String>> {
         self.check_place(work)?;
         self.limited(policy, work.inherited)
     }
 
     /// Checks new work, and gives its policy the caller's limits.
-    pub(super) fn admit(&self, work: Work<'_>, policy: &mut Option<JsonText>) -> EngineResult<()> {
+    pub(super) async fn admit(&self, work: Work<'_>, policy: &mut Option<JsonText>) -> EngineResult<()> {
+        self.check_receiver(work).await?;
         if let Some(json) = self.admitted(work, policy.as_ref().map(|json| &json.bytes()[..]))? {
             *policy = Some(JsonText::new(json).ok_or_else(|| malformed("it cannot take the limits".to_owned()))?);
         }

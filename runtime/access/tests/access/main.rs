@@ -3,11 +3,13 @@
 mod actors;
 mod audit;
 mod credentials;
+mod declarations;
 mod foreign;
 mod limits;
 mod people;
 mod platform;
 mod program;
+mod receivers;
 mod scopes;
 mod secrets;
 mod tasks;

@@ -86,6 +86,7 @@ impl Round {
             own(self.create(6, "billing")).into(),
             Call::SubmitFlow(leasehold_programs::Declared(flow(flow_id(self.0 as usize), "a", members.into()))),
         ];
+        calls.push(args!(DeclareTasks, {"tasks": [{"kind": "ledger.add", "lane": "mail"}]}).into());
         for to in ["billing", "mail"] {
             let target = json!({"kind": "work", "lane": to});
             let timed = args!(PutSchedule, {

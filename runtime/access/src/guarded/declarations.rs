@@ -1,0 +1,52 @@
+//! Lets a declaration of a task hold only what its key could submit, because operators submit tasks as declared.
+
+use super::Checked;
+use super::work::{Work, actor_of};
+use crate::denial::Denial;
+use leasehold_contract::{DeclareTasks, EngineError, EngineResult, TaskDeclaration, TasksDeclared};
+
+impl Checked {
+    /// Leaves out each refused part, with a warning. A refusal of the call would leave the kinds without handlers.
+    pub(super) async fn declare_tasks(&self, mut args: DeclareTasks) -> EngineResult<TasksDeclared> {
+        if self.caller.confinement().is_none() {
+            return self.engine().declare_tasks(args).await;
+        }
+        let mut warnings = Vec::new();
+        let mut warn = |subject: String, error: EngineError| {
+            self.access.note(&error, &self.caller, "declare_tasks");
+            let cause = Denial::detail(&error).map_or_else(|| error.to_string(), str::to_owned);
+            warnings.push(format!("{subject}: {cause}"));
+        };
+        for task in &mut args.tasks {
+            let without = |part: &str| format!("the task {:?} is declared without its {part}", task.execution_kind);
+            if let Err(error) = self.check_priority(task.priority.unwrap_or(0)) {
+                warn(without("priority"), error);
+                task.priority = None;
+            }
+            match self.check_declared_policy(task).await {
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => {
+                    warn(without("policy"), error);
+                    task.policy = None;
+                }
+                Ok(()) => {}
+            }
+        }
+        args.actors.retain(|name, _| {
+            let verdict = self.check_actor(name);
+            verdict.map_err(|error| warn(format!("the actor {name:?} is declared without its schema"), error)).is_ok()
+        });
+        let mut declared = self.engine().declare_tasks(args).await?;
+        declared.warnings.extend(warnings);
+        Ok(declared)
+    }
+
+    /// The policy does not get the key's limits, because another key of the namespace may submit the task.
+    async fn check_declared_policy(&self, task: &TaskDeclaration) -> EngineResult<()> {
+        let Some(policy) = task.policy.as_ref().map(|json| &json.bytes()[..]) else { return Ok(()) };
+        let actor = actor_of(Some(policy))?;
+        let work = Work { lane: Some(&task.lane_id), actor: actor.as_deref(), ..Work::default() };
+        self.check_receiver(work).await?;
+        self.admitted(work, Some(policy)).map(drop)
+    }
+}
