@@ -5,6 +5,7 @@ use super::card::Card;
 use super::peer::Reach;
 use crate::engine::EngineHandle;
 use leasehold_contract::{ClusterDescription, DescribeCluster, EngineResult, NodeDescription, NodeState};
+use leasehold_core::partition::PartitionFamily;
 use leasehold_core::time::Rfc3339;
 use std::future::{Ready, ready};
 
@@ -38,6 +39,8 @@ fn add_nodes(engine: &EngineHandle, cluster: &Cluster, view: &mut ClusterDescrip
         let (mut node, reach) = (NodeDescription::default(), directory.peers.get(id).map(|peer| peer.reach()));
         (node.node_id, node.is_self) = (id.to_string(), directory.node == Some(*id));
         (node.partitions, node.share) = (table.owned(*id).count() as u32, table.share(*id) as u32);
+        let flows = table.owned(*id).filter(|partition| partition.family == PartitionFamily::Flow);
+        node.flow_partitions = flows.map(|partition| partition.index).collect();
         let is_leaving = matches!(reach, Some(Reach::Up { is_leaving: true })) || node.is_self && cluster.is_leaving();
         node.trouble = if let Some(Reach::Doubtful(cause)) = reach { Some(cause) } else { None };
         let is_drained = directory.wishes.drained.contains(id);

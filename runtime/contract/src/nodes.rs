@@ -59,6 +59,9 @@ pub struct NodeDescription {
     pub started_at: Option<Rfc3339>,
     /// The number of partitions that it owns.
     pub partitions: u32,
+    /// The indexes of those that hold executions and actors. It is empty for a node that runs alone, which has all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub flow_partitions: Vec<u16>,
     /// The number that it owns once all is balanced.
     pub share: u32,
     /// The cause for which it is silent.

@@ -70,16 +70,15 @@ async fn form(cx: &Cx) -> Answer {
     let (original, task) = (original(cx).await?, tasks::declared(cx).await?);
     let draft = task.as_ref().map(|task| tasks::draft(cx, task));
     let fields = original.as_ref().map(|original| &original.fields).or(draft.as_ref()).unwrap_or(&cx.query);
-    page(cx, fields, original.as_ref(), task.as_ref(), None).reply()
+    let warning = if let Some(task) = &task {
+        tasks::rivals(cx, task).await
+    } else {
+        html! {}
+    };
+    page(cx, fields, original.as_ref(), task.as_ref(), &warning).reply()
 }
 
-fn page(
-    cx: &Cx,
-    fields: &Fields,
-    original: Option<&Original>,
-    task: Option<&TaskEntry>,
-    error: Option<&EngineError>,
-) -> Page {
+fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&TaskEntry>, warning: &Markup) -> Page {
     let value = |name| fields.raw(name).unwrap_or_default();
     let namespace = fields.get("in").or(cx.namespace.as_ref().map(Namespace::as_str)).unwrap_or("default");
     let own_lane = cx.caller.namespace().map_or_else(|| "default".to_owned(), |own| format!("{own}:default"));
@@ -125,7 +124,7 @@ fn page(
     let body = html! {
         (title(&heading, html! {}, sentence_below))
         form.card.submit method="post" action=(cx.here) {
-            @if let Some(error) = error { div role="alert" { (notice(Tone::Bad, html! { (sentence(error)) })) } }
+            (warning)
             div {
                 input type="hidden" name="id" value=(id);
                 div.fields {
@@ -231,6 +230,9 @@ async fn submit(cx: &Cx) -> Answer {
         Ok(CreateOutcome::Duplicate { execution_id }) => {
             Reply::done(cx.links.execution(execution_id), "That form was sent before, and created this execution.")
         }
-        Err(error) => page(cx, &cx.form, original.as_ref(), task.as_ref(), Some(&error)).status(status(&error)).reply(),
+        Err(error) => {
+            let alert = html! { div role="alert" { (notice(Tone::Bad, html! { (sentence(&error)) })) } };
+            page(cx, &cx.form, original.as_ref(), task.as_ref(), &alert).status(status(&error)).reply()
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod causes;
 mod groups;
+mod losses;
 
 use crate::site::{START, Seen, Site, eventually};
 use leasehold_backend::{ManualClock, SeededEntropy};
@@ -99,11 +100,12 @@ async fn waiting_work_needs_attention_unless_its_lane_is_paused() {
     let page = root.get("").await;
     page.says("Two lanes need attention One lane is paused.");
     let found = [
-        "No worker serves the lane media. 2 executions wait, the oldest for 1 min.",
+        "No worker serves the lane media . 2 executions wait, the oldest for 1 min.",
         "The lane mail is behind. 1 execution waits for 1 min.",
         "The lane reports is paused. 1 execution waits for 1 min.",
     ];
     assert_eq!(page.all(".findings p"), found);
+    assert_eq!(page.all(".findings b code"), ["media", "mail", "reports"]);
     assert_eq!(page.all(".lanes tbody th"), ["media No worker", "mail Behind", "reports Paused"]);
     assert!(root.get(&page.link("Explain the oldest")).await.address.ends_with(&oldest.plain()));
 }

@@ -48,19 +48,21 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
     let mut severity = if cause.need() == Need::Decision { Severity::Notice } else { Severity::Warning };
     let mut code = cause.as_str();
     let (summary, command) = match cause {
-        Cause::NoWorker => (format!("No worker serves the lane {lane}."), workers),
-        Cause::CapabilityMissing => (format!("No worker of the lane {lane} has the capabilities for {kind}."), workers),
-        Cause::NoWorkerForKind => (format!("No worker of the lane {lane} has a handler for {kind}."), workers),
-        Cause::HandlerMissing => (format!("Workers of the lane {lane} lack a handler for {kind}."), vec!["tasks"]),
+        Cause::NoWorker => (format!("No worker serves the lane `{lane}`."), workers),
+        Cause::CapabilityMissing => {
+            (format!("No worker of the lane `{lane}` has the capabilities for {kind}."), workers)
+        }
+        Cause::NoWorkerForKind => (format!("No worker of the lane `{lane}` has a handler for {kind}."), workers),
+        Cause::HandlerMissing => (format!("Workers of the lane `{lane}` lack a handler for {kind}."), vec!["tasks"]),
         Cause::WorkersDraining => {
-            (format!("All workers for {kind} in the lane {lane} drain or are unhealthy."), workers)
+            (format!("All workers for {kind} in the lane `{lane}` drain or are unhealthy."), workers)
         }
         Cause::WorkersBusy => {
             code = "lane_behind";
-            (format!("The lane {lane} is behind."), workers)
+            (format!("The lane `{lane}` is behind."), workers)
         }
-        Cause::LanePaused => (format!("The lane {lane} is paused."), vec!["lane", "resume", "--", lane]),
-        Cause::LaneDisabled => (format!("The lane {lane} is disabled."), vec!["lane", "resume", "--", lane]),
+        Cause::LanePaused => (format!("The lane `{lane}` is paused."), vec!["lane", "resume", "--", lane]),
+        Cause::LaneDisabled => (format!("The lane `{lane}` is disabled."), vec!["lane", "resume", "--", lane]),
         Cause::BudgetSpent => (format!("The budget {name} is spent."), vec![limit, "show", id]),
         Cause::LimitStopped => (format!("The {limit} {name} is stopped."), vec![limit, "resume", id]),
         Cause::StepMisused => (format!("{kind} misuses a step, and waits for corrected code."), search),
@@ -82,7 +84,7 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
         Cause::Unwinding => {
             let effect = "Further undos, replays and successors of its execution wait until it ends or is cancelled.";
             (code, detail) = ("undo_late", effect.to_owned());
-            (format!("An undo in the lane {lane} is still open after {age}."), vec!["search", &undos, "--state=open"])
+            (format!("An undo in the lane `{lane}` is still open after {age}."), vec!["search", &undos, "--state=open"])
         }
         _ => (format!("Work is {}.", code.replace('_', " ")), search),
     };

@@ -2,6 +2,8 @@
 
 mod actions;
 mod one;
+mod recent;
+mod send;
 mod state;
 
 pub(super) use actions::keep_steps;
@@ -10,7 +12,7 @@ use crate::fields::refused;
 use crate::parts::paging::by_cursor;
 use crate::parts::sieve;
 use crate::prelude::*;
-use leasehold_contract::{DescribeMailbox, ListActors, MailboxAddress, MailboxView};
+use leasehold_contract::{ActorPage, DescribeMailbox, ListActors, MailboxAddress, MailboxView};
 use leasehold_core::explain::actor_command;
 use leasehold_core::mailbox::ADDRESS_TAG;
 use std::fmt::Display;
@@ -20,6 +22,7 @@ pub(super) const ROUTES: &[Route] = &[
     Route::get("/actor", |cx| Box::pin(one::show(cx))),
     Route::get("/actor/download", |cx| Box::pin(state::download(cx))),
     Route::action("/actor/edit", Scope::Operate, |cx| Box::pin(state::ask_edit(cx)), |cx| Box::pin(state::edit(cx))),
+    Route::action("/actor/send", Scope::Submit, |cx| Box::pin(send::question(cx)), |cx| Box::pin(send::send(cx))),
     Route::action(
         "/actor/delete",
         Scope::Operate,
@@ -67,6 +70,16 @@ const fn label(mailbox: &MailboxView) -> (&'static str, Tone, &'static str) {
     }
 }
 
+/// Lists with the times of the last changes. A server before 0.4.0 refuses that field, and is asked without it.
+async fn with_details(cx: &Cx, plain: ListActors) -> EngineResult<ActorPage> {
+    let mut args = plain.clone();
+    args.details = true;
+    match cx.engine.list_actors(args).await {
+        Err(EngineError::Validation { .. }) => cx.engine.list_actors(plain).await,
+        listed => listed,
+    }
+}
+
 async fn list(cx: &Cx) -> Answer {
     let (typed, cursor) = (cx.query.get("q"), cx.query.raw("cursor"));
     let (name, prefix) = typed.map_or(("", ""), |text| text.split_once('/').unwrap_or((text, "")));
@@ -75,12 +88,12 @@ async fn list(cx: &Cx) -> Answer {
     let mut args = ListActors::default();
     (args.namespace, args.name, args.prefix) = (cx.namespace.clone(), given(name), given(prefix));
     (args.stuck, args.cursor, args.limit) = (is_stuck, cursor.map(str::to_owned), Some(ROWS));
-    let listed = cx.cached(&format!("{args:?}"), SHARED_MS, async { cx.engine.list_actors(args).await }).await;
+    let listed = cx.cached(&format!("{args:?}"), SHARED_MS, with_details(cx, args)).await;
     let to = |is_stuck: bool| cx.links.actors().maybe("stuck", is_stuck.then_some(true));
     let choices = [("All", false), ("Stuck", true)].map(|(text, it)| (text, to(it).maybe("q", typed), it == is_stuck));
     let content = listed.as_ref().map_or_else(failed, |listed| {
         let has_pages = cursor.is_some() || listed.next.is_some();
-        let headings = ["Actor", "~Mailbox", "~Namespace", "~State", "~Next reminder", ">Messages"];
+        let headings = ["Actor", "~Mailbox", "~Namespace", "~Last change", "~Next reminder", ">Messages"];
         html! {
             @if !listed.items.is_empty() {
                 header {
@@ -126,7 +139,12 @@ fn row(cx: &Cx, mailbox: &MailboxView) -> Markup {
                 }
             }
             td.extra.soft { span.name { (mailbox.namespace) } }
-            td.extra.soft { @if mailbox.has_state { "Stored" } @else { span.faint { "None" } } }
+            td.extra.soft {
+                @match mailbox.changed_at {
+                    Some(at) => (cx.ago(at.0)),
+                    None => span.faint { @if mailbox.has_state { "Unknown" } @else { "No state" } },
+                }
+            }
             td.extra {
                 @match next {
                     Some((at, name)) => { span.name { (name) } " " span.faint { (cx.ago(at)) } },

@@ -1,6 +1,6 @@
-//! Shows one actor: what holds it up, its state, its messages and its reminders.
+//! Shows one actor: what holds it up, its state, its waiting and its last messages, and its reminders.
 
-use super::{address, history, label, line, page, read, state};
+use super::{address, label, line, page, read, recent, state};
 use crate::pages::schedules::words;
 use crate::parts::refusal::as_sentence;
 use crate::prelude::*;
@@ -17,9 +17,11 @@ const MESSAGES_MAX: usize = 20;
 pub(super) async fn show(cx: &Cx) -> Answer {
     let mailbox = &read(cx).await?;
     let line = line(mailbox, &["show"])?;
-    let (why, messages, state) = futures::join!(
+    let (why, messages, ended, owner, state) = futures::join!(
         Box::pin(why(cx, mailbox)),
         Box::pin(messages(cx, mailbox, &line)),
+        Box::pin(recent::messages(cx, mailbox)),
+        Box::pin(recent::owner(cx, mailbox)),
         Box::pin(state::show(cx, mailbox))
     );
     let ((symbol, tone, word), address) = (label(mailbox), address(mailbox));
@@ -29,16 +31,24 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             h1.wrap { (address) }
             span.pill.(tone) { (mark(symbol, tone, "")) (word) }
             div.row.end {
+                @if is_actor && cx.may(Scope::Submit) { (ask("Send a message", &page(cx, mailbox).at("send"))) }
                 @if mailbox.paused.is_none() { (asks(cx, mailbox, "Pause", "pause")) }
                 @if is_actor && cx.has(Scope::Payloads) {
                     (asks(cx, mailbox, "Edit the state", "edit"))
                     @if mailbox.has_state || !mailbox.reminders.is_empty() { (asks(cx, mailbox, "Delete", "delete")) }
                 }
             }
-            p { @if is_actor { "An actor" } @else { "Ordered tasks" } " of the namespace " (mailbox.namespace) "." }
+            p {
+                @if is_actor { "An actor" } @else { "Ordered tasks" } " of the namespace " (mailbox.namespace) ". "
+                (owner)
+                @if let Some(at) = mailbox.changed_at { " Its state changed " (cx.ago(at.0)) "." }
+            }
         }
         (why)
-        @if is_actor { div.halves { (state) div.stack { (messages) (reminders(cx, mailbox)) } } } @else { (messages) }
+        div.halves {
+            @if is_actor { div.stack { (state) (reminders(cx, mailbox)) } div.stack { (messages) (ended) } }
+            @else { (messages) (ended) }
+        }
     };
     Page::new(Section::Actors, address, body).live().reply()
 }
@@ -92,7 +102,7 @@ async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
     let body = html! {
         @match &read {
             Err(error) => (failed(error)),
-            Ok(_) if ids.is_empty() => (empty("No message waits.", html! {})),
+            Ok(_) if ids.is_empty() => {},
             Ok(all) => (table("Messages", &["Message", "~State", ">Sent"], html! {
                 @for status in all.iter().flatten() { (message(cx, status)) }
             })),
@@ -105,8 +115,9 @@ async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
                 @if mailbox.count > ids.len() as u64 { "the first " (ids.len()) " of " }
                 (plural(mailbox.count, "message")) ", in order"
             }
+        } @else {
+            small { "No message waits." }
         }
-        (more("All its messages", &history(cx, mailbox)))
     };
     card("Mailbox", beside, body)
 }
@@ -134,7 +145,7 @@ fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
 
 fn reminders(cx: &Cx, mailbox: &MailboxView) -> Markup {
     if mailbox.reminders.is_empty() {
-        return card("Reminders", html! {}, empty("No reminder is set.", html! {}));
+        return card("Reminders", html! { small { "No reminder is set." } }, html! {});
     }
     let rows = html! {
         @for reminder in &mailbox.reminders {

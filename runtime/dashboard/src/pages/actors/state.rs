@@ -2,6 +2,7 @@
 
 use super::{address, history, line, page, read};
 use crate::fields::refused;
+use crate::pages::tasks::methods;
 use crate::parts::number::short;
 use crate::parts::refusal::absent;
 use crate::prelude::*;
@@ -39,9 +40,31 @@ pub(super) async fn download(cx: &Cx) -> Answer {
     Reply::download(&format!("{}.json", address(mailbox)), state.bytes().clone())
 }
 
+/// Returns the schema that the actor's workers write. It is 1 if they do not say.
+async fn declared_schema(cx: &Cx, mailbox: &MailboxView) -> EngineResult<u32> {
+    let methods = methods(cx, mailbox).await?;
+    Ok(methods.iter().filter_map(|task| Some(task.actor.as_ref()?.schema)).max().unwrap_or(1))
+}
+
+/// Draws the field of the schema. A new state gets no default where a wrong one would be migrated.
+fn schema_field(stored: Option<u32>, declared: u32) -> Markup {
+    let value = stored.or((declared <= 1).then_some(1));
+    html! {
+        label.field {
+            span { "Schema" }
+            input name="schema" value=[value] autocomplete="off" required[value.is_none()];
+            small {
+                "The number of its layout in the code."
+                @if declared > 1 { " Its workers write schema " (declared) ", and migrate a state with a lower one." }
+            }
+        }
+    }
+}
+
 pub(super) async fn ask_edit(cx: &Cx) -> Answer {
     let mailbox = &read(cx).await?;
     let stored = stored(cx, mailbox).await?;
+    let declared = declared_schema(cx, mailbox).await?;
     let text = stored.state.as_ref().map_or_else(|| "{}".to_owned(), |state| json::editable(state.bytes()));
     let body = html! {
         p.soft { "Its code must be able to read the new state. Nothing is saved if a message changes it meanwhile." }
@@ -50,7 +73,7 @@ pub(super) async fn ask_edit(cx: &Cx) -> Answer {
             textarea.code name="state" rows=(text.lines().count().clamp(6, 16)) spellcheck="false" required { (text) }
             small { "A JSON object." }
         }
-        (field("Schema", "schema", &stored.schema.unwrap_or(1).to_string(), "The number of its layout in the code."))
+        (schema_field(stored.schema, declared))
         @if mailbox.count > 0 {
             label.check { input type="checkbox" name="force"; "Save even if the first message has begun" }
         }
@@ -68,6 +91,13 @@ pub(super) async fn edit(cx: &Cx) -> Answer {
     let mut args = PutActor::new(&mailbox.name, &mailbox.key, state).in_namespace(mailbox.namespace.clone());
     (args.schema, args.if_version) = (cx.form.parse("schema")?, cx.form.parse("version")?);
     args.force = cx.form.get("force").is_some();
+    if args.schema.is_none()
+        && args.if_version.is_none()
+        && let declared @ 2.. = declared_schema(cx, mailbox).await?
+    {
+        let remedy = format!("give {declared} for a state in the workers' layout, or a lower one to migrate from");
+        return Err(refused("schema", &remedy));
+    }
     cx.engine.put_actor(args).await?;
     Reply::done(page(cx, mailbox), format!("Saved the state of {}.", address(mailbox)))
 }

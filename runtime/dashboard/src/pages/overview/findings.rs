@@ -52,7 +52,7 @@ fn row(cx: &Cx, facts: &Facts, found: &Finding) -> Markup {
         li data-code=(found.code) {
             (mark(name, tone, label))
             p {
-                b { (found.summary) } " "
+                b { (summary(found)) } " "
                 span.soft {
                     @if let Some(id) = group { a href=(cx.links.errors().with("group", id)) { (found.detail) } }
                     @else { (found.detail) }
@@ -60,6 +60,15 @@ fn row(cx: &Cx, facts: &Facts, found: &Finding) -> Markup {
             }
             @if let Some(remedy) = remedy { div.row { (remedy) } }
         }
+    }
+}
+
+/// Draws a summary. The engine puts the name of a lane between backticks.
+fn summary(found: &Finding) -> Markup {
+    let lane = found.lane_id.as_ref();
+    match lane.and_then(|lane| Some((lane, found.summary.split_once(&format!("`{lane}`"))?))) {
+        Some((lane, (before, after))) => html! { (before) code { (lane) } (after) },
+        None => html! { (found.summary) },
     }
 }
 
@@ -87,13 +96,18 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
         "undo_failed" => ("Show the failed undos", undos("failed,expired,cancelled")),
         "undo_late" => ("Show the open undos", undos("open")),
         "undo_error" => ("Open the undo", links.execution(found.execution_id?)),
+        "period_lost" | "step_refused" | "create_refused" => ("Open the last", links.execution(found.execution_id?)),
         "kind_failing" => ("Show the error", links.errors().with("group", subject?)),
         code if code.starts_with("schedule_") => {
             ("Open the schedule", links.schedule(found.namespace.as_ref()?, subject?))
         }
         code if code.starts_with("mailbox_") => {
             let (name, key) = subject?.split_once('/')?;
-            ("Open the mailbox", links.actor(found.namespace.as_ref()?, name, key))
+            if found.count > 1 {
+                ("Show the mailboxes", links.actors().with("stuck", true).with("q", format!("{name}/")))
+            } else {
+                ("Open the mailbox", links.actor(found.namespace.as_ref()?, name, key))
+            }
         }
         "handler_missing" | "step_misused" | "codec_failing" => {
             ("Show the work", list().with("waits_for", &found.code))

@@ -1,22 +1,21 @@
 //! Lists the declared tasks and all other recent kinds, with their rates, failures and durations.
 
+mod catalogue;
 mod draft;
 
+pub(super) use catalogue::{methods, rivals};
 pub(super) use draft::{about, declared, draft};
 
 use crate::parts::paging::by_number;
 use crate::parts::sieve::{self, Sieve};
 use crate::prelude::*;
-use leasehold_contract::{KindPage, KindStats, ListKinds, ListTasks, TaskEntry, TaskPage};
+use leasehold_contract::{KindPage, KindStats, ListKinds, TaskEntry};
 use leasehold_core::ids::{LaneId, Namespace};
 use std::collections::BTreeMap;
 
 pub(super) const ROUTES: &[Route] = &[Route::get("/tasks", |cx| Box::pin(list(cx)))];
 
 const ROWS: usize = 50;
-
-/// The most pages of the catalogue that are read.
-const PAGES_MAX: usize = 8;
 
 const HEADINGS: [&str; 10] = [
     "Task",
@@ -35,21 +34,6 @@ const HEADINGS: [&str; 10] = [
 struct Row<'a> {
     stats: KindStats,
     task: Option<&'a TaskEntry>,
-}
-
-async fn catalogue(cx: &Cx) -> EngineResult<TaskPage> {
-    let mut all = TaskPage::default();
-    for _ in 0..PAGES_MAX {
-        let mut args = ListTasks::default();
-        args.cursor = all.next;
-        let page = cx.engine.list_tasks(args).await?;
-        all.next = page.next;
-        all.items.extend(page.items);
-        if all.next.is_none() {
-            break;
-        }
-    }
-    Ok(all)
 }
 
 /// Joins both lists. A task of another namespace than the chosen one only describes work that is counted.
@@ -73,7 +57,7 @@ fn joined<'a>(chosen: Option<&Namespace>, tasks: &'a [TaskEntry], kinds: &'a [Ki
 async fn list(cx: &Cx) -> Answer {
     let mut args = ListKinds::default();
     args.namespace.clone_from(&cx.namespace);
-    let (tasks, kinds) = futures::join!(Box::pin(cx.cached("", SHARED_MS, catalogue(cx))), cx.engine.list_kinds(args));
+    let (tasks, kinds) = futures::join!(Box::pin(catalogue::catalogue(cx)), cx.engine.list_kinds(args));
     let (sieve, counted) = (Sieve::read(cx), kinds.as_ref().ok());
     let declared = tasks.as_ref().map_or(&[][..], |page| &page.items);
     let mut rows = joined(cx.namespace.as_ref(), declared, counted.map_or(&[][..], |page| &page.items));
@@ -132,8 +116,9 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
         Some(task) => cx.links.submit().with("task", kind).with("of", &task.namespace),
         None => cx.links.submit().with("kind", kind).with("in", &stats.namespace),
     };
-    // A method needs the key of an actor, which the form does not ask for.
-    let is_method = lane.as_str().ends_with("leasehold.actors");
+    // A method needs the key of an actor, which the form does not ask for. Workers before 0.4.0 name no actor.
+    let guessed = kind.rsplit_once('.').filter(|_| lane.as_str().ends_with("leasehold.actors")).map(|(name, _)| name);
+    let actor = task.and_then(|task| task.actor.as_ref()).map(|actor| actor.name.as_str()).or(guessed);
     let known = |shown: Markup| if counted.is_some() { shown } else { dash() };
     let time = |ms: Option<u64>| ms.map_or_else(dash, |ms| html! { (duration(ms)) });
     html! {
@@ -161,7 +146,10 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
             td.num.extra { (known(count(stats.retried))) }
             td.num.extra { (time(stats.run_mean_ms())) }
             td.num.extra { (time((stats.runs > 0).then_some(stats.run_max_ms))) }
-            td.num.two { @if cx.may(Scope::Submit) && !is_method { (button("Submit", &form.with("lane", lane))) } }
+            td.num.two {
+                @if let Some(name) = actor { (button("Actors", &cx.links.actors().with("q", format!("{name}/")))) }
+                @else if cx.may(Scope::Submit) { (button("Submit", &form.with("lane", lane))) }
+            }
         }
     }
 }

@@ -1,13 +1,14 @@
 //! The list of actors, the page of one, and each of its changes.
 
 use super::{MARKUP, click};
-use crate::site::{Seen, Site, Visitor};
+use crate::site::{PREFIX, Seen, Site, Visitor};
 use axum::http::StatusCode;
-use leasehold_contract::{ReadActor, Streams};
+use leasehold_contract::{Engine, ReadActor, Streams};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_sdk::{DurableActor, HandlerError, Me, Method, Remind};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::time::Duration;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -47,7 +48,7 @@ async fn an_actor_shows_its_state_messages_and_reminders_and_is_paused_and_resum
     for (typed, rows) in [("", 2), ("cart", 2), ("cart/a/", 1), ("/b", 1), ("wallet", 0)] {
         assert_eq!(root.get(&format!("/actors?q={typed}")).await.all("tbody tr").len(), rows, "{typed}");
     }
-    let page = click(&root, root.get("/actors").await.says("Stored gift in 2 h"), "cart/a/").await;
+    let page = click(&root, root.get("/actors").await.says("just now gift in 2 h"), "cart/a/").await;
     page.says("At rest").says("green tea").says("gift cart.add Once in 2 h");
     assert!(!site.role("viewer").await.get(&page.address).await.says("States need").body.contains("green tea"));
 
@@ -118,4 +119,69 @@ async fn a_failed_message_is_retried_or_skipped_and_an_old_page_skips_no_other()
     );
     answer(&root, &page, "Retry it", &[("keep", "on")]).await.says("Has messages");
     assert_eq!(site.state(ids[1]).await, PublicState::Waiting);
+}
+
+#[tokio::test]
+async fn a_message_is_sent_once_in_its_declared_lane_and_then_shown_among_the_last() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Till {
+        sum: u32,
+    }
+
+    impl DurableActor for Till {
+        const NAME: &str = "till";
+
+        fn options(message: leasehold_sdk::Child) -> leasehold_sdk::Child {
+            message.lane("tills")
+        }
+    }
+
+    const RING: Method<Till, u32> = Method::new("ring");
+    let site = Site::new().await;
+    let worker = site.worker("shop").pure_method(RING, |me, cents| {
+        me.sum += cents;
+        Ok(())
+    });
+    let _worker = worker.start().await.unwrap();
+    let root = site.root().await;
+    let page = root.get("/actor?name=till&key=1").await;
+    let question = click(&root, page.says("the only node").says("No recent message"), "Send a message").await;
+    assert_eq!(question.all("option"), ["ring"]);
+    for (method, argument) in [("ring", "{"), ("gone", "1")] {
+        let refused = root.confirm(&question, &[("method", method), ("argument", argument)]).await;
+        assert_eq!(refused.status, StatusCode::BAD_REQUEST, "{method}");
+    }
+    let typed = [("method", "ring"), ("argument", "\u{feff}250\r\n")];
+    let sent = root.confirm(&question, &typed).await;
+    let id = sent.says("Lane tills").address.rsplit('/').next().unwrap().parse().unwrap();
+    site.until(id, PublicState::Completed).await;
+    assert_eq!(root.confirm(&question, &typed).await.address, sent.address);
+
+    // The newest executions of a busy server are those of others.
+    site.advance(Duration::from_mins(3));
+    let others = (0..500).map(|_| site.client.submit("other", ""));
+    for other in site.client.submit_many(others.collect::<Vec<_>>()).await {
+        site.client.cancel(other.unwrap().execution_id, "noise").await.unwrap();
+    }
+    let page = root.get(&page.address).await;
+    assert_eq!(page.says("250").says("Its state changed 3 min ago").all("[data-rows='Last messages'] tr").len(), 1);
+    assert_eq!(root.get("/tasks?q=till").await.attrs("tbody .button", "href"), [format!("{PREFIX}/actors?q=till%2F")]);
+    assert!(!site.role("viewer").await.get(&page.address).await.page().contains("Send a message"));
+}
+
+#[tokio::test]
+async fn a_new_state_needs_its_schema_where_the_workers_write_one_above_1() {
+    let site = Site::new().await;
+    let engine: &dyn Engine = &site.engine;
+    let declare = json!({"tasks": [{"kind": "twin.set", "lane": "twins"}], "actors": {"twin": 2}});
+    engine.declare_tasks(serde_json::from_str(&declare.to_string()).unwrap()).await.unwrap();
+    let root = site.root().await;
+    let edit = root.get("/actor/edit?name=twin&key=b").await;
+    assert_eq!(edit.says("Its workers write schema 2").select("[name=schema][required]:not([value])").len(), 1);
+    let refused = root.confirm(&edit, &[("state", r#"{"watts":21000}"#), ("schema", "")]).await;
+    assert_eq!(refused.says("give 2 for a state").status, StatusCode::BAD_REQUEST);
+    root.confirm(&edit, &[("state", r#"{"watts":21000}"#), ("schema", "2")]).await.says("schema 2");
+    for (name, kept) in [("twin", "2"), ("cart", "1")] {
+        assert_eq!(root.get(&format!("/actor/edit?name={name}&key=b")).await.attrs("[name=schema]", "value"), [kept]);
+    }
 }

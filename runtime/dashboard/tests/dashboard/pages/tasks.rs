@@ -54,3 +54,18 @@ async fn the_form_of_a_task_has_its_options_and_the_shape_of_its_payload() {
     click(&root, &root.get("/tasks").await, "mail.send").await.says("1 execution");
     root.get("/submit?task=gone&of=default&lane=mail").await.says("There is no such task");
 }
+
+#[tokio::test]
+async fn the_form_of_a_kind_that_two_namespaces_declare_names_both() {
+    let site = Site::new().await;
+    declare(&site, json!({})).await;
+    let root = site.root().await;
+    assert!(root.get("/submit?task=mail.send&of=default&lane=mail").await.all(".submit .notice").is_empty());
+    let own = json!({"namespace": "shop", "tasks": [{"kind": "mail.send", "lane": "shop:mail"}]});
+    let engine: &dyn Engine = &site.engine;
+    engine.declare_tasks(serde_json::from_str(&own.to_string()).unwrap()).await.unwrap();
+    site.advance(Duration::from_secs(11));
+    let form = root.get("/submit?task=mail.send&of=shop&lane=shop:mail").await;
+    let other = click(&root, form.says("the namespace shop declares"), "by default in the lane mail").await;
+    assert_eq!(other.says("by shop in the lane shop:mail").attrs("[name=priority]", "value"), ["7"]);
+}

@@ -13,7 +13,7 @@ use std::time::Duration;
 type Done = Result<Json<Value>, HandlerError>;
 
 /// The lanes whose ready work a worker takes.
-pub(super) const SERVED: [&str; 4] = ["default", "mail", "payments", "agents"];
+pub(super) const SERVED: [&str; 5] = ["default", "mail", "payments", "agents", super::carts::LANE];
 
 const SUMMARY: &str = "The parcel arrived with a cracked lid, and two of the six glasses were broken. \
     The customer has sent photos and asks for a refund rather than a replacement. \

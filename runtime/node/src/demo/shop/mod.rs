@@ -1,5 +1,6 @@
 //! A shop that uses every feature, so that each page of the dashboard has something to show.
 
+mod carts;
 mod handlers;
 mod work;
 
@@ -56,6 +57,10 @@ impl<'a> Shop<'a> {
             let seconds = (0..60.min(present().since(begin) / 1000)).map(|second| minute * 60 + second);
             shop.submit(seconds.flat_map(|second| work::routine(&shop.client, second, false, ago < 8)).collect())
                 .await?;
+            // The last minutes are busier, so that each cart's page has recent messages.
+            for click in 0..if ago < 5 { 15 } else { 2 } {
+                carts::click(&shop.client, minute * 60 + click).await?;
+            }
             shop.happen(ago).await?;
         }
         shop.skip_to(present()).await?;
@@ -74,6 +79,7 @@ impl<'a> Shop<'a> {
                 all.push(work::refund(&self.client, &format!("B-{second}"), 20_000, None));
             }
             let mut sent = self.submit(all).await;
+            sent = sent.and(carts::click(&self.client, second).await);
             if second % 60 == 1 {
                 sent = sent.and(work::catalog(&self.client, 24, 6000, false).await.map(drop));
             }
@@ -104,6 +110,7 @@ impl<'a> Shop<'a> {
         };
         engine.create_quota_policy(CreateQuotaPolicy { max_concurrent: 2, ..rate }).await?;
         handlers::start(self.node).await?;
+        carts::start(self.node).await?;
         let sync = Schedule::cron("stock-sync", "*/5 * * * *").submit("stock.sync", &json!({"warehouse": "north"}));
         let report = Schedule::cron("nightly-report", "30 2 * * *").time_zone("Europe/Berlin");
         for schedule in [sync, report.submit("report.build", &json!({})).lane("reports")] {
@@ -145,6 +152,7 @@ impl<'a> Shop<'a> {
             22 => self.featured["flow"] = json!(work::catalog(&client, 48, 0, true).await?.flow_id),
             16 => self.feature("failed_refund", work::refund(&client, "A-20502", 0, Some(2))).await?,
             13 => self.approve(serde_json::from_value(self.featured["refund"].clone())?, "support").await?,
+            6 => carts::spoil(&client).await?,
             2 => drop(ask("release.deploy", "on-call", 30, "shop 2.15.0").await?),
             _ => {}
         }

@@ -100,5 +100,5 @@ async fn waiting_work_is_a_warning_whose_command_ends_it() {
     assert_eq!((ended.code, found["work"]["verdict"].as_str()), (Some(0), Some("warning")), "{found}");
     let words: Vec<_> = found["work"]["remedy"].as_str().unwrap().split(' ').skip(1).collect();
     server.run(&words).await.says(0, "");
-    assert!(server.run(&["findings"]).await.data.starts_with("warning  No worker serves the lane default."));
+    assert!(server.run(&["findings"]).await.data.starts_with("warning  No worker serves the lane `default`."));
 }

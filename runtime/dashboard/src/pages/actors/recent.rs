@@ -1,0 +1,99 @@
+//! Shows the last messages of a mailbox, and the node that owns it.
+//!
+//! No index leads from a mailbox to its ended messages. So the card looks at two bounded windows of all ended
+//! executions: the newest, and those that ended with the last change of the state.
+
+use super::{address, history};
+use crate::prelude::*;
+use leasehold_contract::{FoundExecution, MailboxAddress, MailboxView, ReadStats, SearchExecutions, SearchPage};
+use leasehold_core::envelope::readable;
+use leasehold_core::ids::FlowId;
+use leasehold_core::mailbox::ADDRESS_TAG;
+use leasehold_core::partition::PartitionConfig;
+use leasehold_core::time::Rfc3339;
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+/// The executions of the newest window, which all actors share.
+const NEWEST: u32 = 500;
+
+/// The executions of the window at the last change.
+const AT_CHANGE: u32 = 100;
+
+/// The most messages that are shown.
+const ROWS: usize = 8;
+
+async fn window(cx: &Cx, until: Option<Rfc3339>, limit: u32) -> EngineResult<Arc<SearchPage>> {
+    let args =
+        SearchExecutions { state: Some("ended".to_owned()), until, limit: Some(limit), ..SearchExecutions::default() };
+    cx.cached(&format!("ended {until:?}"), SHARED_MS, async { cx.engine.search_executions(args).await }).await
+}
+
+async fn read(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<FoundExecution>> {
+    let mut windows = vec![window(cx, None, NEWEST).await?];
+    if let Some(at) = mailbox.changed_at {
+        windows.push(window(cx, Some(Rfc3339(at.0.plus(1))), AT_CHANGE).await?);
+    }
+    let address = address(mailbox);
+    let is_own =
+        |one: &&FoundExecution| one.namespace == mailbox.namespace && one.tags.get(ADDRESS_TAG) == Some(&address);
+    let mut own: Vec<_> = windows.iter().flat_map(|page| &page.items).filter(is_own).cloned().collect();
+    own.sort_by_key(|one| Reverse((one.ended_at.map(|at| at.0), one.created_at.0, one.execution_id)));
+    own.dedup_by_key(|one| one.execution_id);
+    own.truncate(ROWS);
+    Ok(own)
+}
+
+pub(super) async fn messages(cx: &Cx, mailbox: &MailboxView) -> Markup {
+    let body = match read(cx, mailbox).await {
+        Err(error) => failed(&error),
+        Ok(all) if all.is_empty() => empty("No recent message was found.", html! {}),
+        Ok(all) => {
+            table("Last messages", &["Message", "~>Took", ">Ended"], html! { @for one in &all { (row(cx, one)) } })
+        }
+    };
+    card("Last messages", more("All its messages", &history(cx, mailbox)), body)
+}
+
+fn row(cx: &Cx, message: &FoundExecution) -> Markup {
+    let id = message.execution_id;
+    let took = message.started_at.zip(message.ended_at).map(|(start, end)| end.0.since(start.0));
+    html! {
+        tr id={ "ended-" (message.id) } {
+            th.clip.two scope="row" {
+                (state_mark(message.state))
+                a href=(cx.links.execution(id)) { (message.kind) " " code.faint { (short_id(id)) } }
+                @if let Some(error) = &message.error { small.cause.bad { (readable(error)) } }
+            }
+            td.num.extra.soft { @if let Some(ms) = took { (duration(ms)) } @else { (dash()) } }
+            td.num.soft { (cx.ago(message.ended_at.unwrap_or(message.created_at).0)) }
+        }
+    }
+}
+
+/// Writes the sentence about the node that owns a mailbox. A confined viewer learns nothing of nodes.
+pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Markup {
+    if cx.is_confined() {
+        return html! {};
+    }
+    place(cx, mailbox).await.unwrap_or_else(|error| html! { "Its node is unknown. " (sentence(&error)) })
+}
+
+async fn place(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Markup> {
+    let cluster = cx.cluster().await?;
+    if !cluster.is_cluster {
+        return Ok(html! { "It lives on " a.link href=(cx.links.system()) { "the only node" } "." });
+    }
+    let stats = async { cx.engine.read_stats(ReadStats { limit: Some(1), ..ReadStats::default() }).await };
+    let count = *cx.cached("partitions", SHARED_MS, async { Ok(stats.await?.partitions) }).await?;
+    let config = PartitionConfig { num_flow_partitions: count, ..PartitionConfig::default() };
+    let address = MailboxAddress::new(mailbox.namespace.clone(), &mailbox.name, &mailbox.key)?;
+    let partition = address.place(FlowId::new().as_uuid(), &config).partition();
+    Ok(html! {
+        "It lives in partition " (partition)
+        @if let Some(node) = cluster.items.iter().find(|node| node.flow_partitions.contains(&partition)) {
+            " on the node " a.link href=(cx.links.system()) { (node.label) }
+        }
+        "."
+    })
+}

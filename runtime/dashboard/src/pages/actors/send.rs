@@ -1,0 +1,84 @@
+//! Sends an actor a message from a form, with the options that its workers declare.
+//!
+//! The message is an ask, so a wrong argument fails only that message and pauses no mailbox.
+
+use super::{address, line, page, read};
+use crate::fields::refused;
+use crate::pages::tasks::methods;
+use crate::prelude::*;
+use leasehold_contract::{ActorMessage, JsonText, SendToActor, TaskEntry};
+use leasehold_core::ids::FlowId;
+
+fn name_of<'a>(task: &'a TaskEntry, actor: &str) -> &'a str {
+    task.execution_kind.get(actor.len() + 1..).unwrap_or_default()
+}
+
+pub(super) async fn question(cx: &Cx) -> Answer {
+    let mailbox = &read(cx).await?;
+    let methods = methods(cx, mailbox).await?;
+    let body = html! {
+        p.soft {
+            @if mailbox.count > 0 { "It waits behind " (plural(mailbox.count, "message")) ". " }
+            "Its page then shows the result. If it fails, the mailbox goes on."
+        }
+        @if methods.is_empty() {
+            (notice(Tone::Late, html! {
+                "No declaration of this actor is known. A message that no worker takes holds up all later ones."
+            }))
+            (field("Method", "method", "", ""))
+            (field("Lane", "lane", "", "Optional. By default it is the lane of all actors."))
+        } @else {
+            label.field {
+                span { "Method" }
+                select name="method" {
+                    @for task in &methods {
+                        @let name = name_of(task, &mailbox.name);
+                        option value=(name) { (name) @if task.workers == 0 { " (no worker)" } }
+                    }
+                }
+            }
+        }
+        label.field {
+            span { "Argument" }
+            textarea.code name="argument" rows="4" spellcheck="false" {}
+            small { "JSON, or nothing." }
+        }
+        // The form names the key, so that posting it twice sends one message.
+        input type="hidden" name="once" value=(FlowId::new());
+    };
+    Confirm::new(format!("Send a message to {}", address(mailbox)), "Send", page(cx, mailbox), body)
+        .command(line(mailbox, &["ask"])? + " METHOD ARGUMENT")
+        .reply(cx, Section::Actors)
+}
+
+fn argument(cx: &Cx) -> EngineResult<Option<JsonText>> {
+    let Some(text) = cx.form.get("argument") else { return Ok(None) };
+    let text =
+        json::compact(text).map_err(|error| refused("argument", &format!("that is not JSON ({error}); mend it")))?;
+    JsonText::new(text).map(Some).ok_or_else(|| refused("argument", &"give JSON"))
+}
+
+pub(super) async fn send(cx: &Cx) -> Answer {
+    let mailbox = &read(cx).await?;
+    let methods = methods(cx, mailbox).await?;
+    let mut message = ActorMessage::new(cx.form.need::<String>("method")?);
+    message.ask = true;
+    message.payload = argument(cx)?;
+    message.idempotency_key = Some(cx.form.need("once")?);
+    match methods.into_iter().find(|task| name_of(task, &mailbox.name) == message.method) {
+        Some(task) => {
+            message.lane_id = Some(task.lane_id);
+            message.priority = task.priority;
+            message.policy = task.policy;
+        }
+        None if cx.form.raw("lane").is_some() => message.lane_id = cx.form.parse("lane")?,
+        None => return Err(refused("method", &"no worker declares it; load the page again")),
+    }
+    let mut args = SendToActor::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());
+    args.items.push(message);
+    let sent = cx.engine.send_to_actor(args).await?.items.pop();
+    let sent = sent.ok_or(EngineError::OutcomeUnknown { op: "send_to_actor" })??;
+    let done =
+        if sent.duplicate { "That form was sent before, and made this message for" } else { "Sent the message to" };
+    Reply::done(cx.links.execution(sent.execution_id), format!("{done} {}.", address(mailbox)))
+}
