@@ -35,6 +35,7 @@ pub mod durable;
 mod fair;
 mod hook;
 mod json;
+mod once;
 mod queueing;
 #[cfg(feature = "remote")]
 pub mod remote;
@@ -63,7 +64,7 @@ pub use leasehold_core::mailbox::OnFailure;
 
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub use steps::transact;
-pub use steps::{Branch, Child, OnBug, Spawned, Step, StepDefaults, StepFailed, Steps, Won};
+pub use steps::{Branch, Child, OnBug, OnError, Spawned, Step, StepDefaults, StepFailed, Steps, Won};
 pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
 #[cfg(feature = "remote")]
 pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};

@@ -50,7 +50,8 @@ fn transfer(me: &mut Me<Wallet>, (to, cents): (String, u32)) -> Result<(), Handl
     Ok(())
 }
 
-/// A credit that may be rejected needs an ask. Of two opposite offers, one may fail with `deadlock`.
+/// A credit that may be rejected needs an ask. Of two opposite offers, a told one yields and runs again.
+/// An asked one may fail with `deadlock`.
 async fn offer(me: &mut Me<Wallet>, (to, cents): (String, u32), steps: Steps) -> Result<(), HandlerError> {
     debit(me, cents)?;
     Ok(steps.ask("accept", Wallet::at(to), ACCEPT, cents).undo(TAKE_BACK).await?)

@@ -27,6 +27,8 @@ pub enum AskError {
         reason: String,
         /// The category of the error.
         category: String,
+        /// True if an earlier call had the caller's idempotency key, and this is its stored error.
+        is_repeat: bool,
     },
     /// The message has failed otherwise, has expired or was cancelled. The state is unchanged.
     #[non_exhaustive]
@@ -39,6 +41,8 @@ pub enum AskError {
         reason: String,
         /// The category of a failure, or else the name of the state.
         category: String,
+        /// True if an earlier call had the caller's idempotency key, and this is its stored error.
+        is_repeat: bool,
     },
     /// The message is stored and may still run. A client's `wait` and `cancel` take its id.
     #[non_exhaustive]
@@ -65,7 +69,11 @@ impl fmt::Display for AskError {
             Self::Failed { execution_id, state, reason, .. } => write!(f, "{execution_id} ended as {state}: {reason}"),
             Self::Timeout { execution_id, cause } => write!(f, "{execution_id} has no result yet, and stays: {cause}"),
             Self::Engine(error) => error.fmt(f),
+        }?;
+        if let Self::Rejected { is_repeat: true, .. } | Self::Failed { is_repeat: true, .. } = self {
+            f.write_str(" (the stored error of an earlier call with this idempotency key; a new key tries again)")?;
         }
+        Ok(())
     }
 }
 
@@ -75,26 +83,33 @@ impl std::error::Error for AskError {
     }
 }
 
+/// The answer to a send.
+pub(super) struct Sent {
+    pub message: SentMessage,
+    /// True for a duplicate under the caller's own key.
+    pub is_repeat: bool,
+}
+
 /// A stored message whose method returns `O`.
 pub struct Asked<O> {
     target: Arc<dyn Target>,
-    sent: SentMessage,
+    sent: Sent,
     result: PhantomData<fn() -> O>,
 }
 
 impl<O> Asked<O> {
-    pub(super) fn new(target: Arc<dyn Target>, sent: SentMessage) -> Self {
+    pub(super) fn new(target: Arc<dyn Target>, sent: Sent) -> Self {
         Self { target, sent, result: PhantomData }
     }
 
     /// Returns its execution.
     pub const fn id(&self) -> ExecutionId {
-        self.sent.execution_id
+        self.sent.message.execution_id
     }
 
     /// Returns true if an earlier message has its idempotency key.
     pub const fn is_duplicate(&self) -> bool {
-        self.sent.duplicate
+        self.sent.message.duplicate
     }
 
     /// Yields its frames, and then its end. A frame of the type `step_retry` retracts those of one step.
@@ -123,7 +138,8 @@ impl<O> fmt::Debug for Asked<O> {
     }
 }
 
-async fn result(target: &dyn Target, sent: &SentMessage, max: Duration) -> Result<Option<bytes::Bytes>, AskError> {
+async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Option<bytes::Bytes>, AskError> {
+    let &Sent { message: ref sent, is_repeat } = sent;
     let execution_id = sent.execution_id;
     let (state, (mut reason, category)) = match sent.public_state {
         Some(PublicState::Completed) => {
@@ -153,9 +169,10 @@ async fn result(target: &dyn Target, sent: &SentMessage, max: Duration) -> Resul
     target.codec().open_reason(&mut reason).await;
     let reason = reason.unwrap_or_default();
     Err(if is_rejection(&category) {
-        AskError::Rejected { execution_id, reason, category: category.trim_start_matches(REJECTED).to_owned() }
+        let category = category.trim_start_matches(REJECTED).to_owned();
+        AskError::Rejected { execution_id, reason, category, is_repeat }
     } else {
-        AskError::Failed { execution_id, state, reason, category }
+        AskError::Failed { execution_id, state, reason, category, is_repeat }
     })
 }
 

@@ -91,7 +91,7 @@ impl<A: DurableActor> ActorHandle<A> {
     #[track_caller]
     pub fn tell<I: Serialize, O>(&self, method: Method<A, I, O>, argument: I) -> Sending<EngineResult<ExecutionId>> {
         let unsent = self.unsent(Verb::Tell, method, argument);
-        Sending::new(unsent, |unsent| unsent.send().map_ok(|sent| sent.execution_id).boxed())
+        Sending::new(unsent, |unsent| unsent.submit::<()>().map_ok(|sent| sent.id()).boxed())
     }
 
     /// Returns the stored state, or the default. It needs no worker, and waits for no message.
@@ -152,6 +152,7 @@ impl<A: DurableActor> ActorHandle<A> {
             verb,
             message: ActorMessage::new(method.name()),
             child: self.address.message(method, argument),
+            refuses_different: false,
             timeout: ASK_TIMEOUT,
             line: Location::caller(),
         }

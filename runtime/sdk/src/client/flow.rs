@@ -101,7 +101,7 @@ impl Flow {
     }
 
     /// Acts as [`Self::after`], and makes a result the node's payload: that of the upstream whose success lets the node
-    /// run. [`Self::with_results`] passes several.
+    /// run. Of several upstreams, that is logged unless the node has a quorum. [`Self::with_results`] passes all.
     pub fn takes<N: Into<String>>(self, upstreams: impl IntoIterator<Item = N>) -> Self {
         self.depends(upstreams, true)
     }
@@ -165,6 +165,7 @@ impl Flow {
     /// `self_referencing_edge` and `cycle_detected`, and the retryable errors
     /// of the machinery.
     pub async fn send(mut self) -> EngineResult<SubmittedFlow> {
+        super::warnings::warn_of_dropped_results(&self.draft);
         self.draft.encode(&*self.target).await?;
         self.target.submit_flow(self.draft).await
     }

@@ -30,6 +30,7 @@ mod local;
 mod operator;
 mod outbox;
 mod outcome;
+mod quotas;
 #[cfg(feature = "remote")]
 mod remote;
 mod schedule;

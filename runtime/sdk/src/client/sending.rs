@@ -1,8 +1,10 @@
 //! Builds a client's message to a durable actor, and sends it until the outcome is known.
 
-use super::asked::{AskError, Asked};
+use super::asked::{AskError, Asked, Sent};
+use super::codec::corrected;
 use super::outbox::{Destination, is_passing};
 use super::target::{Letter, Target};
+use super::warnings::judge_duplicate;
 use crate::codec::Role;
 use crate::durable::check_send;
 use crate::steps::Child;
@@ -41,6 +43,7 @@ pub(super) struct Unsent {
     pub verb: Verb,
     pub message: ActorMessage,
     pub child: Child,
+    pub refuses_different: bool,
     pub timeout: Duration,
     pub line: &'static Location<'static>,
 }
@@ -62,10 +65,18 @@ impl<T: Send + 'static> Sending<T> {
     }
 
     /// Makes a repeat a duplicate, which gets the first one's outcome. The key counts for this actor and this method.
+    ///
+    /// A duplicate whose content differs is logged; see [`Self::refuse_different`].
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         if let Some(unsent) = &mut self.unsent {
             unsent.message.idempotency_key = Some(key.into());
         }
+        self
+    }
+
+    /// Returns `idempotency_conflict` for a duplicate with another argument, lane or policy. It needs a server of 0.4.0.
+    pub fn refuse_different(mut self) -> Self {
+        self.unsent = self.unsent.map(|unsent| Unsent { refuses_different: true, ..unsent });
         self
     }
 
@@ -120,22 +131,34 @@ impl Unsent {
         Ok(Asked::new(self.target.clone(), self.send().await?))
     }
 
-    pub async fn send(self) -> EngineResult<SentMessage> {
-        let Self { target, to, verb, mut message, mut child, timeout, line } = self;
+    async fn send(self) -> EngineResult<Sent> {
+        let Self { target, to, verb, mut message, mut child, refuses_different, timeout, line } = self;
         check_send(line, (verb == Verb::Ask).then_some((to.namespace.as_ref(), &*to.name, &*to.key)))?;
-        if message.idempotency_key.is_none() {
+        if let Some(mailbox) = child.queueing.mailbox.take() {
+            message.on_failure = mailbox.on_failure;
+            message.idempotency_key = message.idempotency_key.or(mailbox.idempotency_key);
+        }
+        let has_own_key = message.idempotency_key.is_some();
+        if !has_own_key {
             message.idempotency_key = Some(target.entropy().uuid().simple().to_string());
             child = child.with_member("dedup_window_ms", KEY_MS);
         }
-        message.on_failure = child.queueing.mailbox.take().and_then(|mailbox| mailbox.on_failure);
         let request = *child.into_request(target.codec()).map_err(EngineError::invalid_input)?;
         let bytes = request.size();
+        let payload = request.payload.as_ref().map(|json| json.bytes().clone()).unwrap_or_default();
         (message.ask, message.payload, message.policy) = (verb != Verb::Tell, request.payload, request.policy);
         (message.lane_id, message.priority, message.tags) = (request.lane_id, request.priority, request.tags);
         message.execution_deadline_at = request.execution_deadline_at;
         let (sender, args) = (target.clone(), SendToActor::new(&to.name, &to.key).in_namespace(to.namespace.clone()));
         let send = move |letters| deliver(sender.clone(), args.clone(), letters).boxed();
-        target.outboxes().messages.push(to, ((message, (verb == Verb::Ask).then_some(timeout)), bytes), send).await
+        let letter = (message, (verb == Verb::Ask).then_some(timeout));
+        let sent = target.outboxes().messages.push(to, (letter, bytes), send).await?;
+        let is_repeat = has_own_key && sent.duplicate;
+        if is_repeat {
+            let differs = corrected(&*target, (sent.execution_id, &payload), sent.differs.clone()).await;
+            judge_duplicate(sent.execution_id, &differs.join(", "), refuses_different)?;
+        }
+        Ok(Sent { message: sent, is_repeat })
     }
 }
 

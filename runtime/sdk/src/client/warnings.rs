@@ -1,11 +1,12 @@
 //! Logs what an accepted call may have got wrong: a duplicate that differs, or a limit that does not exist.
 
 use super::codec::corrected;
-use super::draft::Draft;
+use super::draft::{Declared, Draft, FlowDraft};
 use super::outcome::{Created, Submitted};
 use super::seen_limits::Limit;
 use super::target::Target;
 use leasehold_contract::{DIFFERS_UNKNOWN, EngineError, EngineResult, ExplainExecution, ReplayAnswer, Replayed};
+use leasehold_core::flow::EdgeGroupPolicy;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 
@@ -49,19 +50,36 @@ impl Review {
             None => compare(target, execution, *draft).await.map(|differs| differs.join(", ")),
         };
         match differs {
-            Ok(differs) if differs.is_empty() || differs == DIFFERS_UNKNOWN && !refuses => {}
-            differs if refuses => {
-                let detail =
-                    format!("the key or id belongs to {execution}, which differs ({}); use a new one", differs?);
-                return Err(EngineError::invalid_input(format!("idempotency_conflict: {detail}")));
-            }
-            Ok(differs) => {
-                let remedy = "give each piece of work its own key, and call refuse_different";
-                tracing::warn!(%execution, differs, remedy, "a submission is dropped as a duplicate, but it differs");
-            }
+            Ok(differs) => judge_duplicate(execution, &differs, refuses)?,
+            Err(error) if refuses => return Err(error),
             Err(error) => tracing::warn!(%execution, %error, "a duplicate could not be compared"),
         }
         Ok(submitted)
+    }
+}
+
+/// Logs or refuses a duplicate that differs from its execution in these parts.
+pub(super) fn judge_duplicate(execution: ExecutionId, differs: &str, refuses: bool) -> EngineResult<()> {
+    if refuses && !differs.is_empty() {
+        let detail = format!("the key or id belongs to {execution}, which differs ({differs}); use a new one");
+        return Err(EngineError::invalid_input(format!("idempotency_conflict: {detail}")));
+    }
+    if !differs.is_empty() && differs != DIFFERS_UNKNOWN {
+        let remedy = "give each piece of work its own key, and call refuse_different";
+        tracing::warn!(%execution, differs, remedy, "a submission is dropped as a duplicate, but it differs");
+    }
+    Ok(())
+}
+
+/// Logs each node that takes the results of several upstreams, because it gets only one of them.
+pub(super) fn warn_of_dropped_results(flow: &FlowDraft) {
+    let waits_for_all = |node: &&Declared| node.policy.is_none_or(|policy| policy == EdgeGroupPolicy::Always);
+    for node in flow.nodes.iter().filter(|node| !node.takes_results).filter(waits_for_all) {
+        let mut taken = node.upstreams.iter().filter(|(_, takes)| *takes).map(|(name, _)| name);
+        if taken.next().is_some_and(|first| taken.any(|other| other != first)) {
+            let remedy = "call with_results to get them all, or any_of to take the first";
+            tracing::warn!(flow = flow.kind, node = node.name, remedy, "a node takes several results, and gets one");
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::me::Changes;
 use crate::codec::Codec;
-use leasehold_core::mailbox::{ActorSnapshot, FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FinishMessages};
+use leasehold_core::mailbox::{ActorSnapshot, FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FinishMessages, TELL_BYTES_MIN};
 use leasehold_core::steps::JsonText;
 
 #[derive(Clone)]
@@ -12,7 +12,7 @@ pub(super) struct Batch {
     pub stored: ActorSnapshot,
     /// True after a tell to the actor itself, which must run before the other messages.
     pub is_closed: bool,
-    items: usize,
+    reminders: usize,
     /// The bytes without the state.
     bytes: usize,
 }
@@ -23,24 +23,28 @@ pub(super) fn size(json: Option<&JsonText>, codec: &Codec) -> usize {
 
 impl Batch {
     pub const fn new(finish: FinishMessages, stored: ActorSnapshot) -> Self {
-        Self { finish, stored, is_closed: false, items: 0, bytes: 0 }
+        Self { finish, stored, is_closed: false, reminders: 0, bytes: 0 }
     }
 
     /// Adds a message, or returns the limit that it would pass.
     pub fn add(&mut self, changes: Changes, codec: &Codec) -> Result<(), String> {
         let Changes { message, stored, tells_itself } = changes;
-        let items = self.items + message.tells.len() + message.reminders.len();
+        let reminders = self.reminders + message.reminders.len();
         let bytes = self.bytes
             + size(message.result.as_ref(), codec)
-            + message.requests().map(|one| codec.size(one.size())).sum::<usize>();
+            + message.requests().map(|one| codec.size(one.size()).max(TELL_BYTES_MIN)).sum::<usize>();
         let total = bytes + size(stored.as_ref().map_or(&self.finish.state, |stored| &stored.state).as_ref(), codec);
-        if items > FINISH_ITEMS_MAX || total > FINISH_BYTES_MAX {
-            return Err(format!(
-                "{items} tells and reminders in {total} bytes, at most {FINISH_ITEMS_MAX} in {FINISH_BYTES_MAX}; \
-                 let a further message send the rest"
-            ));
+        if reminders > FINISH_ITEMS_MAX {
+            let remedy = "let a further message make the rest";
+            return Err(format!("{reminders} changes of reminders, at most {FINISH_ITEMS_MAX}; {remedy}"));
         }
-        (self.items, self.bytes, self.is_closed) = (items, bytes, tells_itself);
+        if total > FINISH_BYTES_MAX {
+            let remedy = "let a further message send the rest";
+            return Err(format!("a state, results and tells of {total} bytes, at most {FINISH_BYTES_MAX}; {remedy}"));
+        }
+        self.reminders = reminders;
+        self.bytes = bytes;
+        self.is_closed = tells_itself;
         self.finish.messages.push(message);
         if let Some(stored) = stored {
             (self.finish.schema, self.finish.delete) = (stored.schema, stored.state.is_none());

@@ -1,5 +1,6 @@
 //! Reads and writes the state of an actor, and keeps the members that only newer code knows.
 
+use super::defaults::{Drawn, members};
 use super::definition::DurableActor;
 use crate::codec::Codec;
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-type Members = BTreeMap<String, Box<RawValue>>;
+pub(super) type Members = BTreeMap<String, Box<RawValue>>;
 
 /// Decodes JSON. The error names the field.
 pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
@@ -64,6 +65,8 @@ pub(super) struct Baseline {
     /// The state as this code writes it. Only the same value gives the same bytes, because a hash map has its own order.
     written: Vec<u8>,
     must_write: bool,
+    /// True if a top-level member is not stored, and has its default.
+    has_defaults: bool,
     is_deleted: bool,
     /// The top-level members that this code lacks.
     pub unknown: Members,
@@ -71,22 +74,51 @@ pub(super) struct Baseline {
 
 impl Baseline {
     /// Reads a state for a method. Refuses it if a write would lose a part of it.
-    pub fn open<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Self), String> {
-        let (state, json) = read::<A>(stored)?;
-        let (written, must_write) = (encode("state", &state)?, stored.schema.is_some_and(|from| from < A::SCHEMA));
+    pub fn open<A: DurableActor>(stored: &ActorSnapshot, drawn: Option<&mut Drawn>) -> Result<(A, Self), String> {
+        let (mut state, json) = read::<A>(stored)?;
+        let mut baseline = Self::of(encode("state", &state)?);
+        let is_migrated = stored.schema.is_some_and(|from| from < A::SCHEMA);
+        baseline.must_write = is_migrated;
+        match json {
+            _ if is_migrated && drawn.is_none() => return Ok((state, baseline)),
+            Some(json) if !is_migrated && json == baseline.written => {
+                return Ok((state, Self { has_defaults: false, ..baseline }));
+            }
+            Some(json) if !is_migrated => {
+                baseline.compare(&json, |json| serde_json::to_vec(&decode::<A>(json).ok()?).ok())?;
+            }
+            _ => {}
+        }
         // A default such as a new id must be stored, or the next message would see another.
-        let is_drawn = json.as_ref().is_none_or(|json| !must_write && *json != written)
-            && encode("state", &read::<A>(stored)?.0)? != written;
-        let unknown = match json.filter(|json| !must_write && *json != written) {
-            Some(json) => unknown(&json, &written, |json| serde_json::to_vec(&decode::<A>(json).ok()?).ok())?,
-            None => Members::new(),
-        };
-        Ok((state, Self { written, must_write: must_write || is_drawn, is_deleted: false, unknown }))
+        let again = encode("state", &read::<A>(stored)?.0)?;
+        baseline.must_write |= again != baseline.written;
+        if let Some(json) = drawn.map(|drawn| drawn.apply(stored, &baseline.written, &again)).transpose()?.flatten() {
+            state = decode(&json)?;
+            baseline.must_write = true;
+        }
+        Ok((state, baseline))
+    }
+
+    const fn of(written: Vec<u8>) -> Self {
+        Self { written, must_write: false, has_defaults: true, is_deleted: false, unknown: Members::new() }
+    }
+
+    /// Notes the members that only a stored state has, and whether it lacks any.
+    fn compare(&mut self, json: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -> Result<(), String> {
+        let stored = members(json);
+        self.has_defaults = members(&self.written).keys().any(|name| !stored.contains_key(name));
+        self.unknown = unknown(json, &self.written, rewrite)?;
+        Ok(())
     }
 
     /// Begins anew from the default state.
     pub fn deleted(default: &impl Serialize) -> Result<Self, String> {
-        Ok(Self { written: encode("state", default)?, must_write: false, is_deleted: true, unknown: Members::new() })
+        Ok(Self { is_deleted: true, ..Self::of(encode("state", default)?) })
+    }
+
+    /// Notes that the method may have assigned a field. If it has chosen a default, a later default must not replace that.
+    pub const fn note_change(&mut self) {
+        self.must_write |= self.has_defaults;
     }
 
     /// Returns the state to store, or none if it is unchanged. An empty snapshot stands for a deletion.
@@ -174,7 +206,7 @@ mod tests {
     fn a_drawn_default_is_stored_though_the_method_changes_nothing() {
         for (state, writes) in [("null", true), ("{}", true), (r#"{"id":7}"#, false)] {
             let stored = serde_json::from_str(&format!(r#"{{"state": {state}, "schema": 1}}"#)).unwrap();
-            let (ticket, baseline) = Baseline::open::<Ticket>(&stored).unwrap();
+            let (ticket, baseline) = Baseline::open::<Ticket>(&stored, None).unwrap();
             assert_eq!(baseline.close(&ticket, &Codec::new()).unwrap().is_some(), writes, "{state}");
         }
     }

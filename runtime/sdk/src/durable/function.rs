@@ -1,6 +1,7 @@
 //! Turns the functions of methods into one type that a worker can call.
 
 use super::codec::{Baseline, decode};
+use super::defaults::Drawn;
 use super::definition::{DurableActor, Method};
 use super::me::{Changes, Me, Turn, unstorable};
 use crate::codec::Codec;
@@ -53,12 +54,13 @@ where
 /// A method that has read its state. It takes the payload.
 pub(super) type Opened = Box<dyn FnOnce(Turn, Bytes) -> BoxFuture<'static, Result<Changes, HandlerOutcome>> + Send>;
 
-/// Reads a state, or returns the reason why this code must not touch it.
-type Open = dyn Fn(&ActorSnapshot) -> Result<Opened, String> + Send + Sync;
+/// Reads a state, or returns the reason why this code must not touch it. A method with steps brings its defaults.
+type Open = dyn Fn(&ActorSnapshot, Option<&mut Drawn>) -> Result<Opened, String> + Send + Sync;
 
 /// A method of a worker.
 pub(crate) struct Registered {
     pub actor: &'static str,
+    pub schema: u32,
     pub kind: Arc<str>,
     /// Its lane, or the refusal of its definition.
     pub lane: EngineResult<LaneId>,
@@ -66,7 +68,7 @@ pub(crate) struct Registered {
     pub is_pure: bool,
     pub takes_steps: bool,
     pub(super) holds_key: bool,
-    pub(super) open: Box<Open>,
+    pub(super) open: Arc<Open>,
 }
 
 impl Registered {
@@ -75,8 +77,8 @@ impl Registered {
         function: impl for<'a> Fn(&'a mut Me<A>, I) -> Running<'a, O> + Send + Sync + 'static,
     ) -> Self {
         let (function, warning) = (Arc::new(function), Once::new());
-        let open = move |stored: &ActorSnapshot| -> Result<Opened, String> {
-            let ((state, baseline), function) = (Baseline::open::<A>(stored)?, function.clone());
+        let open = move |stored: &ActorSnapshot, drawn: Option<&mut Drawn>| -> Result<Opened, String> {
+            let ((state, baseline), function) = (Baseline::open::<A>(stored, drawn)?, function.clone());
             if !baseline.unknown.is_empty() {
                 let (actor, members) = (A::NAME, baseline.unknown.keys());
                 warning.call_once(|| tracing::warn!(actor, ?members, "a state has unknown members; they are kept"));
@@ -91,13 +93,14 @@ impl Registered {
         };
         Self {
             actor: A::NAME,
+            schema: A::SCHEMA,
             kind: format!("{}.{}", A::NAME, method.name()).into(),
             lane: lane(method),
             options: (method.task_options)(),
             is_pure: false,
             takes_steps: false,
             holds_key: method.holds_key,
-            open: Box::new(open),
+            open: Arc::new(open),
         }
     }
 }

@@ -26,12 +26,15 @@ pub enum Remind {
     Within(Duration),
     /// With this period, of at least a second. A time is skipped while the last message is open.
     Every(Duration),
+    /// At this time, and from then on with this period. A time in the past only sets the rhythm.
+    EveryFrom(TimestampMs, Duration),
 }
 
 /// One run of a method.
 pub(super) struct Turn {
     pub execution_id: ExecutionId,
     pub now: TimestampMs,
+    pub sent_at: TimestampMs,
     /// The call of the front.
     pub call: Arc<Call>,
     pub guard: Arc<Guard>,
@@ -80,9 +83,16 @@ impl<A: DurableActor> Me<A> {
         A::at(self.key())
     }
 
-    /// Returns the server's time at the start of the attempt.
+    /// Returns the server's time at the message's first run. A crash, a timeout or a replay keeps it.
+    ///
+    /// Only the retry of a method that has failed before any step gets a later time.
     pub const fn now(&self) -> TimestampMs {
         self.turn.now
+    }
+
+    /// Returns the time at which the server stored the message. With a server of 0.3.0 it is [`Self::now`].
+    pub const fn sent_at(&self) -> TimestampMs {
+        self.turn.sent_at
     }
 
     /// Returns an argument of a handler, such as [`Data`](crate::Data) or [`Frames`](crate::Frames).
@@ -99,6 +109,8 @@ impl<A: DurableActor> Me<A> {
     }
 
     /// Sends a message when this method succeeds. One to the own address runs before those that wait.
+    ///
+    /// For options such as [an idempotency key](Child::idempotency_key), [start](Self::start) an [`Address::message`].
     #[track_caller]
     pub fn tell<B: DurableActor, I: Serialize, O>(
         &mut self,
@@ -114,6 +126,9 @@ impl<A: DurableActor> Me<A> {
     pub fn start(&mut self, task: Child) {
         let mailbox = task.queueing.mailbox.as_ref();
         self.changes.tells_itself |= mailbox.is_some_and(|to| to.name == A::NAME && to.key == self.key());
+        if let Some((run, to)) = self.turn.guard.run.as_ref().zip(mailbox) {
+            run.note_tell(to);
+        }
         let request = self.checked("tell", task.into_request(&self.turn.call.codec));
         self.changes.message.tells.extend(request.map(|request| *request));
     }
@@ -135,6 +150,10 @@ impl<A: DurableActor> Me<A> {
             Remind::At(at) => change.at = self.checked("remind", leasehold_input::instant_ms(at.0)),
             Remind::Within(time) => change.within_ms = ms(time),
             Remind::Every(time) => change.every_ms = ms(time),
+            Remind::EveryFrom(at, time) => {
+                change.at = self.checked("remind", leasehold_input::instant_ms(at.0));
+                change.every_ms = ms(time);
+            }
         }
         let request =
             self.checked("remind", self.address().message(method, argument).into_request(&self.turn.call.codec));
@@ -191,6 +210,7 @@ impl<A> DerefMut for Me<A> {
     #[track_caller]
     fn deref_mut(&mut self) -> &mut A {
         self.turn.guard.check_change();
+        self.baseline.note_change();
         &mut self.state
     }
 }

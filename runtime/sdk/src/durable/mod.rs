@@ -86,6 +86,7 @@
 
 mod batch;
 mod codec;
+mod defaults;
 mod definition;
 mod function;
 mod guard;

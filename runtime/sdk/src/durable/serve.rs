@@ -1,6 +1,7 @@
 //! Serves the task of a message: runs its method and its pure followers, and finishes them in one commit.
 
 use super::batch::{Batch, size};
+use super::defaults::Drawn;
 use super::function::{Opened, Registered};
 use super::guard::{Guard, METHOD};
 use super::me::{Changes, Turn, unstorable};
@@ -16,6 +17,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::{
     ActorSnapshot, ActorTask, FinishMessages, Follower, MessageRejection, STATE_BYTES_MAX, is_rejection,
 };
+use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, HandlerOutcome, is_breakdown};
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -27,6 +29,13 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 
 /// The changes of a method, or the outcome that the fleet reports instead.
 type Ended = Result<Changes, HandlerOutcome>;
+
+/// The parts in which a front and its followers differ.
+struct Letter {
+    execution_id: ExecutionId,
+    payload: Bytes,
+    sent_at: Option<TimestampMs>,
+}
 
 /// One claimed message, with all that its worker has for it.
 pub(crate) struct Serving<'a> {
@@ -84,7 +93,12 @@ impl Serving<'_> {
             answer = context.finish_messages(&alone.finish).await;
         }
         match answer {
-            Ok(answer) => Ok(answer.stored),
+            Ok(answer) => {
+                for warning in answer.warnings.iter().filter(|warning| crate::once::is_new(warning)) {
+                    tracing::warn!(warning, "the engine warns");
+                }
+                Ok(answer.stored)
+            }
             Err(error) if self.is_refusal(&error) => Err(unstorable(format!("the changes are refused: {error}"))),
             Err(_) if context.is_lease_lost() => Ok(None),
             Err(error) => Err(steps::give_back(context, &self.call.task, &format!("it was not finished: {error}"))),
@@ -98,19 +112,25 @@ impl Serving<'_> {
     }
 
     async fn front(&self, stored: &ActorSnapshot) -> Ended {
-        let (id, payload) = (self.context.execution_id(), self.call.task.payload.clone());
-        let opened = match (self.method.open)(stored) {
-            Ok(opened) if !self.method.takes_steps => {
-                return or_rejected(id, call_method(opened, self.actor, self.call.clone(), id, payload).await);
-            }
-            opened => opened,
-        };
+        let id = self.context.execution_id();
+        let letter = Letter { execution_id: id, payload: self.call.task.payload.clone(), sent_at: self.actor.sent_at };
+        if !self.method.takes_steps
+            && let Ok(opened) = (self.method.open)(stored, None)
+        {
+            return or_rejected(id, call_method(opened, self.actor, self.call.clone(), letter).await);
+        }
+        let (open, stored) = (self.method.open.clone(), stored.clone());
         let (port, mut changes) = tokio::sync::oneshot::channel();
         let (actor, call, holds_key) = (self.actor.clone(), self.call.clone(), self.method.holds_key);
         let start = move |run: Arc<Shared>| {
             run.set_holds_key(holds_key);
+            let mut drawn = Drawn::new(run.defaults().as_deref());
+            let opened = open(&stored, Some(&mut drawn)).and_then(|opened| {
+                drawn.unstored()?.into_iter().for_each(|json| run.keep_defaults(json));
+                Ok(opened)
+            });
             match opened {
-                Ok(opened) => call_method(opened, &actor, Arc::new(call.with_steps(run)), id, payload)
+                Ok(opened) => call_method(opened, &actor, Arc::new(call.with_steps(run)), letter)
                     .map_ok_or_else(std::convert::identity, |changes| {
                         // The receiver outlives the run.
                         drop(port.send(changes));
@@ -135,26 +155,23 @@ impl Serving<'_> {
     /// Adds a follower to a batch. One that is left out runs again as a front, which reports its failure.
     fn follow(&self, follower: &Follower, batch: &mut Batch) -> Option<()> {
         let method = self.methods.get(follower.execution_kind.as_str()).filter(|method| method.is_pure)?;
-        let (id, payload) = (follower.execution_id, follower.payload.bytes().clone());
-        let called = call_method((method.open)(&batch.stored).ok()?, self.actor, self.call.clone(), id, payload);
+        let id = follower.execution_id;
+        let letter = Letter { execution_id: id, payload: follower.payload.bytes().clone(), sent_at: follower.sent_at };
+        let called = call_method((method.open)(&batch.stored, None).ok()?, self.actor, self.call.clone(), letter);
         let ended = AssertUnwindSafe(called).catch_unwind().now_or_never()?.ok()?;
         batch.add(or_rejected(id, ended).ok()?, &self.context.codec).ok()
     }
 }
 
 /// Calls a method. A mistake that its guard has noticed overrides its own end.
-fn call_method(
-    opened: Opened,
-    actor: &ActorTask,
-    call: Arc<Call>,
-    execution_id: ExecutionId,
-    payload: Bytes,
-) -> BoxFuture<'static, Ended> {
+fn call_method(opened: Opened, actor: &ActorTask, call: Arc<Call>, letter: Letter) -> BoxFuture<'static, Ended> {
     // A suspension outside steps would block the mailbox unnoticed.
     call.take_waits();
     let (namespace, name, key) = (call.task.namespace.clone(), actor.name.clone(), actor.key.clone());
     let guard = Arc::new(Guard { namespace, name, key, run: call.steps.clone(), failure: OnceLock::new() });
-    let running = opened(Turn { execution_id, now: actor.now, call, guard: guard.clone() }, payload);
+    let Letter { execution_id, payload, sent_at } = letter;
+    let sent_at = sent_at.unwrap_or(actor.now);
+    let running = opened(Turn { execution_id, now: actor.now, sent_at, call, guard: guard.clone() }, payload);
     METHOD.scope(guard.clone(), running).map(move |ended| guard.failure.get().cloned().map_or(ended, Err)).boxed()
 }
 

@@ -1,6 +1,7 @@
 //! Sends messages to durable actors from a handler with steps. Each is a child.
 
 use super::StepFuture;
+use super::child::Child;
 use super::children::Spawned;
 use super::handle::Steps;
 use super::name::StepName;
@@ -16,12 +17,14 @@ pub struct Ask<A, I, O> {
     address: Address<A>,
     method: Method<A, I, O>,
     argument: I,
+    idempotency_key: Option<String>,
 }
 
 impl Steps {
     /// Sends a message exactly once, and returns the method's result. The run holds no slot while it waits.
     ///
-    /// An ask that would close a cycle of waiting actors may fail with the category `deadlock`.
+    /// An ask that would close a cycle of waiting actors may fail with the category `deadlock`. A told method that
+    /// passes this error on with `?` runs again, once its undos and the waiting ask have run.
     #[track_caller]
     pub fn ask<A, I, O>(
         &self,
@@ -30,10 +33,13 @@ impl Steps {
         method: Method<A, I, O>,
         argument: I,
     ) -> Ask<A, I, O> {
-        Ask { site: self.site(name.into()), address, method, argument }
+        Ask { site: self.site(name.into()), address, method, argument, idempotency_key: None }
     }
 
     /// Sends a message exactly once. It stays if this execution fails, so a method uses [`Me::tell`](crate::Me::tell).
+    ///
+    /// For options such as [an idempotency key](Child::idempotency_key), [spawn](Self::spawn) a detached
+    /// [`Address::message`].
     #[track_caller]
     pub fn tell<A: DurableActor, I: Serialize, O>(
         &self,
@@ -47,17 +53,29 @@ impl Steps {
 }
 
 impl<A: DurableActor, I: Serialize, O: DeserializeOwned + 'static> Ask<A, I, O> {
+    /// Makes a repeat a duplicate, as [`Child::idempotency_key`] does. Others may rely on such an ask, so an undo is
+    /// refused.
+    pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
+        self.idempotency_key = Some(key.into());
+        self
+    }
+
     /// Sends it. If it completes and this execution ends without success, `undo` gets the same argument.
     #[must_use = "the result is lost unless it is awaited"]
     pub fn undo<U>(self, undo: Method<A, I, U>) -> StepFuture<O> {
         let undo = self.address.child(&undo, &self.argument);
-        Spawned::new(self.site, self.address.message(self.method, self.argument), Some(undo)).result()
+        self.send(Some(undo))
     }
 
     /// Sends it. Its effect stays, however this execution ends.
     #[must_use = "the result is lost unless it is awaited"]
     pub fn no_undo(self) -> StepFuture<O> {
-        Spawned::new(self.site, self.address.message(self.method, self.argument), None).result()
+        self.send(None)
+    }
+
+    fn send(self, undo: Option<Child>) -> StepFuture<O> {
+        let message = self.address.message(self.method, self.argument);
+        Spawned::new(self.site, self.idempotency_key.into_iter().fold(message, Child::idempotency_key), undo).result()
     }
 }
 

@@ -91,7 +91,7 @@ impl Child {
         self
     }
 
-    /// Attaches a quota policy, in place of the parent's.
+    /// Attaches a quota policy, in place of the parent's. If it is the parent's own, the child keeps the parent's key.
     pub const fn quota(mut self, id: QuotaPolicyId) -> Self {
         self.quota = Some(id);
         self
@@ -127,7 +127,17 @@ impl Child {
         self
     }
 
-    /// Lets the child run on when its parent ends without success.
+    /// Makes a repeat of a message to an actor a duplicate, also from another execution. The repeat does not run, and
+    /// ends as the first message did. The key counts for this actor and this method.
+    pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
+        match self.queueing.mailbox.as_mut().filter(|mailbox| mailbox.actor) {
+            Some(mailbox) => mailbox.idempotency_key = Some(key.into()),
+            None => return self.refuse("idempotency_key: only a message to an actor takes one".to_owned()),
+        }
+        self
+    }
+
+    /// Lets the child run on when its parent ends without success. A chain of such children may have any length.
     pub const fn detached(mut self) -> Self {
         self.request.detached = true;
         self

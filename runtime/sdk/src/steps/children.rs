@@ -29,6 +29,9 @@ impl Steps {
     /// Creates a child, exactly once. The child is stored before this run parks or reports, also if nobody awaits it.
     ///
     /// If this execution ends without success, it cancels its open children. Success leaves them running.
+    ///
+    /// A child that is refused becomes the final error of its step. If nobody awaits it, this execution still
+    /// completes, and `explain` and the findings name the step.
     #[track_caller]
     pub fn spawn(&self, name: impl Into<StepName>, child: Child) -> Spawned {
         Spawned::new(self.site(name.into()), child, None)
@@ -67,6 +70,9 @@ impl Spawned {
     pub(super) fn new(site: Site, child: Child, undo: Option<Child>) -> Self {
         if child.is_tell() {
             site.forbid_in_method("Steps::tell would outlive a failure of the method; use Me::tell");
+        }
+        if let Some(to) = &child.queueing.mailbox {
+            site.check_order(to);
         }
         let mut state = site.run.state();
         state.meets_mailboxes |= child.queueing.mailbox.is_some();

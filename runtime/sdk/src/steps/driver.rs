@@ -108,7 +108,7 @@ impl Driver<'_> {
     /// Drives the run to its end. The result is a report, a panic or `Leave`.
     async fn finish(mut self) -> Stop {
         let write = match self.advance().await {
-            Stop::Leave if self.run.context.has_ended() => {
+            Stop::Leave if self.run.context.is_lingering() => {
                 linger(&self.run, &mut self.turns).await;
                 return Stop::Leave;
             }
@@ -135,7 +135,7 @@ impl Driver<'_> {
         let mut silent_until = None;
         loop {
             self.turns.beside(std::future::ready(())).await;
-            if context.has_ended() && (!run.state().bodies.is_empty() || run.state().is_waiting()) {
+            if context.is_lingering() && (!run.state().bodies.is_empty() || run.state().is_waiting()) {
                 return Stop::Leave;
             }
             let is_idle = self.is_idle();
@@ -272,7 +272,7 @@ impl Driver<'_> {
 
     fn refused(&self, write: Write, error: &EngineError) -> ControlFlow<Stop> {
         let context = &self.run.context;
-        if context.has_ended() {
+        if context.is_lingering() {
             self.run.state().requeue(write.entries);
             return Break(Stop::Leave);
         }

@@ -1,6 +1,7 @@
 //! Turns the end of a handler into the end of its run, and logs what a completion leaves behind.
 
 use super::options::OnBug;
+use super::reaction::note_delay;
 use super::site::Shared;
 use super::state::{State, Stop};
 use crate::worker::{category, with_raised};
@@ -29,6 +30,10 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start, on_bug: OnBug) {
         Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_bug && parks(&category) => bug(&reason),
         Err(panic) if parks(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
         Ok(HandlerOutcome::Suspend(_)) => Stop::Misuse("a handler with steps suspends by Steps::wait".to_owned()),
+        Ok(delay @ HandlerOutcome::Delay(_)) => {
+            note_delay(&run, &mut state);
+            Stop::Report(delay)
+        }
         Ok(outcome) => Stop::Report(outcome),
         Err(panic) => Stop::Panic(panic),
     };

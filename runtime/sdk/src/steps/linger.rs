@@ -1,4 +1,4 @@
-//! Finishes the bodies of a cancelled or expired execution, and stores their results before its undos start.
+//! Finishes the bodies of a cancelled or timed-out attempt, and stores their results before its undos or its retry.
 
 use super::site::Shared;
 use super::state::Stop;

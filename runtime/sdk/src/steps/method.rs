@@ -1,10 +1,17 @@
-//! Fails an actor's method that misuses steps. A park would block its mailbox, or repeat an effect.
+//! Connects an actor's method to its run, and fails it if it misuses steps. A park would block its mailbox.
 
+use super::journal::Stored;
 use super::site::{BODY, Shared, Site};
 use super::state::Stop;
 use crate::worker::{HandlerError, IntoOutcome, category};
+use bytes::Bytes;
+use leasehold_core::mailbox::MailboxPolicy;
+use leasehold_core::steps::{EntryKind, NewEntry};
 use leasehold_fleet::HandlerOutcome;
 use std::panic::Location;
+
+/// The name of the `result` that holds the drawn defaults of an actor's state.
+const DEFAULTS: &str = "leasehold.defaults";
 
 /// Returns true while the body of a step is polled.
 pub(crate) fn is_in_body() -> bool {
@@ -25,12 +32,40 @@ impl Shared {
     pub fn set_holds_key(&self, holds_key: bool) {
         self.state().holds_key = holds_key;
     }
+
+    /// Returns the defaults that an earlier run has drawn.
+    pub fn defaults(&self) -> Option<Bytes> {
+        if let Some(Stored::Result { value, .. }) = self.state().journal.stored(DEFAULTS) {
+            value.clone()
+        } else {
+            None
+        }
+    }
+
+    /// Stores drawn defaults before the first step, if the method calls one.
+    pub fn keep_defaults(&self, json: Vec<u8>) {
+        self.state().defaults = Some(NewEntry::named(EntryKind::Result, DEFAULTS).with_value(Bytes::from(json)));
+    }
+
+    pub fn note_tell(&self, to: &MailboxPolicy) {
+        self.state().told.insert((to.name.clone(), to.key.clone()));
+    }
 }
 
 impl Site {
     pub fn forbid_in_method(&self, mistake: &str) {
         if self.run.context.actor().is_some_and(|actor| !actor.ordered) {
             self.run.fail(misused(self.line, mistake));
+        }
+    }
+
+    /// Warns of an ask that passes a tell of the same method, which leaves only when the method ends.
+    pub fn check_order(&self, to: &MailboxPolicy) {
+        let warning = "this ask arrives before an earlier tell to the same actor, because tells leave when the method \
+                       ends; make both asks to keep their order";
+        let is_told = self.run.state().told.contains(&(to.name.clone(), to.key.clone()));
+        if is_told && crate::once::is_new(&format!("{}: {warning}", self.line)) {
+            self.warn(warning);
         }
     }
 

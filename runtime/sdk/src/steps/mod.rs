@@ -35,6 +35,7 @@
 //! * A name is used twice in one run, is empty, or has more than 256 bytes.
 //! * A step is called in the body of a step, or in a spawned task.
 //! * A stored entry no longer fits its call, or a stored value no longer decodes.
+//! * A step [undoes](Run::undoes) one that has no result, or has an undo of its own too.
 //! * The handler waits only for a step that it has given up, or for a topic that it has closed.
 //! * [`Steps::wait`] stands beside another wait, or the handler also takes [`Waits`](crate::Waits).
 //!
@@ -69,6 +70,7 @@ mod name;
 mod options;
 mod order;
 mod plan;
+mod reaction;
 mod retry_mark;
 mod run;
 mod running;
@@ -88,6 +90,7 @@ pub use failed::StepFailed;
 pub use handle::Steps;
 pub use name::{Step, StepName};
 pub use options::{OnBug, StepDefaults};
+pub use reaction::OnError;
 pub use run::Run;
 pub(crate) use {
     cache::Cache,

@@ -1,5 +1,7 @@
 //! Defines the defaults of steps, and the reaction to a bug between steps.
 
+use super::reaction::OnError;
+use crate::worker::HandlerError;
 use leasehold_core::policy::{Backoff, RetryPolicy};
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ pub struct StepDefaults {
     pub(super) backoff: Option<Backoff>,
     categories: Option<Vec<String>>,
     pub(super) timeout: Option<Duration>,
+    pub(super) on_error: Option<fn(&HandlerError) -> OnError>,
 }
 
 impl StepDefaults {
@@ -43,6 +46,12 @@ impl StepDefaults {
         self
     }
 
+    /// Sets the default of [`Run::on_error`](super::Run::on_error).
+    pub const fn on_error(mut self, react: fn(&HandlerError) -> OnError) -> Self {
+        self.on_error = Some(react);
+        self
+    }
+
     /// Returns the defaults in a message whose failure pauses its mailbox. They last about a day, as its own retries.
     pub(crate) fn patient() -> Self {
         let backoff =
@@ -57,6 +66,7 @@ impl StepDefaults {
             backoff: self.backoff.or(wider.backoff),
             categories: self.categories.as_ref().or(wider.categories.as_ref()).cloned(),
             timeout: self.timeout.or(wider.timeout),
+            on_error: self.on_error.or(wider.on_error),
         }
     }
 

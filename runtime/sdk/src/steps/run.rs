@@ -7,13 +7,14 @@ use super::journal::{Journal, Record, Stored};
 use super::name::{Step, StepName};
 use super::options::StepDefaults;
 use super::order::Place;
+use super::reaction::OnError;
 use super::retry_mark::Try;
 use super::site::{Blocked, Site};
 use super::state::{Need, Stop, error_entry};
 use crate::codec::Codec;
 use crate::worker::{HandlerError, IntoOutcome, category};
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use leasehold_core::backoff::{delay_ms, should_retry};
 use leasehold_core::policy::{Backoff, RetryPolicy};
 use leasehold_core::steps::{EntryKind, NewEntry};
@@ -36,13 +37,23 @@ type Body<'a, T> = Box<dyn FnMut(Step) -> BoxFuture<'a, Result<T, HandlerError>>
 
 type Undo<'a, T> = Box<dyn FnOnce(&T) -> Child + Send + 'a>;
 
+/// The options of a step that do not depend on its type.
+#[derive(Debug, Default)]
+struct RunOptions {
+    tries: StepDefaults,
+    /// True for a body that has an undo or a transaction, or that reverses a step.
+    is_shielded: bool,
+    /// The full names of the steps that it reverses.
+    undoes: Vec<String>,
+}
+
 /// A step with a body; see [`Steps::run`]. Set its options, and then await it.
 #[must_use = "a step does nothing until it is awaited"]
 pub struct Run<'a, T> {
     call: Option<(Site, Body<'a, T>)>,
-    options: StepDefaults,
-    /// True for a body with an undo or a transaction.
-    pub(super) is_shielded: bool,
+    /// The scopes of its name.
+    scope: String,
+    options: RunOptions,
     undo: Option<Undo<'a, T>>,
     running: BoxFuture<'a, Result<T, StepFailed>>,
 }
@@ -62,12 +73,12 @@ impl Steps {
         T: Serialize + DeserializeOwned + Send + 'a,
         E: Into<HandlerError> + 'a,
     {
-        Run::new(self.site(name.into()), body)
+        Run::new(self, self.site(name.into()), body)
     }
 }
 
 impl<'a, T> Run<'a, T> {
-    pub(super) fn new<E, Fut>(site: Site, mut body: impl FnMut(Step) -> Fut + Send + 'a) -> Self
+    pub(super) fn new<E, Fut>(steps: &Steps, site: Site, mut body: impl FnMut(Step) -> Fut + Send + 'a) -> Self
     where
         Fut: Future<Output = Result<T, E>> + Send + 'a,
         T: Send + 'a,
@@ -75,24 +86,36 @@ impl<'a, T> Run<'a, T> {
     {
         let body: Body<'a, T> = Box::new(move |step| body(step).map(|tried| tried.map_err(Into::into)).boxed());
         let running = std::future::pending().boxed();
-        Self { call: Some((site, body)), options: StepDefaults::new(), is_shielded: false, undo: None, running }
+        Self {
+            call: Some((site, body)),
+            scope: steps.prefix.clone(),
+            options: RunOptions::default(),
+            undo: None,
+            running,
+        }
+    }
+
+    /// Lets its body end after a cancel or a timeout, so that its result is stored.
+    pub(super) const fn shielded(mut self) -> Self {
+        self.options.is_shielded = true;
+        self
     }
 
     /// Sets the number of tries after the first. The default is 3.
     pub const fn retries(mut self, retries: u32) -> Self {
-        self.options.retries = Some(retries);
+        self.options.tries.retries = Some(retries);
         self
     }
 
     /// Sets the pauses between tries. By default they double from a second to a minute.
     pub const fn backoff(mut self, backoff: Backoff) -> Self {
-        self.options.backoff = Some(backoff);
+        self.options.tries.backoff = Some(backoff);
         self
     }
 
     /// Sets the retries, the backoff and the categories that are retried.
     pub fn retry_policy(mut self, policy: RetryPolicy) -> Self {
-        self.options = self.options.retry_policy(policy);
+        self.options.tries = self.options.tries.retry_policy(policy);
         self
     }
 
@@ -100,7 +123,15 @@ impl<'a, T> Run<'a, T> {
     ///
     /// A body with an undo or a transaction also gets the worker's `cancel_grace`. Its result in that time counts.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
-        self.options.timeout = Some(timeout);
+        self.options.tries.timeout = Some(timeout);
+        self
+    }
+
+    /// Decides what an error of the body means, such as a delay for the category of HTTP 429.
+    ///
+    /// Timeouts and panics do not reach it. Set it for many steps in the [`StepDefaults`].
+    pub const fn on_error(mut self, react: fn(&HandlerError) -> OnError) -> Self {
+        self.options.tries.on_error = Some(react);
         self
     }
 
@@ -109,8 +140,16 @@ impl<'a, T> Run<'a, T> {
     /// It is stored with the result, so the engine starts it without this handler. It has at most 64 KiB.
     pub fn undo(mut self, undo: impl FnOnce(&T) -> Child + Send + 'a) -> Self {
         self.undo = Some(Box::new(undo));
-        self.is_shielded = true;
-        self
+        self.shielded()
+    }
+
+    /// States that this body reverses an earlier step of the same scope. That step's undo is dropped in the commit of
+    /// this result, so a later failure does not reverse it twice.
+    ///
+    /// It is [misuse](super#misuse) beside [`Self::undo`], or if this run has no result of that step.
+    pub fn undoes(mut self, step: impl Into<StepName>) -> Self {
+        self.options.undoes.push(format!("{}{}", self.scope, step.into().0));
+        self.shielded()
     }
 }
 
@@ -122,9 +161,8 @@ impl<'a, T: Serialize + DeserializeOwned + Send + 'a> Future for Run<'a, T> {
             if let Some(Ok(value)) = site.straight_result().map(|json| serde_json::from_slice(&json)) {
                 return Poll::Ready(Ok(value));
             }
-            let (options, is_shielded, undo) = (std::mem::take(&mut self.options), self.is_shielded, self.undo.take());
-            self.running =
-                async move { site.awaiting().await?.end(run(&site, body, &options, is_shielded, undo).await) }.boxed();
+            let (options, undo) = (std::mem::take(&mut self.options), self.undo.take());
+            self.running = async move { site.awaiting().await?.end(run(&site, body, &options, undo).await) }.boxed();
         }
         self.running.as_mut().poll(cx)
     }
@@ -139,28 +177,32 @@ impl<T> std::fmt::Debug for Run<'_, T> {
 async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     site: &Site,
     mut body: Body<'a, T>,
-    options: &StepDefaults,
-    is_shielded: bool,
+    options: &RunOptions,
     mut undo: Option<Undo<'a, T>>,
 ) -> Result<T, StepFailed> {
+    let RunOptions { tries, is_shielded, undoes } = options;
     let mut queued = None;
     loop {
-        let step = match site.next_try(queued, is_shielded).await? {
+        let step = match site.next_try(queued, *is_shielded).await? {
             Next::Return(value) => {
                 site.count_result();
                 return site.decode(value, RENAME).await;
             }
             Next::Try(step) => step,
         };
+        if !undoes.is_empty() {
+            Box::pin(site.check_undoes(undoes, undo.is_some())).await?;
+        }
         let tried = async {
             let value = body(step.clone()).await?;
             let codec = &site.run.context.codec;
             let mut entry = result_entry(&step, &value, codec)?;
             entry.undo = undo.take().map(|undo| undo(&value).into_request(codec)).transpose().map_err(unstorable)?;
+            entry.names = (!undoes.is_empty()).then(|| undoes.clone());
             Ok(entry)
         };
         // The box keeps the future of a stored step small.
-        queued = Some(Box::pin(site.attempt(&step, options.or(&site.run.defaults), is_shielded, tried.boxed())).await?);
+        queued = Some(Box::pin(site.attempt(&step, tries.or(&site.run.defaults), *is_shielded, tried.boxed())).await?);
     }
 }
 
@@ -223,6 +265,26 @@ impl Site {
         if !state.order.has_branched {
             state.journal.straight_results = state.order.results;
         }
+    }
+
+    /// Ends the run before a body reverses a step whose undo could not be dropped.
+    async fn check_undoes(&self, undoes: &[String], has_undo: bool) -> Result<(), StepFailed> {
+        let is_served = self.run.context.steps().is_some_and(|steps| steps.version >= Some(3));
+        self.until(|state| {
+            let is_done = |name: &str| {
+                let stored = state.journal.stored(name);
+                state.named.contains(name)
+                    && matches!(stored, Some(Stored::Result { .. } | Stored::Child { end: Some((_, Ok(_))), .. }))
+            };
+            let mistake = match undoes.iter().find(|name| !is_done(name)) {
+                _ if has_undo => "it has both undo and undoes; give only one".to_owned(),
+                Some(name) => format!("it undoes {name:?}, of which this run has no result; await that step first"),
+                None if is_served => return Ok(()),
+                None => "this server drops no undo; upgrade all nodes, and run `leasehold migrate`".to_owned(),
+            };
+            Err(Blocked::Misuse(mistake))
+        })
+        .await
     }
 
     /// Waits for the turn of the step's outcome, or for that of its next try.
@@ -293,6 +355,10 @@ impl Site {
             return self.end(Stop::Leave).await;
         }
         let (begun, span) = (self.run.now(), tracing::info_span!("step", name = step.name()));
+        let body = match options.on_error {
+            Some(react) => body.or_else(move |error| self.react(react, error).map(Err)).boxed(),
+            None => body,
+        };
         let (observed, body) = Try::observe(self, body);
         let body = super::current::STEP.scope(step.clone(), body);
         let tried = tokio::select! {
@@ -318,7 +384,7 @@ impl Site {
                 }
                 Err(Stop::Leave)
             }
-            // A spent budget delays the whole execution.
+            // A spent budget or `on_error` delays the whole execution.
             Err(delay) => Err(Stop::Report(delay)),
         };
         let mut entry = match entry {

@@ -124,6 +124,10 @@ impl Site {
         self.check_place(&mut state);
         state.give_up();
         state.failed.clear();
+        if let Some(defaults) = state.defaults.take() {
+            state.queue.push_back(defaults);
+            state.must_write = true;
+        }
         if name.is_empty() || name.len() > NAME_BYTES_MAX {
             let reason = format!("the name has {} bytes; use 1 to {NAME_BYTES_MAX}", name.len());
             self.misuse(&mut state, &reason);

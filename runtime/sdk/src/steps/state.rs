@@ -103,6 +103,10 @@ pub(super) struct State {
     pub has_version_2: bool,
     /// True once a worker has written to the journal, even without entries.
     pub has_journal: bool,
+    /// The drawn defaults of an actor's state. They are stored before the first step.
+    pub defaults: Option<NewEntry>,
+    /// The name and the key of each actor that this run of a method has told.
+    pub told: HashSet<(String, String)>,
     /// True if the task or one of its children is a message. Only then can a category mark a rejection.
     pub meets_mailboxes: bool,
     /// True in a method that may wait for the outside while it blocks its mailbox.

@@ -14,6 +14,9 @@ const DOUBLINGS_MAX: u64 = 12;
 /// The time for which a task is given back if this worker cannot run its steps.
 const GIVE_BACK_MS: u64 = 5_000;
 
+/// The longest time for which a task is given back that waits for its codec.
+const CODEC_WAIT_MS_MAX: u64 = 300_000;
+
 /// Gives a task back for 5 s. That uses no retry.
 pub(crate) fn give_back(context: &Coded, task: &Task, reason: &str) -> HandlerOutcome {
     HandlerOutcome::Delay(give_back_until(context, task, reason))
@@ -39,7 +42,14 @@ pub(crate) async fn unreadable(context: &Coded, task: &Task, error: &EngineError
         (None, None) => "the engine serves no steps; upgrade all nodes, and run `leasehold migrate`".to_owned(),
         (None, Some(_)) => format!("its journal cannot be read: {error}"),
     };
-    give_back(context, task, &reason)
+    if undecoded(error).is_none() {
+        return give_back(context, task, &reason);
+    }
+    // Each return is a claim, which uses the rate of a quota. Each claim has a new epoch, and an attempt needs one.
+    let returns = task.claimed.lease_epoch.0.saturating_sub(u64::from(task.claimed.attempt_index.0) + 1);
+    let wait_ms = (GIVE_BACK_MS << returns.min(DOUBLINGS_MAX)).min(CODEC_WAIT_MS_MAX);
+    tracing::warn!(execution = %context.execution_id(), reason, "a task is given back for {} s", wait_ms / 1000);
+    HandlerOutcome::Delay(engine_time(context, task).plus(wait_ms))
 }
 
 async fn park(context: &HandlerContext, length: u64, reason: &str) -> EngineResult<()> {

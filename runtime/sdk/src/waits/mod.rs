@@ -288,6 +288,7 @@ pub(crate) async fn suspend<T: Tell>(
         // it: without, a repeat learns that the lease is gone.
         idempotency_key: T::TELLS.then(|| suspension_id.to_string()),
     };
+    let args = if wait.until_rejected { args.until_rejected() } else { args };
     let SuspendOutcome::Suspended { details, .. } = door.suspend(args, wait.subject.as_deref()).await? else {
         // Signals came first, which only a waitpoint that was there first
         // can have.

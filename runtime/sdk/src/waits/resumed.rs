@@ -11,11 +11,15 @@ use serde::{Deserialize, Serialize};
 /// The name of a vote for something.
 pub const APPROVED: &str = "approved";
 
+/// The name of a vote against something.
+const REJECTED: &str = "rejected";
+
 /// The reason why a wait ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum How {
-    /// The condition was satisfied.
+    /// Signals have ended it. Votes may have done so by a rejection; see [`Resumed::is_approved`].
+    #[serde(alias = "rejected")]
     Satisfied,
     /// Its time was out.
     TimedOut,
@@ -60,10 +64,12 @@ impl Resumed {
     /// Builds the result of a wait from its suspension, if that ended by resuming.
     pub(crate) fn of(view: SuspensionView) -> Option<Self> {
         let closed = view.closed?;
+        let has_rejection = view.signals.iter().any(|keyed| keyed.signal.signal_name == REJECTED);
         let how = match (closed.reason, view.satisfied_at) {
             (CloseReason::Resumed, Some(_)) => How::Satisfied,
             // The worker's own trigger: nobody could be told of the wait.
             (CloseReason::Resumed, None) if closed.resume_trigger == Some(ResumeTrigger::AutoResume) => return None,
+            (CloseReason::Resumed, None) if closed.resume_trigger.is_none() && has_rejection => How::Satisfied,
             (CloseReason::Resumed, None) => How::Overridden,
             (CloseReason::TimedOutAutoResume, _) => How::TimedOut,
             _ => return None,
@@ -85,6 +91,11 @@ impl Resumed {
     /// Returns true if the condition is satisfied and every counted vote is `approved`.
     pub fn is_approved(&self) -> bool {
         self.is_satisfied() && self.signals.iter().all(|signal| signal.name == APPROVED)
+    }
+
+    /// Returns true if votes have ended the wait, and one that counted is `rejected`.
+    pub fn is_rejected(&self) -> bool {
+        self.is_satisfied() && self.signals.iter().any(|signal| signal.name == REJECTED)
     }
 
     /// The first signal that counted.

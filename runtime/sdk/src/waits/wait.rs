@@ -118,6 +118,7 @@ pub struct Wait<T = Silent> {
     timeout: Option<(Timeout, TimeoutBehavior)>,
     resume_delay_ms: Option<u64>,
     pub(super) subject: Option<String>,
+    pub(super) until_rejected: bool,
     pub(super) tell: T,
 }
 
@@ -133,7 +134,16 @@ pub(super) struct Shape {
 
 impl Wait {
     fn new(condition: Condition, reason: SuspensionReason) -> Self {
-        Self { condition, name: None, reason, timeout: None, resume_delay_ms: None, subject: None, tell: Silent }
+        Self {
+            condition,
+            name: None,
+            reason,
+            timeout: None,
+            resume_delay_ms: None,
+            subject: None,
+            until_rejected: false,
+            tell: Silent,
+        }
     }
 
     /// Waits for one signal, at a waitpoint with the name of the step.
@@ -152,8 +162,8 @@ impl Wait {
         Self::new(Condition::Single, SuspensionReason::WaitingForApproval)
     }
 
-    /// Waits until `n` of these approvers have voted `approved`. Other votes do not count. Each approver has a
-    /// waitpoint and a token, so that nobody votes for another.
+    /// Waits until `n` of these approvers have voted `approved`. Each approver has a waitpoint and a token, so that
+    /// nobody votes for another. Rejections count only with [`Self::until_rejected`].
     pub fn quorum<K: Into<String>>(n: u32, approvers: impl IntoIterator<Item = K>) -> Self {
         let keys = approvers.into_iter().map(Into::into).collect();
         Self::new(Condition::Waitpoints(n, keys), SuspensionReason::WaitingForApproval).named(super::resumed::APPROVED)
@@ -220,8 +230,8 @@ impl Wait {
         Fut: Future<Output = Result<(), E>> + Send,
         E: Into<HandlerError>,
     {
-        let Self { condition, name, reason, timeout, resume_delay_ms, subject, tell: Silent } = self;
-        Wait { condition, name, reason, timeout, resume_delay_ms, subject, tell: Telling(tell) }
+        let Self { condition, name, reason, timeout, resume_delay_ms, subject, until_rejected, tell: Silent } = self;
+        Wait { condition, name, reason, timeout, resume_delay_ms, subject, until_rejected, tell: Telling(tell) }
     }
 }
 
@@ -229,6 +239,15 @@ impl<T> Wait<T> {
     /// Only signals of this name count.
     pub fn named(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
+        self
+    }
+
+    /// Also ends a [quorum](Wait::quorum) once so many have voted `rejected` that it cannot be reached.
+    ///
+    /// It then ends as a rejected [approval](Wait::approval) does, so check
+    /// [`Resumed::is_approved`](super::Resumed::is_approved).
+    pub const fn until_rejected(mut self) -> Self {
+        self.until_rejected = true;
         self
     }
 

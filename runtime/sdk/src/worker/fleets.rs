@@ -45,6 +45,7 @@ impl Handlers {
             // A sender without the definition, such as the command line, uses the default lane.
             lanes.extend([lane.clone(), MailboxAddress::lane_of(method.actor)?]);
             actors.insert(MailboxAddress::capability_of(method.actor));
+            profile.actors.insert(method.actor.to_owned(), method.schema);
             profile.tasks.push(declaration(&method.kind, lane, &method.options));
         }
         options.lanes = lanes.into_iter().collect();

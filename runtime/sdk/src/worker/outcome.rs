@@ -171,8 +171,19 @@ impl HandlerError {
         self
     }
 
-    pub(crate) fn message(&self) -> &str {
+    /// Returns the message, with those of all sources.
+    pub fn message(&self) -> &str {
         &self.message
+    }
+
+    /// Returns the category.
+    pub fn category(&self) -> &str {
+        &self.category
+    }
+
+    /// Returns false for a delay, and for a failure of the SDK itself.
+    pub(crate) fn is_of_handler(&self) -> bool {
+        self.retry_at.is_none() && !category::UNCHOSEN.contains(&self.category())
     }
 
     /// Returns the category that is stored.

@@ -85,6 +85,8 @@ pub(super) struct Journal {
     pub last_step: u64,
     /// The number of results that a run on this worker took before its first branch, since the last replay.
     pub straight_results: u64,
+    /// The number of runs on this worker that have delayed after a final error, by the `seq` of that error.
+    pub delays: BTreeMap<u64, u32>,
     pub given_up: HashMap<Name, GivenUp>,
     /// The `seq` of the `close` of each topic.
     pub closed: HashMap<Name, u64>,
@@ -226,6 +228,9 @@ impl Journal {
         match (entry.kind, entry.name.as_deref()) {
             (EntryKind::Result, Some(name)) => {
                 self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
+                for reversed in entry.names.iter().flatten().filter_map(|name| self.records.get(name.as_str())) {
+                    self.undoable.remove(&reversed.seq);
+                }
                 return Some(self.store(name, entry, Stored::Result { value: entry.bytes().cloned(), of: entry.of }));
             }
             (EntryKind::Error, Some(name)) => {
@@ -241,6 +246,8 @@ impl Journal {
             (EntryKind::Spawn, Some(name)) if self.record(name).map(|record| record.seq) == entry.undoes => {
                 self.undone.insert(entry.undoes?, (self.record(name)?.clone(), self.generation(name)));
                 self.forget(name);
+                // No spawn can adopt a child that was undone.
+                self.orphans.remove(name);
             }
             (EntryKind::Kept, Some(name)) if self.record(name).is_none() => {
                 let (record, generation) = self.undone.remove(&entry.undoes?)?;

@@ -83,15 +83,14 @@ impl Steps {
         E: Into<HandlerError> + 'a,
     {
         let (site, pool, body) = (self.site(name.into()), pool.clone(), Arc::new(Mutex::new(body)));
-        let mut run = Run::new(site.clone(), move |step| {
+        Run::new(self, site.clone(), move |step| {
             let (one, body) = (Try { site: site.clone(), pool: pool.clone(), step }, body.clone());
             async move {
                 let mut body = body.lock().await;
                 one.commit(move |tx| body(tx).map_err(Into::into)).await
             }
-        });
-        run.is_shielded = true;
-        run
+        })
+        .shielded()
     }
 }
 

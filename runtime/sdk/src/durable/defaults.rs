@@ -1,0 +1,53 @@
+//! Keeps the defaults of a state that differ between two builds, such as a new id, for all runs of a message.
+//!
+//! A step may pass such a value on long before the state is stored. So the journal has it from the first step on.
+
+use super::codec::{Members, decode, encode};
+use leasehold_core::mailbox::ActorSnapshot;
+use serde_json::Value;
+
+/// Returns the members of an object, and none of any other JSON.
+pub(super) fn members(json: &[u8]) -> Members {
+    decode(json).unwrap_or_default()
+}
+
+/// The drawn defaults of one run.
+pub(super) struct Drawn {
+    /// Those that the journal has, and after [`Self::apply`] also the new ones.
+    members: Members,
+    has_grown: bool,
+}
+
+impl Drawn {
+    pub fn new(journalled: Option<&[u8]>) -> Self {
+        Self { members: journalled.map(members).unwrap_or_default(), has_grown: false }
+    }
+
+    /// Compares two builds of a stored state. Returns the first with the journal's defaults, if it needs any.
+    pub fn apply(&mut self, stored: &ActorSnapshot, first: &[u8], second: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        if first == second && self.members.is_empty() {
+            return Ok(None);
+        }
+        let stored = stored.state.as_ref().map(|json| members(json.bytes())).unwrap_or_default();
+        // The members of a hash map differ in their order alone.
+        let value = |json: &str| serde_json::from_str::<Value>(json).ok();
+        let second = members(second);
+        let mut state = members(first);
+        let mut is_changed = false;
+        for (name, member) in state.iter_mut().filter(|(name, _)| !stored.contains_key(*name)) {
+            if let Some(earlier) = self.members.get(name) {
+                member.clone_from(earlier);
+                is_changed = true;
+            } else if second.get(name).is_none_or(|other| value(other.get()) != value(member.get())) {
+                self.members.insert(name.clone(), member.clone());
+                self.has_grown = true;
+            }
+        }
+        is_changed.then(|| encode("state", &state)).transpose()
+    }
+
+    /// Returns the value that the journal must get before a step begins, if any.
+    pub fn unstored(&self) -> Result<Option<Vec<u8>>, String> {
+        self.has_grown.then(|| encode("state", &self.members)).transpose()
+    }
+}

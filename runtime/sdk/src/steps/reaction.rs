@@ -1,0 +1,53 @@
+//! Lets one function decide what the errors of bodies mean, and notices a delay that can never end.
+
+use super::site::{Shared, Site};
+use super::state::State;
+use crate::worker::HandlerError;
+use leasehold_core::backoff::FailureClass;
+use std::time::Duration;
+
+/// The reaction to the error of a body; see [`Run::on_error`](super::Run::on_error).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OnError {
+    /// Leaves the error as it is.
+    Keep,
+    /// Delays the execution for this time, and then calls the body again. That stores no error and uses no retry.
+    Delay(Duration),
+    /// Makes the error final.
+    Permanent,
+}
+
+impl Site {
+    /// Returns the error that a reaction makes of that of a body.
+    pub async fn react(&self, on_error: fn(&HandlerError) -> OnError, error: HandlerError) -> HandlerError {
+        if !error.is_of_handler() {
+            return error;
+        }
+        let delay = match on_error(&error) {
+            OnError::Keep => return error,
+            OnError::Permanent => return error.with_class(FailureClass::Permanent),
+            OnError::Delay(delay) => delay,
+        };
+        let context = &self.run.context;
+        // This worker's clock may differ from the engine's by any amount.
+        let now = context.repeat(|| context.engine().engine().server_time_ms()).await.unwrap_or_else(|cause| {
+            self.warn(&format!("a delay counts from the last renewal of the lease: {cause}"));
+            super::engine_time(context, &self.run.task)
+        });
+        error.delayed(now.plus(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX)).min(leasehold_core::steps::NEVER))
+    }
+}
+
+/// Logs the second delay with which a handler answers one final error. No delay makes that step run again.
+pub(super) fn note_delay(run: &Shared, state: &mut State) {
+    let Some(step) = state.failed.first() else { return };
+    let Some(seq) = state.journal.ended_by(step) else { return };
+    let delays = state.journal.delays.entry(seq).or_default();
+    *delays += 1;
+    if *delays == 2 {
+        let execution = run.context.execution_id();
+        let remedy = "a stored error is final; delay with on_error, or give the next try a new name";
+        tracing::warn!(%execution, step, remedy, "a handler delays again on the same failed step");
+    }
+}
