@@ -74,8 +74,8 @@ def test_a_wrong_undoes_is_refused_before_the_body_runs(leasehold: Engine) -> No
     calls: list[Step] = []
     leasehold.stub("t", order)
     leasehold.start(Worker())
-    for undone, fault in ("reserv", "no stored result"), ("broken", "no stored result"), ("reserve", "takes no undo"):
-        with pytest.raises(ExecutionFailed, match=fault):
+    for undone, fault in ("reserv", "no result"), ("broken", "no result"), ("reserve", "give only one"):
+        with pytest.raises(AssertionError, match=fault):
             leasehold.client.submit("t", {"undoes": undone}).result()
     assert calls == []
 

@@ -93,7 +93,9 @@ class Lease:
         self.may_repeat_body = task["attempt_index"] > 0
         """True until a body has ended, if an earlier attempt may have been lost in one."""
         self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
-        self.has_steps_2 = ((task.get("steps") or {}).get("version") or 1) >= 2
+        steps_version = (task.get("steps") or {}).get("version") or 1
+        self.has_steps_2 = steps_version >= 2
+        self.has_steps_3 = steps_version >= 3
         self.id: str = task["id"]
         self.key = str(next(_keys))
         """Names it to the keeper."""

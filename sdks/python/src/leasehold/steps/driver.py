@@ -229,21 +229,9 @@ class _Driver:
         write = present(sequence=lease.writes, seen=self._journal.length, entries=members, park=park)
         return dict(await lease.call("write_steps", write, sum(entry.size + 300 for entry in entries)))
 
-    def _drop_reversals(self, entries: list[Entry], refusal: Refused) -> bool:
-        """Leaves out `undoes`, which an older store refuses. Failing the step would start the undo that it replaces."""
-        reversals = [one.members for one in entries if one.members["kind"] == "result" and "names" in one.members]
-        for members in reversals:
-            text = "%s stores step %r without undoes, so the undo of %r may still run; finish the upgrade to 0.4.0: %s"
-            self._lease.warn_once("", text, members["name"], members.pop("names")[0], refusal)
-        return bool(reversals)
-
     def _refused(self, entries: list[Entry], refusal: Refused) -> Ending | None:
         """Narrows a refused write down to one entry, and fails the step of that entry."""
         run = self._run
-        is_narrowed = refusal.code == "unavailable" or (len(entries) == 1 and is_for_content(refusal))
-        if is_narrowed and self._drop_reversals(entries, refusal):
-            run.queue.extendleft(reversed(entries))
-            return None
         if refusal.code == "unavailable":
             return later(self._lease, str(refusal))
         # Only a child or an undo needs a further scope.

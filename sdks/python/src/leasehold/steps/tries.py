@@ -129,7 +129,10 @@ class Tries:
         try:
             while isinstance(found := await run.until(self._name, self._next), Step):
                 if self._options:
-                    self._check_options()
+                    check_step_options(self._options, StepOptions)  # Refuses a wrong value before the body runs.
+                if fault := self._fault_of_undoes():
+                    run.misuse(self._name, fault)
+                    await run.halt(GIVE_BACK)
                 if run.activation:
                     await run.until(self._name, run.activation.unstored_defaults)
                 if prepare:
@@ -144,17 +147,18 @@ class Tries:
             raise
         return found
 
-    def _check_options(self) -> None:
-        """Refuses a wrong value before the body runs."""
-        check_step_options(self._options, StepOptions)
-        if (undone := self._options.get("undoes")) is None:
-            return
+    def _fault_of_undoes(self) -> str | None:
+        run, undone = self._run, self._options.get("undoes")
+        if undone is None:
+            return None
         if "undo" in self._options:
-            raise ValueError(f"step {self._name!r} has undo and undoes; a step that reverses another takes no undo")
-        record = self._run.journal.records.get(undone)
-        if not (undone in self._run.named and record and record.ended_by and not record.failure):
-            fault = f"step {self._name!r} undoes {undone!r}, which has no stored result in this run"
-            raise ValueError(f"{fault}; name a step of the same scope that has returned")
+            return "it has both undo and undoes; give only one"
+        record = run.journal.records.get(undone)
+        if not (undone in run.named and record and record.ended_by and not record.failure):
+            return f"it undoes {undone!r}, which has no result in this run; name a step of its scope that has returned"
+        if not run.lease.has_steps_3:
+            return "undoes needs a store of format 6; upgrade all nodes to 0.4.0, and run `leasehold migrate`"
+        return None
 
     def _next(self) -> Step | bytes | Need | None:
         run, name = self._run, self._name
