@@ -12,8 +12,9 @@
 --   8    how many executions are created, followed by their ids
 --   ...  how many executions must exist, followed by their ids
 --   ...  groups to the end: command, number of its key, number of arguments,
---        arguments. Commands are HSET, HDEL, ZADD, ZREM, XADD and XTRIM; arguments
---        of XADD are one entry's id and the letter e and an event, repeated.
+--        arguments. Commands are HSET, HDEL, ZADD, ZREM, XADD, XTRIM and ZTRIM; arguments
+--        of XADD are one entry's id and the letter e and an event, repeated. ZTRIM
+--        removes the members of a sorted set between two bounds.
 -- Returns:
 --   1 when it was applied, 0 when the head differs.
 -- Errors, nothing having been written:
@@ -25,8 +26,8 @@
 --   `broken` from then on, and nothing is written to the partition any more.
 
 -- How many arguments belong together, and how many come before them.
-local WIDTH = { HSET = 2, HDEL = 1, ZADD = 2, ZREM = 1, XADD = 2, XTRIM = 2 }
-local BEFORE = { HSET = 0, HDEL = 0, ZADD = 0, ZREM = 0, XADD = 1, XTRIM = 0 }
+local WIDTH = { HSET = 2, HDEL = 1, ZADD = 2, ZREM = 1, XADD = 2, XTRIM = 2, ZTRIM = 2 }
+local BEFORE = { HSET = 0, HDEL = 0, ZADD = 0, ZREM = 0, XADD = 1, XTRIM = 0, ZTRIM = 0 }
 
 -- Where the groups begin, or why the executions do not allow the write. One
 -- read of all of them costs less than a question for each.
@@ -73,8 +74,14 @@ local function write(keys, args, groups)
   local at, size = groups, #args
   while at <= size do
     local command, key, last = args[at], keys[number(args[at + 1])], at + 2 + number(args[at + 2])
-    for first = at + 3, last, CHUNK do
-      call(command, key, spread(args, first, least(first + CHUNK - 1, last)))
+    if command == 'ZTRIM' then
+      for _, member in ipairs(call('ZRANGEBYLEX', key, args[at + 3], args[at + 4])) do
+        call('ZREM', key, member)
+      end
+    else
+      for first = at + 3, last, CHUNK do
+        call(command, key, spread(args, first, least(first + CHUNK - 1, last)))
+      end
     end
     at = last + 1
   end

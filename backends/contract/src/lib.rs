@@ -336,6 +336,14 @@ pub trait Audits {
     ///
     /// The partition's actor must reload afterwards, because it caches index entries.
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool>;
+
+    /// Removes the reasons of one stored event for an erasure, and leaves no copy of them. It keeps its place.
+    ///
+    /// This needs no owner: commits only append and trim events, and a row is replaced only while it is as it was read.
+    /// An event that is blank or trimmed is left alone.
+    async fn blank_event(&self, _partition: Partition, _id: EventId) -> StoreResult<()> {
+        Err(StoreError::permanent("this store cannot blank an event, so it cannot finish an erasure"))
+    }
 }
 
 /// Reads the creates of outside writers.

@@ -6,6 +6,7 @@
 //! its row as it is encoded. Several stand behind a zero, which opens no
 //! encoding, each behind its length.
 
+use crate::error::StoreError;
 use crate::scan::LoggedEvent;
 use leasehold_core::codec;
 use leasehold_core::error::EngineError;
@@ -77,6 +78,29 @@ pub fn numbered(last: EventId, bytes: &[u8]) -> Result<impl Iterator<Item = Logg
     let first = (last.number + 1).checked_sub(events.len() as u64);
     let first = first.ok_or_else(|| EngineError::corruption("event", "number", "lower than the count of its row"))?;
     Ok((first..).zip(events).map(move |(number, event)| LoggedEvent { id: EventId { number, ..last }, event }))
+}
+
+/// The tries to replace a row that other erasures replace at the same time.
+pub const BLANK_TRIES: usize = ROW_EVENTS_MAX + 1;
+
+/// Returns the row with one of its events blank, unless it lacks that event or has no reason to remove.
+///
+/// # Errors
+///
+/// An event over the size limit of records.
+pub fn blanked(row: impl IntoIterator<Item = LoggedEvent>, id: EventId) -> Result<Option<Vec<u8>>, EngineError> {
+    let mut events = Vec::new();
+    let mut has_changed = false;
+    for mut logged in row {
+        has_changed |= logged.id == id && logged.event.blank();
+        events.push(logged.event);
+    }
+    has_changed.then(|| pack(&events)).transpose()
+}
+
+/// Returns the error after the last of the [`BLANK_TRIES`].
+pub fn contended() -> StoreError {
+    StoreError::busy("other erasures keep changing a row of the log")
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use crate::backend::MemoryBackend;
 use leasehold_backend::{AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_core::event::EventId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKey;
 use leasehold_macros::async_impl;
 use std::collections::BTreeSet;
@@ -32,6 +34,16 @@ impl Audits for MemoryBackend {
             };
             let next = left.next().map(|(at, _)| AuditPlace { partition: at.number(), ..AuditPlace::default() });
             Ok(AuditPage { checked: ids.len(), flaws: ids.iter().filter_map(flaw).collect(), next })
+        })
+        .await
+    }
+
+    async fn blank_event(&self, partition: Partition, id: EventId) -> StoreResult<()> {
+        self.ownership(|data| {
+            if let Some(event) = data.partitions.get_mut(&partition).and_then(|found| found.events.get_mut(&id)) {
+                event.blank();
+            }
+            Ok(())
         })
         .await
     }

@@ -8,6 +8,7 @@
 
 use leasehold_backend::{ReadyGroup, StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::event::EventId;
 use leasehold_core::ids::LaneId;
 use leasehold_core::index::{self, Queue};
 use leasehold_core::partition::{Partition, PartitionFamily};
@@ -47,11 +48,13 @@ pub(crate) enum Kind {
     Listed,
     /// Sorted set: ended executions by time of completion.
     Ended,
+    /// Sorted set: the entries of events that an erasure has taken out of the stream.
+    Blanked,
 }
 
 impl Kind {
     /// All of them.
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Head,
         Self::Execution,
         Self::Ids,
@@ -66,6 +69,7 @@ impl Kind {
         Self::Kept,
         Self::Listed,
         Self::Ended,
+        Self::Blanked,
     ];
 
     /// Returns the key's suffix.
@@ -85,6 +89,7 @@ impl Kind {
             Self::Kept => "kept",
             Self::Listed => "listed",
             Self::Ended => "ended",
+            Self::Blanked => "blanked",
         }
     }
 }
@@ -155,6 +160,16 @@ const READY: u8 = b'r';
 const ACTIVE: u8 = b'a';
 const DUE: u8 = b'd';
 const WAITING: u8 = b'w';
+
+/// Opens the member of a blanked entry. Its bytes follow after a colon.
+pub(crate) fn blanked_name(last: EventId) -> String {
+    format!("{:020}-{:020}", last.epoch, last.number)
+}
+
+/// Returns the bound that lies between the blanked entry of this id and all later ones.
+pub(crate) fn behind_blanked(last: EventId) -> String {
+    format!("({};", blanked_name(last))
+}
 
 /// Eight bytes in the order of the numbers.
 pub(crate) const fn ordered(number: i64) -> [u8; 8] {

@@ -63,9 +63,9 @@ impl Name {
             | Self::Of(
                 Kind::Head | Kind::Execution | Kind::Blob | Kind::Attempt | Kind::Idempotency | Kind::Lane | Kind::Kept,
             ) => ("hash", "HLEN"),
-            Self::Of(Kind::Ids | Kind::Index | Kind::Attempts | Kind::Lanes | Kind::Listed | Kind::Ended) => {
-                ("sorted set", "ZCARD")
-            }
+            Self::Of(
+                Kind::Ids | Kind::Index | Kind::Attempts | Kind::Lanes | Kind::Listed | Kind::Ended | Kind::Blanked,
+            ) => ("sorted set", "ZCARD"),
             Self::Of(Kind::Event) => ("stream", "XLEN"),
         }
     }
@@ -83,6 +83,7 @@ impl Name {
             Self::Of(Kind::Index) => "what is ready, active or due",
             Self::Of(Kind::Blob) => "uuid and kind to payload or result",
             Self::Of(Kind::Event) => "events of one commit",
+            Self::Of(Kind::Blanked) => "events of one commit, after an erasure",
             Self::Of(Kind::Attempt) => "uuid and index to attempt that another followed",
             Self::Of(Kind::Attempts) => "uuids and indexes of those",
             Self::Of(Kind::Idempotency) => "namespace and key to what it stands for",

@@ -131,6 +131,7 @@ macro_rules! every_store {
             removal_leaves_nothing_even_when_the_id_is_used_again_at_once,
             orphans_are_found_on_every_page_and_spared_once_they_have_a_record,
             a_log_is_trimmed_by_whole_rows_from_its_old_end,
+            a_blanked_event_keeps_its_place_and_its_neighbours_until_it_is_trimmed,
             a_walk_meets_every_idempotency_key_while_they_are_deleted,
             a_new_store_remembers_its_format,
         );

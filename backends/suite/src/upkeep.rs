@@ -5,8 +5,9 @@ use leasehold_backend::prelude::*;
 use leasehold_backend::{AuditPlace, Backend, Flaw, FlawKind, ReadyGroup, newest_place};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
-use leasehold_core::event::EventId;
+use leasehold_core::event::{Event, EventId};
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::log::{LogEntry, Notice};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{BlobKey, BlobKind, Record};
 use std::collections::BTreeSet;
@@ -139,6 +140,32 @@ pub async fn a_log_is_trimmed_by_whole_rows_from_its_old_end<P: Place>() {
         assert!(all.ends_with(&left) && gone.contains(&(all.len() - left.len())), "{} after {number}", left.len());
     }
     assert_eq!(store.read_events(Partition::flow(2), None, 10).await.unwrap().len(), 1);
+}
+
+pub async fn a_blanked_event_keeps_its_place_and_its_neighbours_until_it_is_trimmed<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let mut held = LogEntry::from(Event { execution_id: engine.id(1), at: START, facts: Vec::new() });
+    held.notices.push(Notice::Held { reason: Some("private".to_owned()) });
+    // Enough rows that a page needs several looks, which must not count the events before its start.
+    for count in [3].into_iter().chain([1; 24]).chain([2]) {
+        engine.commit(vec![(1, ChangeSet { events: vec![held.clone(); count], ..ChangeSet::default() })]).await;
+    }
+    let store = engine.store.clone();
+    let mut all = store.read_events(ONE, None, 1000).await.unwrap();
+    assert_eq!(store.read_events(ONE, Some(all[1].id), 20).await.unwrap(), all[2..22]);
+    for at in [1, 0, 1, 5, 28] {
+        store.blank_event(ONE, all[at].id).await.unwrap();
+        all[at].event.blank();
+        assert_eq!(store.read_events(ONE, None, 1000).await.unwrap(), all);
+    }
+    for (at, limit) in [(0, 1), (1, 3), (2, 20), (4, 1), (26, 2), (27, 1)] {
+        assert_eq!(store.read_events(ONE, Some(all[at].id), limit).await.unwrap(), all[at + 1..][..limit]);
+    }
+    assert_eq!(store.last_event_before(ONE, u64::MAX).await.unwrap(), Some(all[28].id));
+    engine.commit(vec![(1, ChangeSet { trim_log: Some(all[5].id), ..ChangeSet::default() })]).await;
+    store.blank_event(ONE, all[2].id).await.unwrap();
+    assert_eq!(store.read_events(ONE, None, 1000).await.unwrap(), all[6..]);
 }
 
 pub async fn a_walk_meets_every_idempotency_key_while_they_are_deleted<P: Place>() {

@@ -10,6 +10,7 @@ use crate::lookup::row_of;
 use crate::row::Row;
 use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::{codec, index};
@@ -63,6 +64,10 @@ impl Audits for PostgresBackend {
         }
         let last = rows.get(AUDIT_PAGE - 1).map(|row| key(row, table)).transpose()?;
         Ok(AuditPage { checked: rows.len(), flaws, next: from.next(last, TABLES.len() as u8) })
+    }
+
+    async fn blank_event(&self, partition: Partition, id: EventId) -> StoreResult<()> {
+        super::erasure::blank_event(self, partition, id).await
     }
 
     /// Locks the rows of one execution in one table, and never on the connection of commits or heartbeats.

@@ -24,6 +24,7 @@
 //! more, while neither runs.
 
 mod audit;
+mod erasure;
 mod form;
 mod head;
 mod landed;

@@ -94,7 +94,7 @@ impl Packs {
         let mut planned = Vec::new();
         let mut all_updated = std::mem::take(&mut rows.hot.updated).into_iter().peekable();
         let (mut all_inserted, mut all_deleted) = (&rows.hot.inserted[..], &rows.hot.deleted[..]);
-        let mut all_removed = &rows.done.deleted[..];
+        let (mut all_removed, mut all_ended) = (&rows.done.deleted[..], &rows.done.updated[..]);
         for Expected { partition, epoch, .. } in batch.parts.iter().map(|part| part.expected) {
             let tenure = Tenure { node: batch.node, partition, epoch };
             let mut updated: Vec<_> = std::iter::from_fn(|| all_updated.next_if(|row| row.0 == partition)).collect();
@@ -102,9 +102,11 @@ impl Packs {
             let mut pack = self.known().packs.get(&tenure).map(|pack| Pack::clone(pack)).unwrap_or_default();
             let were_running = pack.running.len();
             let written: HashSet<_> = updated.iter().chain(inserted).map(|(_, row)| row.execution.id.uuid()).collect();
-            // Retention must leave no copy of a record behind.
+            // Retention and an erasure must leave no copy of a record behind.
             let is_removed = front(&mut all_removed, partition).iter().any(|(_, id)| pack.listed.contains(id));
-            let is_outdated = is_removed || pack.listed.iter().any(|id| written.contains(id));
+            let mut ended = front(&mut all_ended, partition).iter().map(|(_, row)| &row.execution);
+            let is_erased = ended.any(|ended| ended.is_erased() && pack.listed.contains(&ended.id.uuid()));
+            let is_outdated = is_removed || is_erased || pack.listed.iter().any(|id| written.contains(id));
             pack.running.retain(|(_, row)| {
                 let id = row.execution.id.uuid();
                 !written.contains(&id) && !deleted.contains(&(partition, id))

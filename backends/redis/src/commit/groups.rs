@@ -22,6 +22,8 @@ pub(crate) enum Verb {
     ZRem,
     XAdd,
     XTrim,
+    /// Removes the members between two bounds. The function does so with commands that every store needs anyway.
+    ZTrim,
 }
 
 impl Verb {
@@ -33,6 +35,7 @@ impl Verb {
             Self::ZRem => "ZREM",
             Self::XAdd => "XADD",
             Self::XTrim => "XTRIM",
+            Self::ZTrim => "ZTRIM",
         }
     }
 }

@@ -61,6 +61,9 @@ impl Operations {
             let trim = writer.groups.of(Kind::Event, Verb::XTrim);
             trim.push(b"MINID");
             trim.push_entry_id(last.epoch, last.number.saturating_add(1));
+            let trim = writer.groups.of(Kind::Blanked, Verb::ZTrim);
+            trim.push(b"-");
+            trim.push(keys::behind_blanked(last).as_bytes());
         }
         writer.operations.long_members = writer.groups.unpack_busy_sets();
         Ok(writer.operations)

@@ -11,6 +11,7 @@ use crate::library::Function;
 use crate::values::{self, Place};
 use crate::wire::{Call, How, Lane};
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::KeptKind;
 use leasehold_macros::async_impl;
@@ -74,6 +75,10 @@ impl Audits for RedisBackend {
             None => beyond,
         };
         Ok(AuditPage { checked, flaws, next })
+    }
+
+    async fn blank_event(&self, partition: Partition, id: EventId) -> StoreResult<()> {
+        super::log::blank_event(self, partition, id).await
     }
 
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {

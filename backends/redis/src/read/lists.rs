@@ -1,12 +1,12 @@
 //! Lists for people and for the checker.
 
 use super::scans::{ID_BYTES, executions, id_of};
-use super::{guarded, guarded_answer, guarded_call, of_partition, page, scan_call, scanned};
+use super::{guarded, guarded_answer, guarded_call, log, page, scan_call, scanned};
 use crate::RedisBackend;
-use crate::keys::{self, Entry, Kind, Window, tag_of};
+use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
 use crate::values::{self, Place};
-use crate::wire::{Call, How};
+use crate::wire::How;
 use leasehold_backend::{
     Ended, ExpiredLease, ExpiredLeaseCursor, Lists, Loads, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex,
 };
@@ -17,7 +17,6 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, AttemptKey, Execution, RecordKey};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
-use redis::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -145,35 +144,15 @@ impl Lists for RedisBackend {
         after: Option<EventId>,
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>> {
-        let last = EventId { epoch: u64::MAX, number: u64::MAX };
-        if limit == 0 || after == Some(last) {
-            // The server refuses a range that cannot hold anything.
-            return Ok(Vec::new());
-        }
         let limit = page(limit);
-        let from = after.map_or_else(|| "-".to_owned(), |after| format!("({}-{}", after.epoch, after.number));
-        let keys = [Kind::Head, Kind::Event].map(|kind| self.keys.of(partition, kind));
-        let mut command = Function::Events.call(&[&keys[0], &keys[1]]);
-        command.arg(from).arg(limit);
-        let place = Place::new("event", &partition);
-        let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
-        let entries = place.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
-        let mut found = Vec::new();
-        for entry in entries {
-            // The first entry may begin with what was read before.
-            found.extend(events(&place, entry)?.into_iter().filter(|event| after.is_none_or(|after| event.id > after)));
-        }
-        found.truncate(limit);
-        Ok(found)
+        let entries = log::entries(self, partition, after, limit).await?;
+        // The first entry may begin with what was read before.
+        let events = entries.into_iter().flat_map(|entry| entry.events);
+        Ok(events.filter(|event| after.is_none_or(|after| event.id > after)).take(limit).collect())
     }
 
     async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>> {
-        let Some(highest) = epoch.checked_sub(1) else { return Ok(None) };
-        let mut command = redis::cmd("XREVRANGE");
-        command.arg(self.keys.of(partition, Kind::Event)).arg(highest).arg("-").arg("COUNT").arg(1);
-        let place = Place::new("event", &partition);
-        let Some(entry) = place.list(guarded(self, partition, command).await?)?.pop() else { return Ok(None) };
-        Ok(events(&place, entry)?.last().map(|event| event.id))
+        log::last_before(self, partition, epoch).await
     }
 
     /// Reads one execution's entries from the sorted sets, regardless of its record.
@@ -252,27 +231,4 @@ fn expired(execution: &Execution, as_of: TimestampMs, after: Option<&ExpiredLeas
         expires_at,
         attempt_index: execution.current_attempt_index(),
     })
-}
-
-/// The events of an entry of the stream: its id, which is that of the last
-/// one, and a list of a letter and an event, repeated.
-fn events(place: &Place<'_>, entry: Value) -> StoreResult<Vec<LoggedEvent>> {
-    let mut parts = place.list(entry)?.into_iter();
-    let (Some(id), Some(fields)) = (parts.next(), parts.next()) else {
-        return Err(place.corrupt("entry", "without id or content"));
-    };
-    let id = String::from_utf8(place.bytes(id)?).map_err(|error| place.corrupt("id", error))?;
-    let numbers = id.split_once('-').and_then(|(epoch, number)| Some((epoch.parse().ok()?, number.parse().ok()?)));
-    let (epoch, last): (u64, u64) = numbers.ok_or_else(|| place.corrupt("id", &id))?;
-    let fields = place.list(fields)?;
-    let count = fields.len() as u64 / 2;
-    let first = count.checked_sub(1).and_then(|others| last.checked_sub(others));
-    let first = first.ok_or_else(|| place.corrupt(&id, format!("{count} events")))?;
-    (first..)
-        .zip(fields.into_iter().skip(1).step_by(2))
-        .map(|(number, bytes)| {
-            let event = place.decode(&place.bytes(bytes)?)?;
-            Ok(LoggedEvent { id: EventId { epoch, number }, event })
-        })
-        .collect()
 }

@@ -9,6 +9,7 @@ mod audit;
 mod ended;
 mod lists;
 mod load;
+mod log;
 mod newest;
 mod scans;
 

@@ -10,6 +10,7 @@ use crate::writer::Step;
 use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::codec;
+use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
@@ -81,6 +82,10 @@ impl Audits for SqliteBackend {
         }
         let last = rows.get(AUDIT_PAGE - 1).map(|row| key(row, table)).transpose()?;
         Ok(AuditPage { checked: rows.len(), flaws, next: from.next(last, TABLES.len() as u8) })
+    }
+
+    async fn blank_event(&self, partition: Partition, id: EventId) -> StoreResult<()> {
+        super::erasure::blank_event(self, partition, id).await
     }
 
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {

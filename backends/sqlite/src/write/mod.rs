@@ -33,6 +33,7 @@ macro_rules! unexpected {
 
 mod audit;
 mod blobs;
+mod erasure;
 mod events;
 mod executions;
 mod head;

@@ -1,0 +1,130 @@
+//! Reads a partition's log, and blanks an event for an erasure.
+//!
+//! An entry holds the events of one commit. It lies in the stream until an erasure moves it to the sorted set of
+//! blanked entries, and never moves back.
+
+use super::{guarded, of_partition};
+use crate::RedisBackend;
+use crate::keys::{self, Kind, tag_of};
+use crate::library::Function;
+use crate::values::Place;
+use crate::wire::{Call, How, Lane};
+use leasehold_backend::{LoggedEvent, StoreResult, log};
+use leasehold_core::event::EventId;
+use leasehold_core::partition::Partition;
+use redis::Value;
+
+/// An entry of the log.
+pub(super) struct Entry {
+    /// The place of its last event.
+    last: EventId,
+    pub(super) events: Vec<LoggedEvent>,
+    /// Its bytes in the sorted set. They are empty while it lies in the stream.
+    member: Vec<u8>,
+}
+
+/// Returns the entries that hold at least the next `limit` events after a place, in order.
+pub(super) async fn entries(
+    store: &RedisBackend,
+    partition: Partition,
+    after: Option<EventId>,
+    limit: usize,
+) -> StoreResult<Vec<Entry>> {
+    if limit == 0 || after == Some(EventId { epoch: u64::MAX, number: u64::MAX }) {
+        // The server refuses a range that cannot hold anything.
+        return Ok(Vec::new());
+    }
+    let names = [Kind::Head, Kind::Event, Kind::Blanked].map(|kind| store.keys.of(partition, kind));
+    let mut command = Function::Events.call(&[&names[0], &names[1], &names[2]]);
+    match after {
+        Some(after) => {
+            command.arg(format!("({}-{}", after.epoch, after.number)).arg(limit).arg(keys::behind_blanked(after))
+        }
+        None => command.arg("-").arg(limit).arg("-"),
+    };
+    let answer = store.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
+    let place = Place::new("event", &partition);
+    let mut lists = place.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
+    let mut found = Vec::new();
+    for member in place.bytes_list(lists.pop().unwrap_or(Value::Nil))? {
+        found.push(of_set(&place, member)?);
+    }
+    for entry in place.list(lists.pop().unwrap_or(Value::Nil))? {
+        found.push(of_stream(&place, entry)?);
+    }
+    found.sort_by_key(|entry| entry.last);
+    Ok(found)
+}
+
+/// Returns the place of the last event below an epoch. The stream is read first, so an entry that moves is not missed.
+pub(super) async fn last_before(
+    store: &RedisBackend,
+    partition: Partition,
+    epoch: u64,
+) -> StoreResult<Option<EventId>> {
+    let Some(highest) = epoch.checked_sub(1) else { return Ok(None) };
+    let mut of_events = redis::cmd("XREVRANGE");
+    of_events.arg(store.keys.of(partition, Kind::Event)).arg(highest).arg("-").arg("COUNT").arg(1);
+    let mut of_blanked = redis::cmd("ZREVRANGEBYLEX");
+    let bound = keys::behind_blanked(EventId { epoch: highest, number: u64::MAX });
+    of_blanked.arg(store.keys.of(partition, Kind::Blanked)).arg(bound).arg("-").arg("LIMIT").arg(0).arg(1);
+    let entry = guarded(store, partition, of_events).await?;
+    let member = guarded(store, partition, of_blanked).await?;
+    let place = Place::new("event", &partition);
+    let entry = place.list(entry)?.pop().map(|entry| of_stream(&place, entry)).transpose()?;
+    let member = place.bytes_list(member)?.pop().map(|member| of_set(&place, member)).transpose()?;
+    Ok(entry.into_iter().chain(member).map(|entry| entry.last).max())
+}
+
+pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: EventId) -> StoreResult<()> {
+    let before = EventId { number: id.number.saturating_sub(1), ..id };
+    for _ in 0..log::BLANK_TRIES {
+        let Some(entry) = entries(store, partition, Some(before), 1).await?.into_iter().next() else { return Ok(()) };
+        let Some(bytes) = log::blanked(entry.events, id)? else { return Ok(()) };
+        let names = [Kind::Event, Kind::Blanked].map(|kind| store.keys.of(partition, kind));
+        let mut command = Function::Blank.call(&[&names[0], &names[1]]);
+        command.arg(format!("{}-{}", entry.last.epoch, entry.last.number)).arg(entry.member);
+        command.arg([keys::blanked_name(entry.last).as_bytes(), b":", &bytes].concat());
+        let how = How { lane: Lane::Writes, repeatable: true, wait: store.wait() };
+        let answer = store.wire.call(&how, Call::new(&tag_of(partition), vec![command])).await;
+        if answer.write()?.pop() == Some(Value::Int(1)) {
+            return Ok(());
+        }
+    }
+    Err(log::contended())
+}
+
+fn id_of(place: &Place<'_>, name: &[u8]) -> StoreResult<EventId> {
+    let numbers = str::from_utf8(name).ok().and_then(|name| name.split_once('-'));
+    let id =
+        numbers.and_then(|(epoch, number)| Some(EventId { epoch: epoch.parse().ok()?, number: number.parse().ok()? }));
+    id.ok_or_else(|| place.corrupt("id", name.escape_ascii()))
+}
+
+/// Reads a member: the id of its last event, a colon, and its events as the SQL stores pack them.
+fn of_set(place: &Place<'_>, member: Vec<u8>) -> StoreResult<Entry> {
+    let mut parts = member.splitn(2, |byte| *byte == b':');
+    let last = id_of(place, parts.next().unwrap_or_default())?;
+    let events = log::numbered(last, parts.next().unwrap_or_default());
+    let events = events.map_err(|error| place.corrupt("record", error))?.collect();
+    Ok(Entry { last, events, member })
+}
+
+/// Reads an entry of the stream: the id of its last event, and a list of a letter and an event, repeated.
+fn of_stream(place: &Place<'_>, entry: Value) -> StoreResult<Entry> {
+    let mut parts = place.list(entry)?.into_iter();
+    let (Some(id), Some(fields)) = (parts.next(), parts.next()) else {
+        return Err(place.corrupt("entry", "without id or content"));
+    };
+    let last = id_of(place, &place.bytes(id)?)?;
+    let fields = place.list(fields)?;
+    let count = fields.len() as u64 / 2;
+    let first = count.checked_sub(1).and_then(|others| last.number.checked_sub(others));
+    let name = || format!("{}-{}", last.epoch, last.number);
+    let first = first.ok_or_else(|| place.corrupt(&name(), format!("{count} events")))?;
+    let mut events = Vec::new();
+    for (number, bytes) in (first..).zip(fields.into_iter().skip(1).step_by(2)) {
+        events.push(LoggedEvent { id: EventId { number, ..last }, event: place.decode(&place.bytes(bytes)?)? });
+    }
+    Ok(Entry { last, events, member: Vec::new() })
+}
