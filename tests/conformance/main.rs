@@ -14,6 +14,7 @@ mod api_keys;
 mod automatic;
 mod case;
 mod damage;
+mod erase;
 mod executions;
 mod fencing;
 mod flows;

@@ -7,7 +7,7 @@ use super::remote_calls::{
 };
 use crate::cluster::protocol::{Call, OpenFeed, arguments_from_json, to_json};
 use crate::services::stats::findings::{progress, waits};
-use crate::services::{actors, retention, stats, streams};
+use crate::services::{actors, erase, retention, stats, streams};
 use bytes::Bytes;
 use futures::future::ready;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -33,6 +33,10 @@ pub(crate) async fn answer(engine: EngineHandle, Call { name, arguments }: Call)
         SET_RETENTION => to_json(&retention::set_here(&engine, arguments_from_json(&arguments)?).await?),
         TRIM_RETENTION => to_json(&retention::trim_here(&engine, arguments_from_json(&arguments)?).await?),
         REPORT_ENDS => to_json(&retention::take_report(&engine, arguments_from_json(&arguments)?).await?),
+        erase::FORGET_SAMPLES => {
+            erase::forget_samples_here(&engine, &arguments_from_json::<Vec<_>>(&arguments)?);
+            to_json(&())
+        }
         REREAD_RULES => {
             engine.env.retention.report_rules();
             to_json(&())

@@ -6,6 +6,7 @@
 pub(crate) mod access;
 pub(crate) mod actors;
 pub(crate) mod bulk;
+pub(crate) mod erase;
 pub(crate) mod events;
 pub(crate) mod executions;
 mod flows;

@@ -22,6 +22,7 @@ mod budgets;
 mod bulk;
 mod controls;
 mod derived;
+mod erase;
 mod error_groups;
 mod events;
 mod executions;
@@ -55,6 +56,7 @@ mod work;
 mod workers;
 
 pub use derived::*;
+pub use erase::{ERASE_COPIES_MAX, ERASE_IDS_MAX, EraseExecutions, EraseOutcome, ErasedExecution, ExecutionsErased};
 pub use executions::{BULK_MAX, Executions};
 pub use feed::{Feed, Resumable};
 pub use flows::{

@@ -52,6 +52,8 @@ pub mod codec;
 pub mod decision;
 #[doc(hidden)]
 pub mod envelope;
+#[doc(hidden)]
+pub mod erasure;
 pub mod event;
 pub mod flow;
 pub mod hook;

@@ -22,6 +22,7 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 mod deferring;
+mod erasing;
 mod logging;
 #[cfg(test)]
 mod tests;

@@ -20,6 +20,7 @@
 pub mod act;
 pub mod counted;
 mod door;
+mod dump;
 mod entropy;
 mod http;
 mod inspect;

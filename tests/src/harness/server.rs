@@ -124,7 +124,7 @@ async fn claim(holder: &mut PgConnection, partitions: PartitionConfig) -> sqlx::
 }
 
 /// Returns a client with the certificates that the URL names.
-fn client(url: &str) -> redis::RedisResult<Client> {
+pub(super) fn client(url: &str) -> redis::RedisResult<Client> {
     let parsed = redis::parse_redis_url(url).expect("the URL can be read");
     let file = |wanted| {
         let path = parsed.query_pairs().find(|(name, _)| name == wanted);

@@ -195,6 +195,7 @@ macro_rules! delegate_backend {
         $crate::harness::watched::delegated! { $wrapper: Audits []
             audit(from: &leasehold_backend::AuditPlace) -> StoreResult<leasehold_backend::AuditPage>;
             mend(flaw: &leasehold_backend::Flaw) -> StoreResult<bool>;
+            blank_event(partition: Partition, id: EventId) -> StoreResult<()>;
         }
         $crate::harness::watched::delegated! { $wrapper: Inbox [watch -> Option<Hints>, announce -> ()]
             inbox(after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>>;

@@ -68,9 +68,12 @@ impl Operator for EngineHandle {
         } else {
             request.policy_json.as_deref().map(ExecutionPolicy::from_json).transpose()
         };
+        // Nobody can tell whether an erased payload was another, and a repeat must stay a plain duplicate.
+        let is_same_payload = execution.is_erased()
+            || blobs.pop().flatten().is_some_and(|stored| is_repeat(&stored, &request.input_payload));
         let same = [
             ("kind", execution.spec.kind == request.execution_kind),
-            ("payload", blobs.pop().flatten().is_some_and(|stored| is_repeat(&stored, &request.input_payload))),
+            ("payload", is_same_payload),
             ("lane", execution.lane_id == request.lane_id),
             ("policy", policy.is_ok_and(|policy| comparable(policy) == comparable(execution.spec.policy.clone()))),
         ];

@@ -39,6 +39,7 @@ impl Reads for EngineHandle {
             .into_iter()
             .next()
             .flatten()
+            .or_else(|| execution.is_erased().then(bytes::Bytes::new))
             .ok_or_else(|| EngineError::corruption("execution", "input_payload", "missing"))?;
         Ok(ExecutionContext {
             input_payload,

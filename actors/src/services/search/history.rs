@@ -83,7 +83,7 @@ async fn read(engine: &EngineHandle, home: Partition, after: EventId, limit: usi
 }
 
 /// Returns a place shortly before the first entry of a time. It bisects the epochs, and then the pages of one.
-async fn seek(engine: &EngineHandle, home: Partition, time: TimestampMs) -> EngineResult<EventId> {
+pub(crate) async fn seek(engine: &EngineHandle, home: Partition, time: TimestampMs) -> EngineResult<EventId> {
     let mut found = EventId { epoch: 0, number: 0 };
     for is_epoch in [true, false] {
         let place = |n: u64| {

@@ -1,7 +1,7 @@
 //! Reads a page of a journal from the store.
 //!
-//! Entries never change, so a page is consistent although it takes several reads. Only a restart and retention
-//! delete entries, and both change the execution first.
+//! Entries never change, so a page is consistent although it takes several reads. Only a restart, an erasure and
+//! retention delete records, and each changes the execution first.
 
 use crate::engine::EngineHandle;
 use crate::engine::records::missing;
@@ -31,7 +31,8 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
             page => return page,
         };
         let later = engine.get(OP, args.execution_id).await?;
-        if later.spec.created_at == execution.spec.created_at && bounds(&later)?.0 == bounds(&execution)?.0 {
+        let is_same = later.spec.created_at == execution.spec.created_at && later.is_erased() == execution.is_erased();
+        if is_same && bounds(&later)?.0 == bounds(&execution)?.0 {
             return Err(error);
         }
         execution = later;
@@ -69,6 +70,9 @@ async fn read(engine: &EngineHandle, execution: &Execution, after: u64, limit: u
 
 /// Returns an entry with all parts of its value. Fails with `corruption` if one is missing.
 pub(super) async fn whole(engine: &EngineHandle, execution: &Execution, step: &StoredStep) -> EngineResult<StepEntry> {
+    if execution.is_erased() {
+        return Ok(step.shown_blank());
+    }
     let parts = engine.read(OP, execution.id.home(), &step.part_keys()).await?;
     step.shown(&parts.iter().flatten().filter_map(Record::named::<StepBytes>).collect::<Vec<_>>())
 }

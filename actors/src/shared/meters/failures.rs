@@ -110,6 +110,25 @@ impl Failures {
         cell.named.insert(0, execution.id);
     }
 
+    /// Removes what the cells show of erased executions. A pattern has the words of a reason, so a cell stays only
+    /// while it names another execution that failed with them.
+    pub fn forget(&self, ids: &[ExecutionId]) {
+        let mut all = lock(&self.0);
+        let mut emptied = Vec::new();
+        for (key, cell) in &mut all.cells {
+            if cell.named.first().is_some_and(|latest| ids.contains(latest)) {
+                cell.sample.clone_from(&key.0.pattern);
+            }
+            cell.named.retain(|id| !ids.contains(id));
+            if cell.named.is_empty() {
+                emptied.push(key.clone());
+            }
+        }
+        for key in emptied {
+            all.ungroup(key);
+        }
+    }
+
     /// Adds one group for each matching cell that has a failure in the `steps` from the page's start on.
     pub fn add_to(&self, page: &mut ErrorPage, args: &ListErrors, steps: usize) {
         let (all, first) = (lock(&self.0), step_of(page.start_at.0));
@@ -139,6 +158,11 @@ impl Cells {
             (is_over, sizes[&key.0.namespace], now.since(cell.last_at))
         };
         let Some(key) = self.cells.iter().max_by_key(rank).map(|(key, _)| key.clone()) else { return };
+        self.ungroup(key);
+    }
+
+    /// Removes a cell and keeps its counts.
+    fn ungroup(&mut self, key: Key) {
         let cell = self.cells.remove(&key).unwrap_or_default();
         let own = Some(key.0.namespace);
         let has_room = self.displaced.len() < CELLS_MAX || self.displaced.contains_key(&own);

@@ -27,6 +27,7 @@ mod delay;
 mod deliver_approval_signal;
 mod deliver_signal;
 mod duplicates;
+mod erase;
 mod expire_execution;
 mod expire_suspension;
 mod fail_execution;
@@ -43,6 +44,7 @@ mod lane_shares;
 mod lanes;
 mod leasing;
 pub mod limits;
+mod losses;
 mod mailbox;
 mod mark_lease_expired_if_due;
 mod name_limit;
@@ -115,6 +117,8 @@ pub use deliver_signal::{
 };
 #[doc(hidden)]
 pub use duplicates::Duplicates;
+#[doc(hidden)]
+pub use erase::{Erase, ErasePart, EraseReasons, EraseStage};
 pub use expire_execution::{ExpireExecution, ExpireOutcome, ExpirePhase};
 pub use expire_suspension::{ExpireSuspension, ExpireSuspensionOutcome};
 pub use fail_execution::{FailExecution, FailOutcome};
@@ -138,9 +142,11 @@ pub use lane_shares::{GiveRound, OrderShares};
 pub use lanes::{ApplyLaneOrder, LaneOrdered, SetLaneState, SettleLaneOrder};
 pub use leasing::ClaimedExecution;
 #[doc(hidden)]
+pub use losses::{ForgetLoss, NoteLoss};
+#[doc(hidden)]
 pub use mailbox::{
-    ActorRecords, EditActor, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, SendMessages, Sender, StartMailbox,
-    StopMailbox,
+    ActorRecords, EditActor, EndUnrun, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, RemoveReminder,
+    SendMessages, Sender, StartMailbox, StopMailbox,
 };
 pub use mark_lease_expired_if_due::{MarkExpiredOutcome, MarkLeaseExpired};
 #[doc(hidden)]
@@ -299,6 +305,10 @@ commands! {
         StartMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "resume_mailbox", FIVE;
         FireReminder => (), "tend_mailbox", FIVE;
         LookAtMailbox => (), "tend_mailbox", FIVE;
+        RemoveReminder => bool, "forget_reminder", SIX;
+        EndUnrun => (), "tend_mailbox", SIX;
+        NoteLoss => (), "note_loss", SIX;
+        ForgetLoss => (), "note_loss", SIX;
         Age => bool, "age", THREE;
         SetLaneState => LaneOrdered, "set_lane_state", THREE;
         ApplyLaneOrder => bool, "apply_lane_order", THREE;
@@ -321,6 +331,8 @@ commands! {
         KeepFlow => std::sync::Arc<crate::record::flow::FlowSummary>, "set_flow_retention", THREE;
         RemoveExecutions => Swept, "remove_executions", THREE;
         PurgeExecution => (), "purge_execution", THREE;
+        Erase => EraseStage, "erase_step", SIX;
+        EraseReasons => (), "erase_step", SIX;
         RemoveFlow => FlowSwept, "remove_flow", THREE;
         DismissReminders => (), "dismiss_reminders", THREE;
         SaveSweep => (), "save_sweep", THREE;
@@ -476,5 +488,5 @@ fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Resu
     limits::follow(&mut view.view)?;
     member_step::count(view, context)?;
     retention::follow(&mut view.view);
-    Ok(())
+    Ok(view.view.keep_erased_blank()?)
 }

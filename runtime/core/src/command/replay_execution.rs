@@ -32,7 +32,8 @@ use crate::view::View;
 /// `execution_not_found`, `execution_not_terminal` and
 /// `max_replays_exhausted`. A member of a flow is refused with
 /// `invalid_dependency` while its dependencies cannot be met. A child whose parent has not ended is refused with
-/// `invalid_input`, and so is a singleton whose key another execution holds. One that unwinds is refused with `execution_not_terminal`.
+/// `invalid_input`, and so is a singleton whose key another execution holds, and an erased execution.
+/// One that unwinds is refused with `execution_not_terminal`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReplayExecution {
     /// The id of the execution.
@@ -133,9 +134,10 @@ impl ReplayExecution {
         if !execution.vector().is_terminal() {
             return Err(StateKind::ExecutionNotTerminal.into());
         }
+        execution.check_not_erased()?;
         mailbox::check_replay(view, &execution, selection)?;
         steps::before_replay(view, context, &execution, selection)?;
-        if execution.replay_count >= execution.replay_cap() && !mailbox::is_poison(view, &execution)? {
+        if execution.counted_replays() >= execution.replay_cap() && !mailbox::is_poison(view, &execution)? {
             return Err(StateKind::MaxReplaysExhausted.into());
         }
         let request = Replay::new(self.requested_by.clone(), self.reason.clone(), choice);
@@ -164,6 +166,8 @@ impl ReplayExecution {
         execution: &Execution,
         selection: Selection,
     ) -> Result<PublicState, Rejection> {
+        // A parent that resumes its child comes here directly.
+        execution.check_not_erased()?;
         let now = context.now;
         let mut next = execution.clone();
         next.replay_count += 1;

@@ -27,6 +27,9 @@ pub fn check_changes(set: &ChangeSet) -> Result<(), Violation> {
         let facts = events.next().map_or(&[][..], |event| &event.facts);
         ensure(new, events.next().is_none(), "a change tells everything in one event")?;
         match &change.old {
+            None if facts.iter().any(|fact| matches!(fact, Fact::CreateRefused { .. })) => {
+                ensure(new, new.is_lost(), "a refused create is stored as failed")?;
+            }
             None => ensure(new, facts.is_empty() && new.attempt.is_none(), "a creation tells nothing")?,
             Some(Record::Execution(old)) => {
                 check_change(old, new, facts)?;
@@ -209,7 +212,8 @@ fn attempt(old: &Execution, new: &Execution) -> Result<(), Violation> {
                     before.attempt_id == after.attempt_id && before.index == after.index,
                     "an attempt keeps its id and index",
                 )?;
-                rule(!before.lifecycle.is_terminal() || before == after, "an ended attempt never changes")
+                let is_blanked = new.is_erased() && before.blanked() == *after;
+                rule(!before.lifecycle.is_terminal() || before == after || is_blanked, "an ended attempt never changes")
             }
             _ => rule(false, "an attempt comes only by being counted"),
         };

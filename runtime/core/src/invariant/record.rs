@@ -210,6 +210,8 @@ fn ending(execution: &Execution) -> Result<(), Violation> {
         !matches!(outcome, TerminalOutcome::Failed | TerminalOutcome::Expired) || execution.failure_reason.is_some(),
         "a failure says why",
     )?;
+    let is_blank = || execution.result.is_none() && execution.vector().is_terminal();
+    rule(!execution.is_erased() || is_blank(), "an erased execution stays ended, without a result")?;
     rule(execution.result.is_none() || outcome == TerminalOutcome::Success, "only success has a result")?;
     let fits = match &execution.result {
         Some(ResultRef::Inline(bytes)) => bytes.len() <= INLINE_RESULT_BYTES_MAX,

@@ -85,6 +85,15 @@ tags! {
     CodecFault = 190 since SIX,
     Grace = 191 since SIX,
     ExcusedLapse = 192 since SIX,
+    MessageTime = 193 since SIX,
+    Yields = 194 since SIX,
+    RepeatOf = 195 since SIX,
+    DeclaredActor = 196 since SIX,
+    StateChangedAt = 197 since SIX,
+    FinishStarted = 198 since SIX,
+    EarlierHolders = 199 since SIX,
+    Erasure = 200 since SIX,
+    Told = 201 since SIX,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

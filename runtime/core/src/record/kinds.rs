@@ -209,4 +209,5 @@ kinds! {
     151 PooledSlots: super::limits::PooledSlots, since(5).listed();
     155 LaneShares: super::LaneShares, since(5).listed().cold();
     156 EndedCounts: crate::retention::EndedCounts, since(5).listed().uncached();
+    157 Loss: super::Loss, since(6).listed().cold();
 }

@@ -1,0 +1,108 @@
+//! Erases the values of settled executions (ADR 0084).
+//!
+//! ```text
+//! mark and blank each execution ─▶ its other records ─▶ its events ─▶ losses, audit, samples ─▶ note the end
+//! ```
+//!
+//! No stage keeps a position. A call that was cut off is simply made again, and passes over what is blank.
+
+mod copies;
+mod log;
+mod notes;
+mod records;
+
+pub(crate) use notes::{FORGET_SAMPLES, forget_samples_here};
+
+use crate::engine::EngineHandle;
+use futures::future::try_join_all;
+use leasehold_contract::{
+    ERASE_IDS_MAX, EngineError, EngineResult, EraseExecutions, EraseOutcome, ErasedExecution, ExecutionsErased,
+};
+use leasehold_core::command::{Erase, ErasePart, EraseStage};
+use leasehold_core::format::Format;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::record::Execution;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+const OP: &str = "erase_executions";
+
+/// The most executions that are worked on together. Their steps share commits.
+const AT_ONCE: usize = 8;
+
+/// An execution with the stage that its first step has answered.
+type Target = (Arc<Execution>, EraseStage);
+
+pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecutions) -> EngineResult<ExecutionsErased> {
+    engine.env.format.in_force().require(Format::SIX, OP)?;
+    let count = args.execution_ids.len();
+    if count > ERASE_IDS_MAX {
+        let detail = format!("execution_ids: {count}, at most {ERASE_IDS_MAX}; send the others in a further call");
+        return Err(EngineError::invalid_input(detail));
+    }
+    let ids = Vec::from_iter(BTreeSet::from_iter(&args.execution_ids));
+    let mut targets = BTreeMap::new();
+    for ids in ids.chunks(AT_ONCE) {
+        let found = try_join_all(ids.iter().map(|id| open(engine, **id, &args))).await?;
+        targets.extend(found.into_iter().flatten().map(|target| (target.0.id, target)));
+    }
+    if !args.dry_run {
+        complete(engine, &targets).await?;
+    }
+    let is_taken = |id: ExecutionId| targets.get(&id).is_some_and(|(_, stage)| *stage != EraseStage::Unsettled);
+    let mut items = Vec::with_capacity(count);
+    for id in &args.execution_ids {
+        let Some((execution, stage)) = targets.get(id) else {
+            items.push(ErasedExecution::new(*id, EraseOutcome::NotFound));
+            continue;
+        };
+        let mut item = ErasedExecution::new(*id, outcome(*stage, args.dry_run));
+        if is_taken(*id) {
+            copies::list(engine, execution, &is_taken, &mut item).await?;
+        }
+        items.push(item);
+    }
+    Ok(ExecutionsErased::new(items))
+}
+
+const fn outcome(stage: EraseStage, is_dry: bool) -> EraseOutcome {
+    match stage {
+        EraseStage::Absent => EraseOutcome::NotFound,
+        EraseStage::Unsettled => EraseOutcome::NotSettled,
+        EraseStage::Ready | EraseStage::Begun if is_dry => EraseOutcome::WouldErase,
+        EraseStage::Ready | EraseStage::Begun => EraseOutcome::Erased,
+        EraseStage::Complete => EraseOutcome::AlreadyErased,
+    }
+}
+
+async fn step(engine: &EngineHandle, execution: &Execution, part: ErasePart) -> EngineResult<EraseStage> {
+    engine.router.submit(Erase { execution_id: execution.id, created_at: execution.spec.created_at, part }).await
+}
+
+/// Takes the first step. Returns `None` if the caller has no such execution.
+async fn open(engine: &EngineHandle, id: ExecutionId, args: &EraseExecutions) -> EngineResult<Option<Target>> {
+    let is_own = |found: &Arc<Execution>| args.namespace.as_ref().is_none_or(|own| *own == found.spec.namespace);
+    let Some(seen) = engine.find(OP, id).await?.filter(is_own) else { return Ok(None) };
+    let stage = step(engine, &seen, if args.dry_run { ErasePart::Look } else { ErasePart::Begin }).await?;
+    if stage == EraseStage::Absent {
+        return Ok(None);
+    }
+    // It may have gained attempts, steps or a stream between the first read and the step.
+    let marked = engine.find(OP, id).await?.filter(|found| found.spec.created_at == seen.spec.created_at);
+    Ok(Some((marked.unwrap_or(seen), stage)))
+}
+
+/// Removes all that lies outside the records of the marked executions.
+async fn complete(engine: &EngineHandle, targets: &BTreeMap<ExecutionId, Target>) -> EngineResult<()> {
+    let in_stages = |stages: &[EraseStage]| -> Vec<&Execution> {
+        targets.values().filter(|(_, stage)| stages.contains(stage)).map(|(execution, _)| &**execution).collect()
+    };
+    let begun = in_stages(&[EraseStage::Begun]);
+    for some in begun.chunks(AT_ONCE) {
+        try_join_all(some.iter().map(|execution| records::blank(engine, execution))).await?;
+    }
+    log::blank(engine, &begun).await?;
+    // The note of a loss travels as an intent, so it may have arrived after an earlier call.
+    notes::blank(engine, &in_stages(&[EraseStage::Begun, EraseStage::Complete])).await?;
+    try_join_all(begun.iter().map(|execution| step(engine, execution, ErasePart::Finish))).await.map(drop)
+}

@@ -1,0 +1,57 @@
+//! Removes the reasons that lie outside an execution's partition: in losses, in the audit, and in the nodes' memory.
+
+use super::OP;
+use super::records::PAGE;
+use crate::engine::{EngineHandle, remote_calls};
+use futures::future::try_join_all;
+use leasehold_backend::PAGE_MAX;
+use leasehold_contract::EngineResult;
+use leasehold_core::access::AuditEntry;
+use leasehold_core::command::EraseReasons;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Execution, KeptKind, Record};
+use leasehold_core::time::TimestampMs;
+
+/// The name of the call to each node.
+pub(crate) const FORGET_SAMPLES: &str = "forget_samples";
+
+pub(super) async fn blank(engine: &EngineHandle, executions: &[&Execution]) -> EngineResult<()> {
+    let Some(since) = executions.iter().map(|execution| execution.spec.created_at).min() else { return Ok(()) };
+    let ids: Vec<_> = executions.iter().map(|execution| execution.id).collect();
+    for kind in [KeptKind::Loss, KeptKind::AuditEntry] {
+        blank_kind(engine, kind, &ids, since).await?;
+    }
+    forget_samples_here(engine, &ids);
+    // A node that does not answer may still show a sample, so its silence fails the call.
+    let peers = engine.env.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
+    try_join_all(peers.iter().map(|peer| remote_calls::call::<()>(peer, FORGET_SAMPLES, &ids))).await.map(drop)
+}
+
+/// Removes the errors of these executions from this node's groups of failures.
+pub(crate) fn forget_samples_here(engine: &EngineHandle, ids: &[ExecutionId]) {
+    engine.env.meters.failures.forget(ids);
+}
+
+async fn blank_kind(
+    engine: &EngineHandle,
+    kind: KeptKind,
+    ids: &[ExecutionId],
+    since: TimestampMs,
+) -> EngineResult<()> {
+    let mut after = None;
+    loop {
+        let page = engine.env.backend.scan_kept(Partition::SYSTEM, kind.into(), after.as_ref(), PAGE_MAX).await;
+        let page = page.map_err(engine.store_failed(OP))?;
+        let keys: Vec<_> = page.iter().filter_map(|record| Some(record.without_reason_of(ids)?.key())).collect();
+        for keys in keys.chunks(PAGE) {
+            engine.router.submit(EraseReasons { execution_ids: ids.to_vec(), keys: keys.to_vec() }).await?;
+        }
+        // The audit begins with its newest entry.
+        let is_recent = |last: &&Record| last.named::<AuditEntry>().is_none_or(|entry| entry.at >= since);
+        after = page.get(PAGE_MAX - 1).filter(is_recent).map(Record::key);
+        if after.is_none() {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The types of `erase_executions`.
+
+use leasehold_core::ids::{ExecutionId, Namespace};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The most executions of one erasure.
+pub const ERASE_IDS_MAX: usize = 100;
+
+/// The most copies that an answer lists for one execution.
+pub const ERASE_COPIES_MAX: usize = 1000;
+
+/// Arguments of `erase_executions`. Refused with `invalid_input` for more than 100 ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct EraseExecutions {
+    /// The executions, at most 100.
+    pub execution_ids: Vec<ExecutionId>,
+    /// Treat the executions of other namespaces as not found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<Namespace>,
+    /// Change nothing, and report what would be erased.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+impl EraseExecutions {
+    /// Returns the erasure of some executions, in any namespace.
+    pub const fn new(execution_ids: Vec<ExecutionId>) -> Self {
+        Self { execution_ids, namespace: None, dry_run: false }
+    }
+}
+
+/// The effect of an erasure on one execution.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum EraseOutcome {
+    /// Its values are gone.
+    Erased,
+    /// A call without `dry_run` would erase it.
+    WouldErase,
+    /// An earlier call has erased it.
+    AlreadyErased,
+    /// It or its flow has not ended, it still unwinds, or it pauses its mailbox. Nothing of it was changed.
+    NotSettled,
+    /// It does not exist.
+    NotFound,
+}
+
+impl EraseOutcome {
+    /// Returns its name in JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Erased => "erased",
+            Self::WouldErase => "would_erase",
+            Self::AlreadyErased => "already_erased",
+            Self::NotSettled => "not_settled",
+            Self::NotFound => "not_found",
+        }
+    }
+}
+
+/// The answer for one execution.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ErasedExecution {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The effect on it.
+    pub outcome: EraseOutcome,
+    /// Other executions that may hold copies of its values and are not erased, such as its parent and its children.
+    #[serde(default)]
+    pub copies: Vec<ExecutionId>,
+    /// True if there are more than these 1,000. Erase them, then repeat the call to get the next.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_more_copies: bool,
+}
+
+impl ErasedExecution {
+    /// Returns an answer without copies.
+    pub const fn new(execution_id: ExecutionId, outcome: EraseOutcome) -> Self {
+        Self { execution_id, outcome, copies: Vec::new(), has_more_copies: false }
+    }
+}
+
+/// Answer of `erase_executions`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ExecutionsErased {
+    /// One item for each id, in the order of the request.
+    pub items: Vec<ErasedExecution>,
+}
+
+impl ExecutionsErased {
+    /// Joins the answers.
+    pub const fn new(items: Vec<ErasedExecution>) -> Self {
+        Self { items }
+    }
+}

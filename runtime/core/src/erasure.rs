@@ -1,0 +1,242 @@
+//! Defines what an erasure removes from each kind of record, and the mark that it leaves on an execution.
+//!
+//! Values go, and each text that a person or a handler gave as a reason becomes [`ERASED`]. Ids, names, tags, keys,
+//! categories and times stay, so every reader still finds the records that it expects.
+
+use crate::access::{AuditDetail, AuditEntry};
+use crate::error::EngineError;
+use crate::event::{Fact, LeaseFact};
+use crate::ids::{ExecutionId, LeaseId};
+use crate::log::{LogEntry, Notice};
+use crate::mailbox::digest;
+use crate::record::{
+    Attempt, Execution, Extension, Kinded, Lineage, Loss, Lost, NamedRecord, Pending, Record, Signal, Tag, WaitRecord,
+};
+use crate::steps::{ChildRequest, StepEntry, StoredStep};
+use bincode::{Decode, Encode};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The text that takes the place of a reason.
+pub const ERASED: &str = "erased";
+
+/// The tag that shows an erasure in each answer about the execution, and to a search.
+pub const ERASED_TAG: (&str, &str) = ("leasehold.erased", "true");
+
+/// Marks an execution from the first step of its erasure on.
+#[derive(Encode, Decode)]
+pub(crate) struct Erasure {
+    /// True once its other records and its events are blank too.
+    pub is_complete: bool,
+}
+
+impl Extension for Erasure {
+    const TAG: u16 = Tag::Erasure as u16;
+}
+
+/// The tells of a finished message. Their uuids derive from the lease, so each takes only its partition here.
+#[derive(Encode, Decode)]
+struct Told {
+    lease: LeaseId,
+    partitions: Vec<u16>,
+}
+
+impl Extension for Told {
+    const TAG: u16 = Tag::Told as u16;
+}
+
+/// Returns the uuid of a message's tell.
+pub(crate) fn tell_uuid(lease: LeaseId, sender: ExecutionId, index: usize) -> Uuid {
+    digest(&[lease.as_uuid().as_bytes(), sender.uuid().as_bytes(), &(index as u64).to_be_bytes()])
+}
+
+fn blank(reason: &mut String) {
+    if !reason.is_empty() {
+        ERASED.clone_into(reason);
+    }
+}
+
+fn blank_any(reason: &mut Option<String>) {
+    reason.iter_mut().for_each(blank);
+}
+
+impl Execution {
+    /// Returns true once its erasure has begun.
+    pub fn is_erased(&self) -> bool {
+        self.has_extension::<Erasure>()
+    }
+
+    /// Returns true once its erasure has ended. An unreadable mark counts as an unfinished one.
+    pub fn is_erased_wholly(&self) -> bool {
+        matches!(self.extension(), Ok(Some(Erasure { is_complete: true })))
+    }
+
+    /// Refuses to run an erased execution again, or to pass its outcome on.
+    pub(crate) fn check_not_erased(&self) -> Result<(), EngineError> {
+        if !self.is_erased() {
+            return Ok(());
+        }
+        let detail = format!("{} was erased, so it has no payload and no steps; submit a new execution", self.id);
+        Err(EngineError::invalid_input(detail))
+    }
+
+    /// Notes the partition of each tell that it has sent under a lease, in order.
+    pub(crate) fn note_tells(&mut self, lease: LeaseId, partitions: Vec<u16>) -> Result<(), EngineError> {
+        self.set_extension(&Told { lease, partitions })
+    }
+
+    /// Returns the messages and the tasks that it has told, unless it finished before format 6.
+    pub fn tells(&self) -> Result<Vec<ExecutionId>, EngineError> {
+        let Some(Told { lease, partitions }) = self.extension()? else { return Ok(Vec::new()) };
+        let id = |(index, partition)| ExecutionId::from_parts(partition, tell_uuid(lease, self.id, index));
+        Ok(partitions.into_iter().enumerate().map(id).collect())
+    }
+
+    /// Returns the id of the hook that a failure after so many replays starts.
+    pub fn hook_id(&self, replays: u32) -> ExecutionId {
+        let created_at = self.spec.created_at.0.to_be_bytes();
+        let uuid = digest(&[b"hook", self.id.uuid().as_bytes(), &created_at, &replays.to_be_bytes()]);
+        ExecutionId::from_parts(self.id.home().index, uuid)
+    }
+
+    /// Removes the values and the reasons that its own record holds.
+    pub(crate) fn blank(&mut self) {
+        self.result = None;
+        self.result_encoding = None;
+        self.progress.message = None;
+        self.clear_codec_fault();
+        blank_any(&mut self.blocking_detail);
+        blank_any(&mut self.lease_revoke_reason);
+        blank_any(&mut self.failure_reason);
+        blank_any(&mut self.cancellation_reason);
+        if let Some(Pending::Retry { reason, .. } | Pending::Replay { reason, .. }) = &mut self.pending {
+            blank(reason);
+        }
+        self.attempt = self.attempt.as_ref().map(Attempt::blanked);
+    }
+}
+
+impl Attempt {
+    /// Returns it without its reasons.
+    pub(crate) fn blanked(&self) -> Self {
+        let mut next = self.clone();
+        blank_any(&mut next.failure_reason);
+        match &mut next.lineage {
+            Lineage::Initial => {}
+            Lineage::Retry { retry_reason: reason, .. }
+            | Lineage::Replay { replay_reason: reason, .. }
+            | Lineage::Reclaim { reclaim_reason: reason, .. } => blank(reason),
+        }
+        next
+    }
+}
+
+impl StepEntry {
+    /// Returns it without its value and its reason. Its undo keeps only the kind.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn blanked(&self) -> Self {
+        let undo = self.undo.as_ref().map(|undo| Box::new(ChildRequest::new(&undo.execution_kind)));
+        let mut next = Self { value: None, value_base64: None, undo, ..self.clone() };
+        blank_any(&mut next.reason);
+        next
+    }
+}
+
+impl StoredStep {
+    /// Returns its entry as an erasure leaves it. That needs none of the further parts.
+    pub fn shown_blank(&self) -> StepEntry {
+        self.entry.blanked()
+    }
+
+    fn blanked(&self, owner: ExecutionId) -> Result<Option<Record>, EngineError> {
+        let first = Self::records(owner, self.shown_blank(), self.before).pop();
+        match first.as_ref().and_then(Record::named::<Self>).zip(self.posted()?) {
+            Some((step, posted)) => Ok(Some(Arc::new(step.with_posted(&posted)?).into_record())),
+            None => Ok(first),
+        }
+    }
+}
+
+impl Record {
+    /// Returns this record of an execution as its erasure leaves it, or `None` if the erasure deletes it.
+    ///
+    /// # Errors
+    ///
+    /// `corruption` for an unreadable tag.
+    pub fn erased(&self, owner: ExecutionId) -> Result<Option<Self>, EngineError> {
+        Ok(match self {
+            Self::Attempt(attempt) => Some(Self::Attempt(Arc::new(attempt.blanked()))),
+            Self::Named(NamedRecord::StepEntry(step)) => step.blanked(owner)?,
+            Self::Wait(WaitRecord::Signal(signal)) => {
+                let signal = Signal { payload: None, correlation_id: None, ..Signal::clone(signal) };
+                Some(Self::Wait(WaitRecord::Signal(Arc::new(signal))))
+            }
+            Self::Wait(WaitRecord::Waits(waits)) => {
+                let mut waits = Arc::clone(waits);
+                if let Some(suspension) = &mut Arc::make_mut(&mut waits).current {
+                    suspension.continuation_metadata_pointer = None;
+                }
+                Some(Self::Wait(WaitRecord::Waits(waits)))
+            }
+            Self::Wait(WaitRecord::SignalBytes(_))
+            | Self::Named(
+                NamedRecord::StepBytes(_)
+                | NamedRecord::StreamHead(_)
+                | NamedRecord::StreamSummary(_)
+                | NamedRecord::StoredFrame(_),
+            ) => None,
+            other => Some(other.clone()),
+        })
+    }
+
+    /// Returns this record of the system partition without its reason, if it has one about these executions.
+    pub fn without_reason_of(&self, ids: &[ExecutionId]) -> Option<Self> {
+        match self {
+            Self::Named(NamedRecord::Loss(loss)) if ids.contains(&loss.last.execution_id) => {
+                let last = Lost { reason: ERASED.to_owned(), ..loss.last.clone() };
+                (last != loss.last).then(|| Arc::new(Loss { last, ..Loss::clone(loss) }).into_record())
+            }
+            Self::Named(NamedRecord::AuditEntry(entry)) => {
+                // An unreadable detail may hold a reason too.
+                let detail = entry.extensions.get::<AuditDetail>().transpose()?;
+                let target = entry.call.target.as_deref()?;
+                let has_reason = detail.map_or(true, |detail| detail.text.contains("reason"));
+                (has_reason && ids.iter().any(|id| target.contains(&id.uuid().to_string()))).then(|| {
+                    let mut next = AuditEntry::clone(entry);
+                    next.extensions.remove::<AuditDetail>();
+                    Arc::new(next).into_record()
+                })
+            }
+            _ => None,
+        }
+    }
+}
+
+impl LogEntry {
+    /// Replaces the reasons that people and handlers gave. Returns true if it has changed.
+    #[doc(hidden)]
+    pub fn blank(&mut self) -> bool {
+        let of_facts = self.event.facts.iter_mut().filter_map(|fact| match fact {
+            Fact::Lease { what: LeaseFact::Revoked { reason }, .. } | Fact::CreateRefused { message: reason, .. } => {
+                Some(reason)
+            }
+            _ => None,
+        });
+        let of_notices = self.notices.iter_mut().filter_map(|notice| match notice {
+            Notice::Held { reason } => reason.as_mut(),
+            Notice::CancelRequested { reason, .. }
+            | Notice::StepFailed { reason, .. }
+            | Notice::UndoFailed { reason, .. }
+            | Notice::CreateRefused { message: reason, .. }
+            | Notice::PostRefused { message: reason, .. } => Some(reason),
+            _ => None,
+        });
+        let mut has_changed = false;
+        for reason in of_facts.chain(of_notices).filter(|reason| !["", ERASED].contains(&reason.as_str())) {
+            blank(reason);
+            has_changed = true;
+        }
+        has_changed
+    }
+}

@@ -1,0 +1,34 @@
+//! Keeps new values out of an erased execution, whichever rule has staged them.
+//!
+//! A detached child may end after its parent's erasure, and a replayed upstream passes its result on again.
+
+use super::View;
+use crate::error::EngineError;
+use crate::record::{Record, RecordKey};
+
+impl View<'_> {
+    /// Blanks the records, the blobs and the events that are staged for erased executions.
+    pub(crate) fn keep_erased_blank(&mut self) -> Result<(), EngineError> {
+        let staged = self.staged().filter_map(|change| change.new.as_ref()?.as_execution());
+        let erased: Vec<_> = staged.filter(|execution| execution.is_erased()).map(|execution| execution.id).collect();
+        for id in erased {
+            let is_own = |key: &RecordKey| match key {
+                RecordKey::Named(key) => key.name.starts_with(id.uuid().as_bytes()),
+                _ => false,
+            };
+            for change in self.set.changes.iter_mut().filter(|change| is_own(&change.key)) {
+                change.new = change.new.as_ref().map_or(Ok(None), |record| record.erased(id))?;
+            }
+            for entry in self.set.events.iter_mut().filter(|entry| entry.execution_id == id) {
+                entry.blank();
+            }
+        }
+        for index in 0..self.set.blobs.len() {
+            let owner = self.peek(&RecordKey::Execution(self.set.blobs[index].key.execution));
+            if owner.as_ref().and_then(Record::as_execution).is_some_and(|owner| owner.is_erased()) {
+                self.set.blobs[index].bytes = None;
+            }
+        }
+        Ok(())
+    }
+}
