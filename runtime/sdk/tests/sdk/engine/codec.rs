@@ -118,6 +118,17 @@ async fn a_parked_execution_waits_longer_each_time_and_goes_on_with_the_codec() 
 }
 
 #[tokio::test]
+async fn a_plain_task_that_waits_for_its_codec_doubles_its_pause_up_to_five_minutes() {
+    let (log, rig) = (crate::engine::log::Log::start(), coded().await);
+    rig.worker().on("job", || async {}).start().await.unwrap();
+    rig.client.submit_json("job", &7).await.unwrap();
+    rig.pass(Duration::from_mins(9)).await;
+    for seconds in [5, 10, 20, 40, 80, 160, 300] {
+        log.has(1, &[&format!("given back for {seconds} s")]);
+    }
+}
+
+#[tokio::test]
 async fn a_repeat_does_not_differ_after_a_rotation() {
     let rig = coded().await;
     for (key, payload, differs) in

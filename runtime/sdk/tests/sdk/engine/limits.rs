@@ -61,3 +61,14 @@ async fn a_handler_that_lacks_only_reserved_room_runs_again_without_a_failure() 
         assert_eq!((rig.outcome(id).await.public_state, rig.failures(id).await), (PublicState::Completed, vec![None]));
     }
 }
+
+#[tokio::test]
+async fn a_second_put_replaces_all_limits_of_a_quota() {
+    let rig = Rig::start().await;
+    let first = CreateQuotaPolicy { window_seconds: Some(9), max_concurrent: 6, ..CreateQuotaPolicy::new(QUOTA) };
+    let second = CreateQuotaPolicy { max_requests_per_window: 2, ..CreateQuotaPolicy::new(QUOTA) };
+    for (quota, limits) in [(first, [9, 0, 6]), (second, [60, 2, 0])] {
+        let status = rig.client.put_quota(quota).await.unwrap();
+        assert_eq!([status.window_seconds, status.max_requests_per_window, status.max_concurrent], limits);
+    }
+}

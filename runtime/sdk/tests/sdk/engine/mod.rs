@@ -19,12 +19,14 @@ mod ordered;
 mod outages;
 mod prefetch;
 mod races;
-mod rig;
+mod reactions;
+pub mod rig;
 mod schedules;
 mod slow_store;
 mod spans;
 mod stage;
 mod steps;
+mod timeouts;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub mod transact;
 mod trips;

@@ -157,6 +157,25 @@ async fn quorum(desk: Data<Desk>, mut waits: Waits) -> Result<Json<(bool, Resume
 }
 
 #[tokio::test]
+async fn a_quorum_until_rejected_ends_once_it_is_reached_or_cannot_be() {
+    async fn vote(desk: Data<Desk>, mut waits: Waits) -> Result<Json<(bool, bool)>, HandlerError> {
+        let quorum = Wait::quorum(2, ["ann", "ben", "cleo"]).until_rejected().subject("v2");
+        let vote = waits.wait("vote", quorum.telling(|issued| desk.mail(issued))).await?;
+        Ok(Json((vote.is_approved(), vote.is_rejected())))
+    }
+    let rig = Rig::start().await;
+    let (desk, mut letters) = Desk::new();
+    rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+    for (last, ended) in [("approved", (true, false)), ("rejected", (false, true))] {
+        let id = rig.submit("vote", &plain()).await;
+        for (issued, name) in rig.until(letters.recv()).await.unwrap().iter().zip(["rejected", "approved", last]) {
+            rig.until(rig.client.signal(issued, name).send()).await.unwrap();
+        }
+        assert_eq!(rig.outcome(id).await.json::<(bool, bool)>().unwrap(), ended);
+    }
+}
+
+#[tokio::test]
 async fn a_quorum_counts_each_approver_once_and_only_approvals() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();

@@ -108,3 +108,16 @@ async fn two_services_under_one_owner_are_logged() {
     log.has(1, &["no longer include billing:invoices"]);
     log.has(1, &["superseded"]);
 }
+
+#[tokio::test]
+async fn a_node_that_would_get_one_of_several_results_is_logged() {
+    let (log, rig) = (Log::start(), Rig::start().await);
+    let job = || rig.client.submit("job", "");
+    let flow = rig.client.flow("chord").node("a", job()).node("b", job());
+    let flow = flow.node("one", job()).takes(["a", "a"]).after(["b"]);
+    let flow = flow.node("all", job()).takes(["a", "b"]).with_results();
+    let flow = flow.node("first", job()).takes(["a", "b"]).any_of(leasehold_sdk::OnSatisfied::LetRun);
+    flow.node("lossy", job()).takes(["a", "b"]).await.unwrap();
+    log.has(1, &["several results"]);
+    log.has(1, &["lossy", "with_results"]);
+}

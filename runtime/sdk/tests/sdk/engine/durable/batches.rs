@@ -3,7 +3,7 @@
 use super::{ACT, Done, FAILS, List, PANICS, PUSH, REJECTS, failure, push};
 use crate::engine::rig::Rig;
 use futures::future::try_join_all;
-use leasehold_sdk::{Data, DurableActor, Me, Remind, Steps, TaskInfo};
+use leasehold_sdk::{Data, Me, Remind, Steps, TaskInfo};
 use serde_json::json;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -28,7 +28,7 @@ async fn a_follower_ends_as_it_would_alone() {
         match case {
             0 => me.tell(me.address(), PUSH, 9),
             1 => me.remind("fast", Remind::Every(Duration::from_millis(1)), PUSH, 9),
-            2 => (0..97).for_each(|item| me.tell(List::at("witness"), PUSH, item)),
+            2 => (0..97).for_each(|name| me.forget(name.to_string())),
             3 => {
                 let is_own = me.ctx::<TaskInfo>().is_ok_and(|task| &*task.execution_kind == "list.act");
                 me.items.push(if is_own { 9 } else { 0 });
@@ -38,7 +38,7 @@ async fn a_follower_ends_as_it_would_alone() {
         Ok(())
     }
     let (rig, mut asked) = (Rig::start().await, Vec::new());
-    let cases = [(0, ""), (1, "at least 1 s"), (2, "97 tells"), (3, ""), (FAILS, "down"), (PANICS, "a bug")];
+    let cases = [(0, ""), (1, "at least 1 s"), (2, "97 changes"), (3, ""), (FAILS, "down"), (PANICS, "a bug")];
     for (case, _) in cases {
         // The batches hold one, three and then all other messages.
         let list = rig.list(&case.to_string());

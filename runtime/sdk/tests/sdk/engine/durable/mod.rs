@@ -1,7 +1,10 @@
 //! Durable actors, with one that keeps a list of numbers.
 
 mod batches;
+mod cycles;
 mod messages;
+mod runs;
+mod sends;
 mod states;
 mod steps;
 

@@ -110,7 +110,7 @@ async fn a_state_that_cannot_be_stored_fails_its_message_and_the_old_one_stays()
         let told = failure(rig.until(total.ask(ADD, item)).await);
         assert!(told.starts_with("handler_result") && told.contains(cause), "{told}");
     }
-    assert_eq!(rig.stored("a").await, None);
+    assert_eq!(rig.stored("a").await, Some((json!({"sum": 0.0}), 2)));
     rig.until(total.ask(ADD, 500_000)).await.unwrap();
     log.has(1, &["half of its limit", "remedy"]);
     let poison = total.tell(ADD, -1).await.unwrap();
