@@ -58,7 +58,12 @@ async def interpret(start, me, lines, steps=None):
             case {"raise": how}:
                 raise (Permanent if how == "refuses" else RuntimeError)(f"it {how}")
             case {"post": key}:
-                me.tell(Address("list", key), to, line["do"])
+                pad = [{"back": "x" * line["pad_bytes"]}] if "pad_bytes" in line else []
+                me.tell(Address("list", key), to, line["do"] + pad)
+            case {"by_now": effect, "then": arms}:
+                interpreter, now = Interpreter(start, me.ctx), round(me.now.timestamp() * 1000)
+                await interpreter.ask(effect=effect, now=now, attempt=me.ctx.attempt)
+                values += await interpreter.lines(arms[now % 2], steps)
             case {"remind": name}:
                 when = {word.removesuffix("_ms"): span(ms) for word, ms in line.items() if word.endswith("_ms")}
                 me.remind(name, to, line["do"], **when)

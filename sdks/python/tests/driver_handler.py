@@ -138,6 +138,14 @@ class Interpreter:
         called = steps.run(line["run"], lambda step: native(self.body(line, steps, step)), **options)
         return await (asyncio.wait_for(called, limit / 1000) if IS_ASYNC and limit else done(called))
 
+    async def chain(self, line, steps):
+        await self.ask(effect=f"{line['chain']}{line['pages']}", attempt=self.ctx.attempt)
+        child = [line | {"pages": line["pages"] - 1, "pad": "x" * line["pad_bytes"]}]
+        if line["pages"] > 1 and line["detached"]:
+            steps.spawn("next", "scenario", child, detached=True)
+        elif line["pages"] > 1:
+            await done(steps.call("next", "scenario", child))
+
     async def race(self, line, steps):
         async def rival(place):
             return place, await self.line(line["race"][place], steps)
@@ -203,7 +211,7 @@ class Interpreter:
             case {"load": effect}:
                 self.version = str(await self.ask(effect=effect))
             case {"effect": effect}:
-                self.fail(line, effect, await self.ask(effect=effect))
+                self.fail(line, effect, await self.ask(effect=effect, attempt=ctx.attempt))
             case {"gate": _}:
                 await self.gate(line)
             case {"block": name}:
@@ -232,6 +240,8 @@ class Interpreter:
                 await done(steps.sleep(name, datetime.fromtimestamp(0, UTC) + span(ms)))
             case {"spawn": name, "child": child}:
                 await done(steps.spawn(name, "scenario", child, detached=line.get("detached", False)).id())
+            case {"chain": _}:
+                await self.chain(line, steps)
             case {"ask": name, "key": key, "do": lines}:
                 to, undo = (leasehold.Address("list", key), line.get("method", "plain")), line.get("undo") and "back"
                 return [await done(steps.ask(name, *to, lines, undo=undo))]

@@ -30,7 +30,15 @@ const LINES = {
   raise(_me, { raise }) {
     throw new (raise === "refuses" ? Permanent : RangeError)(`it ${raise}`);
   },
-  post: (me, line) => void me.tell(at(line.post))(methodOf(line), line.do),
+  post(me, line) {
+    const pad = "pad_bytes" in line ? [{ back: "x".repeat(line.pad_bytes) }] : [];
+    me.tell(at(line.post))(methodOf(line), [...line.do, ...pad]);
+  },
+  async by_now(me, { by_now, then }, steps, interpreter) {
+    const now = me.now.getTime();
+    await interpreter().ask({ effect: by_now, now, attempt: me.ctx.attempt });
+    return interpreter().lines(steps, then[now % 2]);
+  },
   remind(me, line) {
     const when = ["after", "within", "every"].find((word) => `${word}_ms` in line);
     me.remind(line.remind, { [when]: { milliseconds: line[`${when}_ms`] } })(methodOf(line), line.do);
@@ -43,9 +51,11 @@ const LINES = {
 export function registerActor(worker, version, interpreterOf) {
   async function stepped(me, lines, steps) {
     const values = [];
+    // A pure method that reads its context joins no batch.
+    const interpreter = () => interpreterOf(me.ctx);
     for (const line of lines) {
       const own = LINES[Object.keys(LINES).find((name) => name in line)];
-      values.push(...((await (own ? own(me, line, steps) : interpreterOf(me.ctx).lines(steps, [line]))) ?? []));
+      values.push(...((await (own ? own(me, line, steps, interpreter) : interpreter().lines(steps, [line]))) ?? []));
     }
     return values;
   }

@@ -103,7 +103,7 @@ const LINES = {
     this.version = await this.ask({ effect: load });
   },
   async effect(line) {
-    judge(line, line.effect, await this.ask({ effect: line.effect }));
+    judge(line, line.effect, await this.ask({ effect: line.effect, attempt: this.ctx.attempt }));
   },
   async gate({ gate, on_cancel }) {
     await this.ask({ gate }, this.ctx.signal).catch(async (error) => {
@@ -140,6 +140,13 @@ const LINES = {
   },
   async call(line, steps) {
     return [await steps.call(line.call, KIND, line.child, line.spread ? { spread: true } : {})];
+  },
+  async chain(line, steps) {
+    await this.ask({ effect: `${line.chain}${line.pages}`, attempt: this.ctx.attempt });
+    if (line.pages === 1) return;
+    const next = [{ ...line, pages: line.pages - 1, pad: "x".repeat(line.pad_bytes) }];
+    if (line.detached) void steps.spawn("next", KIND, next, { detached: true });
+    else await steps.call("next", KIND, next);
   },
   async ask(line, steps) {
     return [await steps.ask(line.ask, at(line.key))(methodOf(line), line.do, { undo: line.undo ? "back" : null })];

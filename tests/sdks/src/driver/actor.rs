@@ -71,6 +71,10 @@ async fn interpret<const V: u32>(me: &mut Me<List<V>>, lines: Lines, steps: Opti
                 async { Ok::<_, HandlerError>(()) }
             };
             steps.run(name, body).await?;
+        } else if let Some(effect) = line.get("by_now") {
+            driver.record_now(effect, me.now()).await;
+            let arms: [Vec<Line>; 2] = member(&line, "then");
+            values.extend(driver.inner(steps.clone(), &arms[me.now().0 as usize % 2]).await?);
         } else {
             values.extend(driver.inner(steps.clone(), &[serde_json::from_value::<Line>(line)?]).await?);
         }
@@ -92,7 +96,11 @@ fn own<const V: u32>(me: &mut Me<List<V>>, line: &Value) -> Option<Outcome> {
         ("read", _) => return Some(Ok(vec![json!(me.now())])),
         ("raise", "refuses") => return Some(Err(HandlerError::permanent("it refuses"))),
         ("raise", _) => panic!("it throws"),
-        ("post", key) => me.tell(List::<V>::at(key), to, member(line, "do")),
+        ("post", key) => {
+            let mut lines: Lines = member(line, "do");
+            lines.extend(member::<Option<usize>>(line, "pad_bytes").map(|bytes| json!({"back": "x".repeat(bytes)})));
+            me.tell(List::<V>::at(key), to, lines);
+        }
         ("remind", name) => {
             let when = time("after_ms").map(Remind::After).or(time("within_ms").map(Remind::Within));
             me.remind(name, when.or(time("every_ms").map(Remind::Every)).expect("a time"), to, member(line, "do"));

@@ -104,6 +104,11 @@ impl Driver {
             .expect("a count")
     }
 
+    /// Records an effect with the `now` of a method.
+    pub(super) async fn record_now(&self, effect: &Value, now: TimestampMs) {
+        self.ask(json!({"effect": effect, "now": now, "attempt": self.task.claimed.attempt_index})).await;
+    }
+
     fn outcome(&self, values: Result<Vec<Value>, Stop>) -> HandlerOutcome {
         let result = match values {
             Ok(values) => Ok(values.into()),
@@ -194,6 +199,19 @@ impl Driver {
             Stepped::Call { call, child, spread } => {
                 let child = Child::json(KIND, child);
                 values.push(steps.call(call, if *spread { child.spread() } else { child }).await?);
+            }
+            Stepped::Chain { chain, pages, detached, pad_bytes, .. } => {
+                self.record(&format!("{chain}{pages}"), None).await;
+                if *pages > 1 {
+                    let pad = "x".repeat(*pad_bytes);
+                    let next = json!({"chain": chain, "pages": pages - 1, "detached": detached, "pad_bytes": pad_bytes, "pad": pad});
+                    let child = Child::json(KIND, &[next]);
+                    if *detached {
+                        steps.spawn("next", child.detached());
+                    } else {
+                        steps.call::<Value>("next", child).await?;
+                    }
+                }
             }
             Stepped::Ask { ask, key, method, r#do, undo } => {
                 let asked = steps.ask(ask, List::<1>::at(key), actor::method(method.as_deref()), r#do.clone());

@@ -41,6 +41,7 @@ pub enum Stepped {
     SleepUntil { sleep: String, until_ms: i64 },
     Spawn { spawn: String, child: Value, #[serde(default)] detached: bool },
     Call { call: String, child: Value, #[serde(default)] spread: bool },
+    Chain { chain: String, pages: usize, detached: bool, pad_bytes: usize, #[serde(default, rename = "pad")] _pad: String },
     Ask { ask: String, key: String, method: Option<String>, r#do: Vec<Value>, #[serde(default)] undo: bool },
     Tell { tell: String, key: String, method: Option<String>, r#do: Vec<Value> },
     All { all: BTreeMap<String, Value> },

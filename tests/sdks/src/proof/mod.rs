@@ -1,6 +1,7 @@
 //! Programs that are drawn from a seed, the ledger of their effects, and the judge of both. Nothing here does I/O.
 
 pub(crate) mod draw;
+pub mod errands;
 mod judge;
 pub(crate) mod ledger;
 mod path;

@@ -1,12 +1,14 @@
 //! Runs drawn programs in real time, many at once on the same workers, and has each judged.
 
+mod courier;
 mod operator;
 mod site;
 mod trial;
 
 use super::{Language, Options, Verdict};
-use crate::proof::draw;
 use crate::proof::program::{KINDS, NEW_KINDS};
+use crate::proof::{draw, errands};
+use courier::Courier;
 use futures::stream::{self, StreamExt};
 use site::Site;
 use std::collections::BTreeMap;
@@ -73,8 +75,9 @@ pub async fn programs(options: Options, plan: Plan) -> Verdict {
         if failed > 0 {
             faults.push(format!("{name}: {violations:?}"));
         }
-        let expected = KINDS.iter().chain(&FAULTS).filter(|kind| !(plan.released && NEW_KINDS.contains(kind)));
-        let missing: Vec<_> = expected.filter(|kind| !seen.contains_key(*kind)).collect();
+        let of_handlers = KINDS.into_iter().chain(FAULTS).filter(|kind| !(plan.released && NEW_KINDS.contains(kind)));
+        let of_errands = errands::KINDS.into_iter().chain(errands::kinds_of_sizes()).filter(|_| !plan.released);
+        let missing: Vec<_> = of_handlers.chain(of_errands).filter(|kind| !seen.contains_key(kind)).collect();
         if !missing.is_empty() && plan.repeat.is_none() {
             faults.push(format!("{name}: these never occurred: {missing:?}"));
         }
@@ -94,11 +97,23 @@ async fn run(
         let seed = plan.repeat.unwrap_or(number);
         let program = draw::program(seed, plan.released);
         let mut trial = Trial::new(site, &program, number);
-        if let Err(fault) = trial.run(options.patience()).await {
+        let (errands, size) = if plan.released { Default::default() } else { errands::draw::errands(seed) };
+        let mut courier = Courier::new(site, &errands, number);
+        let (ended, mut findings) = tokio::join!(trial.run(options.patience()), courier.run(options.patience()));
+        if let Err(fault) = ended {
             trial.findings.add("no end", fault);
         }
+        let mut reports = Vec::new();
         if !trial.findings.violations.is_empty() {
-            let (name, report) = (language.name(), trial.report().await);
+            reports.push(trial.report().await);
+        }
+        if findings.violations.is_empty() {
+            findings.seen.extend(size);
+        } else {
+            reports.push(courier.report(&findings).await);
+        }
+        if !reports.is_empty() {
+            let (name, report) = (language.name(), reports.join("\n"));
             let [server, python, root] = [&options.server, &options.python, &options.root].map(|path| path.display());
             println!(
                 "\nFAILED {name}: seed {seed}\n{report}\n-- to repeat it\nsdks programs --driver {name} --repeat {seed} \
@@ -107,7 +122,9 @@ async fn run(
                 if plan.released { " --released" } else { "" },
             );
         }
-        trial.findings
+        findings.violations.extend(trial.findings.violations);
+        findings.seen.extend(trial.findings.seen);
+        findings
     });
     let mut trials = trials.buffer_unordered(plan.jobs.into());
     while let Some(findings) = trials.next().await {

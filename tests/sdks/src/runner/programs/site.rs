@@ -19,24 +19,24 @@ const LONG_MS: u64 = 1_800_000;
 /// A handler's question, and the way to answer it.
 pub type Question = (Value, oneshot::Sender<u64>);
 
-/// Passes each question to the program whose number begins its effect.
+/// Passes each question to the program whose prefix begins its effect.
 #[derive(Default)]
 pub struct Router(Mutex<HashMap<String, mpsc::UnboundedSender<Question>>>);
 
 impl Router {
-    pub fn open(&self, number: u64) -> mpsc::UnboundedReceiver<Question> {
+    pub fn open(&self, prefix: impl ToString) -> mpsc::UnboundedReceiver<Question> {
         let (sender, questions) = mpsc::unbounded_channel();
-        self.0.lock().unwrap().insert(number.to_string(), sender);
+        self.0.lock().unwrap().insert(prefix.to_string(), sender);
         questions
     }
 }
 
 impl Outside for Router {
     fn answer(&self, question: &Value) -> BoxFuture<'static, Value> {
-        let (number, _) = question["effect"].as_str().and_then(|text| text.split_once(':')).expect("a program asks");
+        let (prefix, _) = question["effect"].as_str().and_then(|text| text.split_once(':')).expect("a program asks");
         let (waiter, answer) = oneshot::channel();
         // A run that has lost its lease may outlast its program.
-        _ = self.0.lock().unwrap()[number].send((question.clone(), waiter));
+        _ = self.0.lock().unwrap()[prefix].send((question.clone(), waiter));
         answer.map(|count| count.unwrap_or(UNRECORDED.into()).into()).boxed()
     }
 

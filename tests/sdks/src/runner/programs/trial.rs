@@ -14,13 +14,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// The time for which a body goes on after a fault, so that an undo or another run could overtake it.
-const AFTER_FAULT_MS: u64 = 400;
+pub const AFTER_FAULT_MS: u64 = 400;
 
 /// The least quiet time before the trial looks for the end.
-const QUIET: Duration = Duration::from_millis(250);
+pub const QUIET: Duration = Duration::from_millis(250);
 
 /// A program with more questions runs in a circle.
-const QUESTIONS_MAX: u64 = 1_000;
+pub const QUESTIONS_MAX: u64 = 1_000;
 
 /// Something that the outside does later.
 enum Due {
@@ -53,7 +53,7 @@ pub struct Trial<'a> {
 }
 
 /// Returns the part of an id that all its spellings share.
-fn uuid(id: &str) -> &str {
+pub fn uuid(id: &str) -> &str {
     id.rsplit(':').next().unwrap_or_default()
 }
 
@@ -299,7 +299,7 @@ impl<'a> Trial<'a> {
 }
 
 /// Returns an entry in one short line.
-fn outline(entry: &Value) -> String {
+pub fn outline(entry: &Value) -> String {
     let members = entry.as_object().into_iter().flatten();
     let shown = members.filter(|(name, _)| !["seq", "kind", "at", "undo", "took_ms"].contains(&name.as_str()));
     let shown: Vec<_> = shown.map(|(name, value)| format!("{name}={value}")).collect();
