@@ -40,6 +40,13 @@ const STAGES: &[Stage] = &[
     ("overload", proofs::run, "faults --overload"),
     ("orders", proofs::run, "orders"),
     ("wallets", proofs::run, "wallets"),
+    ("wallets-circle", proofs::run, "wallets --backend postgres --circle 100"),
+    (
+        "wallets-told",
+        proofs::run,
+        "wallets --backend postgres --told --wallets 10 --circle 10 --transfers 1000 --faults 16",
+    ),
+    ("follow-ups", proofs::run, "follow-ups"),
     ("fires", proofs::run, "fires"),
     ("older", proofs::run, "older"),
     ("footprint", proofs::run, "footprint"),

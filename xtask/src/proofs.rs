@@ -8,8 +8,19 @@ use crate::workspace::{Workspace, execute, profile};
 use crate::{services, upgrade};
 
 /// The subcommands of the program `proofs`.
-pub const NAMES: [&str; 10] =
-    ["kills", "faults", "cluster", "proxies", "upgrade", "orders", "wallets", "fires", "older", "footprint"];
+pub const NAMES: [&str; 11] = [
+    "kills",
+    "faults",
+    "cluster",
+    "proxies",
+    "upgrade",
+    "orders",
+    "wallets",
+    "follow-ups",
+    "fires",
+    "older",
+    "footprint",
+];
 
 /// The program, and the server that it starts.
 pub const TARGETS: &str = "--bin proofs --bin leasehold";

@@ -81,7 +81,8 @@ async fn writes(program: &Path, count: u32) -> Fallible<BTreeMap<String, [f64; 2
     Ok(rows.into_iter().map(|(table, rows, bytes)| (table, [rows as f64, bytes as f64])).collect())
 }
 
-async fn add_triggers(connection: &mut SqliteConnection) -> Fallible {
+/// Lets each write add a row to the table `bench_writes`, with the name of its table and its bytes.
+pub(crate) async fn add_triggers(connection: &mut SqliteConnection) -> Fallible {
     let mut texts = vec!["CREATE TABLE bench_writes (name TEXT NOT NULL, bytes INTEGER NOT NULL)".to_owned()];
     for table in sqlx::query_scalar::<_, String>(TABLES).fetch_all(&mut *connection).await? {
         let columns = sqlx::query_scalar::<_, String>("SELECT name FROM pragma_table_info(?)").bind(&table);

@@ -6,6 +6,7 @@
 mod cluster;
 mod faults;
 mod fires;
+mod follow_ups;
 mod footprint;
 mod kills;
 mod older;
@@ -37,6 +38,7 @@ pub fn run(proof: &Proof) -> Fallible {
         Proof::OrderWorker(args) => block_on(orders::worker::run(args)),
         Proof::Wallets(args) => block_on(wallets::run(args)),
         Proof::WalletWorker { is_new, urls } => block_on(wallets::worker::run(*is_new, urls)),
+        Proof::FollowUps(args) => block_on(follow_ups::run(args)),
         Proof::Fires(args) => block_on(fires::run(args)),
         Proof::Older(args) => block_on(older::run(args)),
         Proof::Footprint(args) => block_on(footprint::run(args)),

@@ -46,6 +46,8 @@ pub enum Proof {
         #[arg(required = true)]
         urls: Vec<String>,
     },
+    /// Runs a long chain of detached children, and one message with many tells through kills of the node.
+    FollowUps(FollowUps),
     /// Kills, freezes and restarts node processes under schedules, and accounts for every time.
     Fires(Fires),
     /// Runs a worker of an older program beside workers with steps.
@@ -236,9 +238,28 @@ pub struct Wallets {
     /// Transfers on each store.
     #[arg(long, default_value = "10000")]
     pub transfers: NonZeroU32,
+    /// Sends each transfer as a tell whose method asks. Nobody waits for it, so each must complete.
+    #[arg(long)]
+    pub told: bool,
     /// Faults. In turn, a worker is killed, a node is killed, a worker is frozen and a node is frozen.
     #[arg(long, default_value = "50", value_parser = value_parser!(u32).range(4..))]
     pub faults: u32,
+}
+
+#[derive(Debug, Args)]
+pub struct FollowUps {
+    /// The stores of the tells, one after the other. The chain runs on SQLite, whose triggers count its writes.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "sqlite,postgres,redis")]
+    pub backend: Vec<BackendName>,
+    /// The pages of the chain.
+    #[arg(long, default_value = "5000", value_parser = value_parser!(u32).range(250..=1_000_000))]
+    pub pages: u32,
+    /// The receivers of the one message.
+    #[arg(long, default_value = "10000", value_parser = value_parser!(u32).range(1000..=16_000))]
+    pub receivers: u32,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]

@@ -1,8 +1,12 @@
 //! Compares the wallets of `proofs wallets` with the ends of their transfers.
 
 use super::worker::{REGRETTED, Transfer, Wallet};
+use crate::report::line;
 use leasehold::AskError;
 use leasehold_core::mailbox::DEADLOCK;
+use leasehold_core::record::Execution;
+use leasehold_core::state::PublicState;
+use std::sync::Arc;
 
 /// The ends of all transfers.
 #[derive(Default)]
@@ -45,13 +49,32 @@ impl Account {
     }
 }
 
+/// Checks that each told transfer has completed, although some have met a deadlock.
+pub(super) fn told(messages: &[Arc<Execution>], transfers: u32) -> Vec<String> {
+    let (own, credits): (Vec<_>, Vec<_>) = messages.iter().partition(|message| &*message.spec.kind == "wallet.ask");
+    let completed = own.iter().filter(|message| message.vector().public_state() == PublicState::Completed).count();
+    let is_broken =
+        |credit: &&&Arc<Execution>| credit.failure_reason.as_ref().is_some_and(|why| why.starts_with(DEADLOCK));
+    let deadlocks = credits.iter().filter(is_broken).count();
+    line(&format!("  told: {}, completed: {completed}; asks that a deadlock has failed: {deadlocks}", own.len()));
+    let mut problems = Vec::new();
+    if [own.len(), completed] != [transfers as usize; 2] {
+        problems
+            .push(format!("of {transfers} told transfers, {} are stored and {completed} have completed", own.len()));
+    }
+    if deadlocks == 0 {
+        problems.push("no told transfer has met a deadlock; raise --transfers".to_owned());
+    }
+    problems
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_lost_credit_a_missed_migration_and_a_wrong_order_are_problems() {
-        let (mut account, transfer) = (Account::new(2), Transfer { number: 7, from: 0, to: 1 });
+        let (mut account, transfer) = (Account::new(2), Transfer { number: 7, from: 0, to: 1, is_told: false });
         account.enter(transfer, Ok(()));
         let problems = |credit, disorder| {
             let [mut from, mut to] = <[Wallet<2>; 2]>::default();

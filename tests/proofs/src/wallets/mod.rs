@@ -2,6 +2,7 @@
 //!
 //! Half of a round's transfers are sent before its fault, and the others during it. In the middle round two of three
 //! workers get code with a new schema, and the third follows a round later.
+//! With `--told` each transfer is a tell that asks, so that its deadlocks have nobody to report to.
 
 mod audit;
 pub(super) mod worker;
@@ -17,7 +18,7 @@ use crate::rig::site::{Site, Store};
 use crate::rig::time::{self, Patience};
 use audit::Account;
 use clap::ValueEnum;
-use futures::future::{join_all, try_join_all};
+use futures::future::{FutureExt, TryFutureExt, join_all, try_join_all};
 use leasehold::{Asked, DurableActor, Method, RemoteClient};
 use leasehold_backend::{Entropy, SystemEntropy};
 use leasehold_contract::{ActorSnapshot, DescribeMailbox, ReadActor, Streams};
@@ -32,7 +33,8 @@ const WORKERS: usize = 3;
 /// The longest time after the last fault in which no wallet changes.
 const END_MAX: Duration = Duration::from_secs(90);
 
-type Sent = Vec<(Transfer, Asked<()>)>;
+/// A told transfer has no answer.
+type Sent = Vec<(Transfer, Option<Asked<()>>)>;
 
 pub(super) async fn run(args: &Wallets) -> Fallible {
     let program = nodes::program(args.shape.program.as_deref())?;
@@ -128,6 +130,9 @@ impl Bank<'_> {
         let mut problems: Vec<_> = checked.violations.iter().map(ToString::to_string).collect();
         let open = messages.iter().filter(|message| !message.vector().is_terminal());
         problems.extend(open.map(|message| format!("{} has not ended", message.id)));
+        if self.args.told {
+            problems.extend(audit::told(&messages, self.args.transfers.get()));
+        }
         if 2 * hits < faults || cut_off == 0 || migrated == 0 {
             problems.push("the faults or the new code have met too little work; raise --transfers".to_owned());
         }
@@ -143,19 +148,26 @@ impl Bank<'_> {
 
     /// Sends the transfers of half a round at once. Only the client keeps their order.
     async fn send(&self, half: u32) -> Fallible<Sent> {
-        let (Wallets { wallets, transfers, faults, .. }, entropy) = (self.args, SystemEntropy::default());
-        let before = |half: u32| (u64::from(transfers.get()) * u64::from(half) / (2 * u64::from(*faults))) as u32;
+        let (&Wallets { wallets, transfers, faults, told: is_told, .. }, entropy) =
+            (self.args, SystemEntropy::default());
+        let before = |half: u32| (u64::from(transfers.get()) * u64::from(half) / (2 * u64::from(faults))) as u32;
         let draw = |number| {
             let from = entropy.next_u64() as u32 % wallets;
-            let asks = !Transfer { number, from, to: from }.method().starts_with("tell");
-            let among = if asks { self.args.circle.min(*wallets) } else { *wallets };
+            let asks = !Transfer { number, from, to: from, is_told }.method().starts_with("tell");
+            let among = if asks { self.args.circle.min(wallets) } else { wallets };
             let first = (from / among * among).min(wallets - among);
-            Transfer { number, from, to: first + (from - first + 1 + entropy.next_u64() as u32 % (among - 1)) % among }
+            let to = first + (from - first + 1 + entropy.next_u64() as u32 % (among - 1)) % among;
+            Transfer { number, from, to, is_told }
         };
         let transfers: Vec<_> = (before(half) + 1..=before(half + 1)).map(draw).collect();
         let submit = |transfer: &Transfer| {
             let wallet = self.client.durable(Wallet::<2>::at(transfer.from.to_string()));
-            wallet.submit(Method::new(transfer.method()), *transfer).idempotency_key(transfer.number.to_string())
+            let (method, key) = (Method::new(transfer.method()), transfer.number.to_string());
+            if is_told {
+                wallet.tell(method, *transfer).idempotency_key(key).map_ok(|_| None).left_future()
+            } else {
+                wallet.submit(method, *transfer).idempotency_key(key).map_ok(Some).right_future()
+            }
         };
         let patience = Patience::default();
         loop {
@@ -170,7 +182,14 @@ impl Bank<'_> {
     /// Waits until all transfers have ended, each wallet has its balance, and no mailbox is held up.
     async fn settle(&self, sent: Sent) -> Fallible {
         let mut account = Account::new(self.args.wallets);
+        if self.args.told {
+            self.drain().await?;
+        }
         for (transfer, asked) in sent {
+            let Some(asked) = asked else {
+                account.enter(transfer, Ok(()));
+                continue;
+            };
             let mut seen = Vec::new();
             let end = loop {
                 match asked.result(END_MAX).await {
@@ -199,6 +218,20 @@ impl Bank<'_> {
         line(&format!(
             "  completed: {completed}, undone: {undone}, deadlocks: {deadlocks}; the sum is {sum}, as before"
         ));
+        Ok(())
+    }
+
+    /// Waits until all mailboxes are empty, for as long as the wallets change.
+    async fn drain(&self) -> Fallible {
+        let (mut seen, mut patience) = (Vec::new(), Patience::default());
+        while let Some(busy) = insist("the mailboxes", async || self.busy_mailbox().await).await? {
+            let versions: Vec<_> = self.states().await?.iter().map(|stored| stored.version).collect();
+            if versions != seen {
+                seen = versions;
+                patience = Patience::every(Duration::from_secs(1));
+            }
+            patience.wait_for(&format!("a change of any wallet, beside {busy}")).await?;
+        }
         Ok(())
     }
 

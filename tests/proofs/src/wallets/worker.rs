@@ -24,12 +24,15 @@ pub(super) struct Transfer {
     pub number: u32,
     pub from: u32,
     pub to: u32,
+    /// True if nobody waits for it.
+    pub is_told: bool,
 }
 
 impl Transfer {
     /// Returns the method of the paying wallet.
     pub const fn method(self) -> &'static str {
         match self.number % 8 {
+            _ if self.is_told => "ask",
             0 => "regret",
             1 => "ask",
             2 | 3 => "tell_slowly",
