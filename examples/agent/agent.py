@@ -27,8 +27,8 @@ def budget_of(customer: str) -> str:
 
 def ask(client: Client, question: Question) -> Execution[str]:
     """Each customer has 1,000 tokens a month, and two questions at a time."""
-    client.create_quota(TURNS, max_concurrent=2)
-    client.create_budget(budget_of(question.customer), tokens=1000, reset_cron="@monthly")
+    client.put_quota(TURNS, max_concurrent=2)
+    client.create_budget(budget_of(question.customer), tokens=1000, reset_cron="@monthly", finish_started=True)
     once = SubmitOptions(idempotency_key=question.id, keep_key=True, refuse_different=True, quota_key=question.customer)
     return client.submit(answer, question, **once)
 

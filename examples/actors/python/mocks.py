@@ -41,7 +41,7 @@ async def model(history: list[str], on_token: Callable[[str], Awaitable[None]]) 
     return "".join(tokens)
 
 
-def write(items: list[int], idempotency_key: str) -> None:
+def write(items: list[Any], idempotency_key: str) -> None:
     call("warehouse", [idempotency_key, items])
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from datetime import timedelta
+from itertools import permutations
 from pathlib import Path
 
 import pytest
@@ -90,6 +91,17 @@ def test_of_two_opposite_offers_one_fails_whole(leasehold):
     assert (failed.value.category, sorted(cents(leasehold, "a", "b"))) == ("deadlock", [95, 105])
 
 
+def test_told_offers_in_cycles_all_run(leasehold):
+    keys = "abcde"
+    for key in keys:
+        leasehold.set_state(Wallet.at(key), Wallet(cents=100))
+    for key, to in permutations(keys, 2):
+        leasehold.client.actor(Wallet, key).tell(Wallet.offer, Transfer(to, 1 + keys.index(key)))
+    leasehold.start(worker)
+    leasehold.advance(60)
+    assert cents(leasehold, *keys) == [110, 105, 100, 95, 90]
+
+
 def test_a_chat_keeps_its_turns_apart_and_buys_a_stored_reply_once(world, caplog):
     turns = [world.client.actor(Chat, "ann").submit(Chat.say, text).id for text in ("Hi", "Why?")]
     world.crash("the model")
@@ -136,6 +148,15 @@ def test_a_batcher_writes_each_item_once_in_order_and_in_time(world):
     mocks.down.clear()
     world.advance(600)
     assert [item for batch in batches() for item in batch] == list(range(203))
+
+
+def test_a_batcher_writes_large_items_before_they_fill_its_state(world):
+    items = [str(number).zfill(20_000) for number in range(60)]
+    for item in items:
+        world.client.actor(Batcher, "log").tell(Batcher.append, item)
+    world.start(worker)
+    world.advance(6)
+    assert [item for _, batch in mocks.calls("warehouse") for item in batch] == items
 
 
 def test_webhooks_keep_their_order_and_a_failing_one_holds_up_only_its_account(world):
