@@ -3,13 +3,12 @@
 import asyncio
 import threading
 from contextlib import suppress
-from datetime import timedelta
 from typing import Any
 
 import pytest
 from conftest import PATIENCE, eventually
 
-from leasehold import Context, Interrupted, SyncContext, SyncSteps, Transient, Worker
+from leasehold import Client, Context, Interrupted, SyncContext, SyncSteps, Transient, Worker
 from leasehold.testing import Engine
 
 
@@ -61,15 +60,15 @@ def test_nothing_starts_beside_a_try_that_has_timed_out(leasehold: Engine, style
     leasehold.client.create_quota("one", max_concurrent=1)
     leasehold.stub("job", getattr(jobs, style))
     leasehold.start(Worker(lease=3600))
-    first = leasehold.client.submit("job", 1, timeout=1, retries=9, backoff=0, **exclusive)
+    client = Client()  # It skips no time, so the lease ends only if the worker gives it back.
+    first = client.submit("job", 1, timeout=1, retries=9, backoff=0, **exclusive)
     assert jobs.timed_out.wait(PATIENCE)
-    second, began = leasehold.client.submit("job", 2, **exclusive), leasehold.now()
-    leasehold.client.submit("job", 0).result()  # Whatever could start has done so by now.
+    second = client.submit("job", 2, **exclusive)
+    client.submit("job", 0).result(PATIENCE)  # Whatever could start has done so by now.
     jobs.gate.set()
-    assert (first.wait(), second.wait()) == ("completed", "completed")
+    assert (first.wait(PATIENCE), second.wait(PATIENCE)) == ("completed", "completed")
     assert jobs.effects[:2] == [0, 1]
     assert "quota" in exclusive or jobs.effects == [0, 1, 1, 2]
-    assert leasehold.now() - began < timedelta(minutes=30), "the lease was not given back"
 
 
 @pytest.mark.parametrize("fails", [False, True])
@@ -82,6 +81,4 @@ def test_a_handler_that_ends_late_gives_its_lease_back_at_once(leasehold: Engine
 
     leasehold.stub("job", job)
     leasehold.start(Worker(lease=3600))
-    began = leasehold.now()
-    leasehold.client.submit("job", timeout=1, backoff=0, retries=9, ordered_by="k").result()
-    assert leasehold.now() - began < timedelta(minutes=30)
+    assert Client().submit("job", timeout=1, backoff=0, retries=9, ordered_by="k").wait(PATIENCE) == "completed"
