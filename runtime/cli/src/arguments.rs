@@ -27,8 +27,9 @@ pub(crate) fn with_shared_options(program: clap::Command) -> clap::Command {
 
 /// Parses the process's arguments, and exits on wrong usage.
 pub(crate) fn read<T: FromArgMatches>(program: clap::Command) -> (T, Invocation) {
-    let arguments: Vec<_> = std::env::args_os().collect();
-    let mut program = help::arranged(modes::each::prepared(with_clean_variables(program), &arguments));
+    let mut arguments: Vec<_> = std::env::args_os().collect();
+    let listed = help::Listed::take(&mut arguments);
+    let mut program = help::arranged(modes::each::prepared(with_clean_variables(program), &arguments), listed);
     let read = program.try_get_matches_from_mut(&arguments);
     let (parsed, root) = read
         .and_then(|root| Ok((T::from_arg_matches(&root)?, root)))

@@ -74,7 +74,7 @@ struct Change {
 
 /// The options of `leasehold search`.
 #[derive(Debug)]
-struct Filter(Given);
+pub(crate) struct Filter(pub Given);
 
 impl FromArgMatches for Filter {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {

@@ -207,6 +207,9 @@ impl DerivedCommand {
                 output::note("the key of a singleton, a replacement or a debounce is written KIND:KEY");
             }
         })?;
+        if self.row.operation.name == "find_execution" && !as_json {
+            search::note_earlier_holders(&answer)?;
+        }
         limits::require_quota((self.row.outcome)(), &answer)?;
         match self.row.arguments().iter().filter_map(Arg::get_long).find(|long| ["cursor", "after"].contains(long)) {
             Some(option) => render::page(&answer, option, as_json),

@@ -30,6 +30,7 @@ mod demo;
 mod derived;
 mod dev;
 pub mod doctor;
+mod erase;
 mod error;
 mod fields;
 mod flow;
@@ -96,6 +97,7 @@ pub use demo::{DemoArgs, DemoWorkerArgs};
 pub use derived::DerivedCommand;
 pub use dev::DevArgs;
 pub use doctor::DoctorArgs;
+pub use erase::EraseArgs;
 pub use error::CliError;
 pub use flow::FlowArgs;
 pub use inspect::InspectArgs;
@@ -230,6 +232,8 @@ pub enum ClientCommand {
     Actor(ActorArgs),
     /// Cancel, replay or reprioritise all executions that match a filter.
     Bulk(BulkArgs),
+    /// Erase the arguments, results, steps and errors of ended executions.
+    Erase(EraseArgs),
     /// Move a waiting or delayed execution within its queue.
     Priority(PriorityArgs),
     /// Give a delayed or waiting execution another start time.
@@ -317,6 +321,7 @@ impl ClientCommand {
             Self::Workers(args) => &mut args.connection,
             Self::Priority(args) => &mut args.connection,
             Self::Bulk(args) => args.connection(),
+            Self::Erase(args) => &mut args.connection,
             Self::Flow(args) => args.connection(),
             Self::Schedule(args) => args.connection(),
             Self::Approve(args) | Self::Reject(args) => &mut args.connection,
@@ -398,6 +403,7 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::Approve(args) => args.run("approved").await,
         ClientCommand::Reject(args) => args.run("rejected").await,
         ClientCommand::Bulk(args) => args.run().await,
+        ClientCommand::Erase(args) => args.run().await,
         ClientCommand::Flow(args) => args.run().await,
         ClientCommand::Schedule(args) => args.run().await,
         ClientCommand::Signal(args) => args.run().await,

@@ -2,6 +2,7 @@
 
 use crate::error::CliError;
 use crate::fields::typed;
+use crate::refusal::ClientError;
 use crate::server::Server;
 use crate::table::{Table, printable};
 use crate::{output, progress, render, time};
@@ -11,6 +12,7 @@ use leasehold_core::search::{IGNORE_CASE, IN_GROUP, is_end};
 use leasehold_core::steps::NEVER;
 use leasehold_core::time::Rfc3339;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 /// The most pages that one `search` asks for: a million executions.
 const PAGES_MAX: usize = 100;
@@ -30,6 +32,17 @@ pub(crate) async fn find(server: &Server, mut search: FindExecutions) -> Result<
         found.examined += page.examined;
     }
     Ok(found)
+}
+
+/// Warns of the open executions that have lost their key to the one that `find` has found.
+pub(crate) fn note_earlier_holders(answer: &RawValue) -> Result<(), CliError> {
+    let found: FoundExecution =
+        serde_json::from_str(answer.get()).map_err(|error| ClientError::Garbled(error.to_string()))?;
+    let ids: Vec<_> = found.earlier_holders.iter().map(ExecutionId::plain).collect();
+    if !ids.is_empty() {
+        output::note(&format!("earlier executions of this key are still open: {}", ids.join(", ")));
+    }
+    Ok(())
 }
 
 pub(crate) async fn search(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {

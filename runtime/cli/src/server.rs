@@ -15,7 +15,7 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
-/// The time within which the opening of a feed is tried again.
+/// The time within which the opening of a feed, or a page of long work, is tried again.
 const FEED_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The time after which a silent address loses its place in front of others.
@@ -36,6 +36,7 @@ pub(crate) struct Server {
     clients: Vec<Client>,
     /// Its calls go through [`Self::ask`].
     pub engine: HttpEngine,
+    patient: HttpEngine,
     watch: Option<Watch>,
 }
 
@@ -62,7 +63,7 @@ impl Server {
             CAUSE.try_with(note).unwrap_or_default();
             error
         });
-        Self { clients, engine, watch }
+        Self { clients, patient: engine.clone().patience(FEED_PATIENCE), engine, watch }
     }
 
     /// Trusts the authorities in this file, if one is given, instead of the system's.
@@ -123,7 +124,12 @@ impl Server {
 
     /// Returns an engine for feeds. It tries again if a load balancer has picked a dead node.
     pub fn for_feeds(&self) -> HttpEngine {
-        self.engine.clone().patience(FEED_PATIENCE)
+        self.patient.clone()
+    }
+
+    /// Returns an engine for the pages of long work, which a short trouble of the server must not end.
+    pub const fn patient(&self) -> &HttpEngine {
+        &self.patient
     }
 
     pub const fn routes(&self) -> Routes<'_> {

@@ -201,7 +201,10 @@ impl SubmitArgs {
         };
         let server = self.connection.server()?;
         let mut request = if self.declared.is_wanted {
-            self.request(Some(Declared::read(&server, &self.kind, &self.namespace).await?.chosen(&self.lane)?))?
+            let lane = self.declared.names_lane.then_some(self.lane.as_str());
+            self.request(Some(
+                Declared::to_take(&server, &self.kind, &self.namespace, lane).await?.chosen(&self.lane)?,
+            ))?
         } else {
             self.request(None)?
         };

@@ -42,16 +42,42 @@ pub(crate) async fn list(server: Server, fields: Value, as_json: bool) -> Result
     Ok(())
 }
 
-/// Lists the declarations of a kind. A confined key gets those of its own namespace.
-async fn of_namespace(server: &Server, kind: &str, namespace: &str) -> Result<Vec<TaskEntry>, CliError> {
+/// Lists all pages of declarations. A confined key gets those of its own namespace.
+async fn listed(server: &Server, kind: Option<&str>, namespace: Option<&str>) -> Result<Vec<TaskEntry>, CliError> {
     let mut args: ListTasks = typed(&json!({"execution_kind": kind, "namespace": namespace}))?;
-    match server.ask(server.engine.list_tasks(args.clone())).await {
-        Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "namespace_refused") => {
-            args.namespace = None;
-            Ok(server.ask(server.engine.list_tasks(args)).await?.items)
+    let mut tasks = Vec::new();
+    loop {
+        match server.ask(server.engine.list_tasks(args.clone())).await {
+            Err(error)
+                if args.namespace.is_some() && error.refusal().is_some_and(|it| it.code() == "namespace_refused") =>
+            {
+                args.namespace = None;
+            }
+            page => {
+                let page = page?;
+                tasks.extend(page.items);
+                args.cursor = page.next;
+                if args.cursor.is_none() {
+                    return Ok(tasks);
+                }
+            }
         }
-        page => Ok(page?.items),
     }
+}
+
+/// Returns the highest schema that workers declare for an actor. A key that may not list tasks learns none.
+pub(crate) async fn schema_of(server: &Server, name: &str, namespace: &str) -> Result<Option<u32>, CliError> {
+    for namespace in [namespace].into_iter().chain((namespace != DEFAULT_NAMESPACE).then_some(DEFAULT_NAMESPACE)) {
+        let tasks = match listed(server, None, Some(namespace)).await {
+            Err(error) if error.is_forbidden() => return Ok(None),
+            tasks => tasks?,
+        };
+        let own = tasks.into_iter().filter_map(|task| task.actor).filter(|actor| actor.name == name);
+        if let Some(schema) = own.map(|actor| actor.schema).max() {
+            return Ok(Some(schema));
+        }
+    }
+    Ok(None)
 }
 
 /// The declarations of one kind.
@@ -60,9 +86,32 @@ pub(crate) struct Declared(Vec<TaskEntry>);
 impl Declared {
     /// Reads those of a namespace, or else those of the default one, whose workers often serve all.
     pub async fn read(server: &Server, kind: &str, namespace: &str) -> Result<Self, CliError> {
-        let mut tasks = of_namespace(server, kind, namespace).await?;
+        let mut tasks = listed(server, Some(kind), Some(namespace)).await?;
         if tasks.is_empty() && namespace != DEFAULT_NAMESPACE {
-            tasks = of_namespace(server, kind, DEFAULT_NAMESPACE).await?;
+            tasks = listed(server, Some(kind), Some(DEFAULT_NAMESPACE)).await?;
+        }
+        Ok(Self(tasks))
+    }
+
+    /// Reads those whose options a submit may take. `lane` is the one that was typed.
+    ///
+    /// A tenant's declaration must not hide that of the default namespace, so two that differ in their lane need one.
+    pub async fn to_take(server: &Server, kind: &str, namespace: &str, lane: Option<&str>) -> Result<Self, CliError> {
+        let mut tasks = listed(server, Some(kind), Some(namespace)).await?;
+        if namespace == DEFAULT_NAMESPACE {
+            return Ok(Self(tasks));
+        }
+        // A list of the default namespace alone would count as a denial for a confined key.
+        let mut shared = listed(server, Some(kind), None).await?;
+        shared.retain(|task| {
+            task.namespace.as_str() == DEFAULT_NAMESPACE && tasks.iter().all(|own| own.lane_id != task.lane_id)
+        });
+        let is_contested = !tasks.is_empty() && !shared.is_empty();
+        tasks.extend(shared);
+        if is_contested && tasks.iter().all(|task| Some(task.lane_id.as_str()) != lane) {
+            let lanes: Vec<_> = tasks.iter().map(|task| format!("{} (by {})", task.lane_id, task.namespace)).collect();
+            let fault = format!("two namespaces declare {kind}, for {}; choose one with --lane", lanes.join(", "));
+            return Err(invalid("--lane", fault));
         }
         Ok(Self(tasks))
     }

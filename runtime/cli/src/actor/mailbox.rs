@@ -1,17 +1,23 @@
-//! `leasehold actor show`, `pause`, `resume` and `list`.
+//! `leasehold actor show`, `pause` and `list`.
 
 use super::{Target, at};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::server::Server;
 use crate::table::Table;
-use crate::{output, render};
+use crate::{output, progress, render, time};
 use clap::Args;
-use leasehold_contract::{ListActors, MailboxView, PoisonChoice, Streams};
+use leasehold_contract::{ActorPage, ListActors, MailboxView, Streams};
 use leasehold_core::ids::Namespace;
+use std::time::Duration;
 
 /// The messages that `show` names.
 const SHOWN_MAX: usize = 10;
+
+const COLUMNS: [&str; 8] = ["ACTOR", "NAMESPACE", "CONDITION", "MESSAGES", "REMINDERS", "CHANGED", "BYTES", "SCHEMA"];
+
+/// The columns that need no read of a state.
+const PLAIN_COLUMNS: usize = 5;
 
 #[derive(Args, Debug)]
 pub(super) struct Pause {
@@ -20,18 +26,6 @@ pub(super) struct Pause {
     /// Why, for people.
     #[arg(long)]
     reason: Option<String>,
-}
-
-#[derive(Args, Debug)]
-pub(super) struct Resume {
-    #[command(flatten)]
-    pub target: Target,
-    /// Replay the failed message that has paused it, before all others.
-    #[arg(long, conflicts_with = "skip")]
-    retry: bool,
-    /// Leave that message failed, and go on with the next.
-    #[arg(long)]
-    skip: bool,
 }
 
 #[derive(Args, Debug)]
@@ -47,6 +41,18 @@ pub(super) struct List {
     /// Only mailboxes that are paused, or whose front does not end.
     #[arg(long)]
     stuck: bool,
+    /// Read each state, and show its last change, its size and its schema.
+    #[arg(long)]
+    details: bool,
+    /// Only actors without messages whose state has not changed for this long, such as 30d.
+    #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
+    idle: Option<Duration>,
+    /// Only states of at least this size.
+    #[arg(long, value_name = "BYTES")]
+    min_bytes: Option<u64>,
+    /// Only states with a lower schema, which still need their migration.
+    #[arg(long, value_name = "SCHEMA")]
+    schema_below: Option<u32>,
     /// Go on where the page before has ended.
     #[arg(long)]
     cursor: Option<String>,
@@ -66,7 +72,7 @@ const fn condition(mailbox: &MailboxView) -> &'static str {
     }
 }
 
-fn show(mailbox: &MailboxView, target: &Target) {
+pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     if target.connection.json {
         return render::show(mailbox, true);
     }
@@ -81,7 +87,11 @@ fn show(mailbox: &MailboxView, target: &Target) {
     if let Some(id) = poison {
         table.row(["failed message", &format!("{}; resume with --retry or --skip", id.plain())]);
     }
-    table.row(["state", if mailbox.has_state { "stored" } else { "none" }]);
+    let size =
+        mailbox.state_bytes.zip(mailbox.schema).map(|(bytes, schema)| format!(", {bytes} bytes, schema {schema}"));
+    let changed = mailbox.changed_at.map(|at| format!(", changed at {at}"));
+    let stored = format!("stored{}{}", size.unwrap_or_default(), changed.unwrap_or_default());
+    table.row(["state", if mailbox.has_state { &stored } else { "none" }]);
     table.row(["messages", &mailbox.count.to_string()]);
     for (place, id) in mailbox.messages.iter().take(SHOWN_MAX).enumerate() {
         table.row([if place == 0 { "  front" } else { "" }, &id.plain()]);
@@ -111,36 +121,63 @@ impl Pause {
     }
 }
 
-impl Resume {
-    pub async fn run(&self, server: &Server) -> Result<(), CliError> {
-        let mut args = at!(ResumeMailbox, self.target);
-        args.poison = self.retry.then_some(PoisonChoice::Retry).or(self.skip.then_some(PoisonChoice::Skip));
-        show(&server.ask(server.engine.resume_mailbox(args)).await?, &self.target);
-        Ok(())
-    }
-}
-
 impl List {
     pub async fn run(&self, server: &Server) -> Result<(), CliError> {
         let mut args = ListActors::default();
         (args.name, args.prefix, args.namespace) = (self.name.clone(), self.prefix.clone(), self.namespace.clone());
         (args.stuck, args.cursor, args.limit) = (self.stuck, self.cursor.clone(), self.limit);
-        let page = server.ask(server.engine.list_actors(args)).await?;
+        args.details = self.details;
+        args.idle_ms = self.idle.map(|idle| u64::try_from(idle.as_millis()).unwrap_or(u64::MAX));
+        args.min_bytes = self.min_bytes;
+        args.schema_below = self.schema_below;
+        let has_details = args.details || args.filters_states();
+        let page = fill(server, args).await?;
         if self.connection.json {
             render::show(&page, true);
             return Ok(());
         }
-        let mut table = Table::new(["ACTOR", "NAMESPACE", "CONDITION", "MESSAGES", "REMINDERS"]);
+        let columns = if has_details { COLUMNS.len() } else { PLAIN_COLUMNS };
+        let mut table = Table::new(COLUMNS.into_iter().take(columns));
         for one in &page.items {
-            let (address, reminders) = (format!("{}/{}", one.name, one.key), one.reminders.len().to_string());
-            table.row([address.as_str(), one.namespace.as_str(), condition(one), &one.count.to_string(), &reminders]);
+            let cells = [
+                format!("{}/{}", one.name, one.key),
+                one.namespace.to_string(),
+                condition(one).to_owned(),
+                one.count.to_string(),
+                one.reminders.len().to_string(),
+                one.changed_at
+                    .map_or_else(|| if one.has_state { "unknown" } else { "" }.to_owned(), |at| time::minute(at.0)),
+                one.state_bytes.map(|bytes| bytes.to_string()).unwrap_or_default(),
+                one.schema.map(|schema| schema.to_string()).unwrap_or_default(),
+            ];
+            table.row(cells.iter().take(columns).map(String::as_str));
         }
         if page.items.is_empty() {
             output::note("no match; an actor exists while it has a state, messages, reminders or a pause");
         } else {
             output::data(&table.to_string());
         }
+        if self.idle.is_some() && page.items.iter().any(|one| one.changed_at.is_none()) {
+            output::note("`unknown`: the state has not changed since the store got format 6, which may be recent");
+        }
         render::more("cursor", page.next.as_deref());
         Ok(())
     }
+}
+
+/// Reads pages until the list is full or ends, because a filter on states may leave many of them empty.
+async fn fill(server: &Server, mut args: ListActors) -> Result<ActorPage, CliError> {
+    let limit = args.limit.unwrap_or(100) as usize;
+    let mut all = server.ask(server.engine.list_actors(args.clone())).await?;
+    while args.filters_states() && all.items.len() < limit && all.next.is_some() {
+        progress::show(&format!("{} found so far", all.items.len()));
+        args.cursor = all.next.take();
+        args.limit = Some((limit - all.items.len()) as u32);
+        let page = server.ask(server.patient().list_actors(args.clone())).await?;
+        all.items.extend(page.items);
+        all.next = page.next;
+    }
+    all.items
+        .sort_by(|one, other| (&one.namespace, &one.name, &one.key).cmp(&(&other.namespace, &other.name, &other.key)));
+    Ok(all)
 }

@@ -1,8 +1,14 @@
 //! `leasehold actor`: calls durable actors, and tends their states and mailboxes.
 
+mod delete;
+mod keys;
 mod mailbox;
+mod repair;
 mod send;
 mod state;
+mod transfer;
+
+pub(crate) use keys::Consent;
 
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
@@ -33,16 +39,22 @@ enum Verb {
     Watch(Target),
     /// Replace the state.
     Edit(state::Edit),
-    /// Remove the state, the reminders and the pause.
-    Delete(state::Delete),
+    /// Remove the state, the reminders and the pause, of one key or of many.
+    Delete(delete::Delete),
     /// Show the messages, the pause and the reminders.
     Show(Target),
     /// Let no further message start. New ones are still accepted.
     Pause(mailbox::Pause),
-    /// End a pause.
-    Resume(mailbox::Resume),
+    /// End a pause, of one key or of many.
+    Resume(repair::Resume),
+    /// Remove a reminder, from one key or from many.
+    Forget(repair::Forget),
     /// List actors, and the mailboxes of ordered tasks.
     List(mailbox::List),
+    /// Print states with their schemas, as JSON Lines.
+    Export(transfer::Export),
+    /// Store the states of an export. It is safe to repeat.
+    Import(transfer::Import),
 }
 
 /// An actor on a server.
@@ -96,12 +108,15 @@ impl ActorArgs {
     pub(crate) fn connection(&mut self) -> &mut Connection {
         let target = match &mut *self.verb {
             Verb::List(args) => return &mut args.connection,
+            Verb::Export(args) => return &mut args.connection,
+            Verb::Import(args) => return &mut args.connection,
+            Verb::Delete(args) => return &mut args.keys.connection,
+            Verb::Resume(args) => return &mut args.keys.connection,
+            Verb::Forget(args) => return &mut args.keys.connection,
             Verb::Ask(args) => &mut args.message.target,
             Verb::Tell(args) => &mut args.target,
             Verb::Edit(args) => &mut args.target,
-            Verb::Delete(args) => &mut args.target,
             Verb::Pause(args) => &mut args.target,
-            Verb::Resume(args) => &mut args.target,
             Verb::State(target) | Verb::Watch(target) | Verb::Show(target) => target,
         };
         &mut target.connection
@@ -119,7 +134,10 @@ impl ActorArgs {
             Verb::Show(target) => mailbox::describe(server, target).await,
             Verb::Pause(args) => args.run(server).await,
             Verb::Resume(args) => args.run(server).await,
+            Verb::Forget(args) => args.run(server).await,
             Verb::List(args) => args.run(server).await,
+            Verb::Export(args) => args.run(server).await,
+            Verb::Import(args) => args.run(server).await,
         }
     }
 }

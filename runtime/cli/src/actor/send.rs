@@ -80,7 +80,7 @@ impl Message {
     async fn take_declared(&self, server: &Server, item: &mut ActorMessage) -> Result<Option<&'static str>, CliError> {
         let kind = format!("{}.{}", self.target.address.0, self.method);
         let namespace = self.target.namespace.as_ref().map_or("default", Namespace::as_str);
-        let declared = match Declared::read(server, &kind, namespace).await {
+        let declared = match Declared::to_take(server, &kind, namespace, self.lane.as_ref().map(LaneId::as_str)).await {
             Err(error) if error.is_forbidden() => {
                 return Ok(Some("the method's declared options do not apply: the key may not list tasks"));
             }

@@ -1,31 +1,30 @@
-//! `leasehold actor state`, `watch`, `edit` and `delete`.
+//! `leasehold actor state`, `watch` and `edit`.
 
 use super::{Target, at, json};
 use crate::error::{CliError, invalid};
 use crate::server::Server;
-use crate::{output, progress, render};
+use crate::{output, render, tasks};
 use clap::Args;
-use futures::future::join_all;
-use leasehold_contract::{ActorSnapshot, CancelExecution, CommandSource, Executions, FenceTriple, Streams};
-use leasehold_core::ids::ExecutionId;
+use leasehold_contract::{ActorSnapshot, ActorStored, JsonText, Streams};
+use leasehold_core::ids::Namespace;
 use leasehold_core::mailbox::STATE_BYTES_MAX;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 #[derive(Args, Debug)]
 pub(super) struct Edit {
     #[command(flatten)]
     pub target: Target,
-    /// The new state, a JSON object.
+    /// The new state: a JSON object, or the output of `actor state --json` with its schema.
     #[arg(required_unless_present = "state_file")]
     state: Option<String>,
     /// A file with the new state; `-` is the standard input.
     #[arg(long, conflicts_with = "state")]
     state_file: Option<PathBuf>,
-    #[command(flatten)]
-    seen: Seen,
-    /// The schema of the new state, if it changes.
+    /// The version that `actor state` has shown, or `none`. Any other state stays as it is.
+    #[arg(long, value_name = "VERSION")]
+    if_version: String,
+    /// The schema of the new state, if it changes. A first state needs it if the workers write one above 1.
     #[arg(long)]
     schema: Option<u32>,
     /// Edit although the front runs or has finished steps. It goes on with the new state.
@@ -33,33 +32,14 @@ pub(super) struct Edit {
     force: bool,
 }
 
-#[derive(Args, Debug)]
-pub(super) struct Delete {
-    #[command(flatten)]
-    pub target: Target,
-    #[command(flatten)]
-    seen: Seen,
-    /// Pause the mailbox and cancel its messages first.
-    #[arg(long)]
-    cancel: bool,
-}
-
-#[derive(Args, Debug)]
-struct Seen {
-    /// The version that `actor state` has shown, or `none`. Any other state stays as it is.
-    #[arg(long, value_name = "VERSION")]
-    if_version: String,
-}
-
-impl Seen {
-    fn version<T: DeserializeOwned>(&self) -> Result<Option<T>, CliError> {
-        serde_json::from_value(Some(self.if_version.trim()).filter(|text| *text != "none").into())
-            .map_err(|_| invalid("--if-version", "give the version that `leasehold actor state` shows, or `none`"))
-    }
+/// Reads the value of `--if-version`.
+pub(super) fn version<T: DeserializeOwned>(text: &str) -> Result<Option<T>, CliError> {
+    serde_json::from_value(Some(text.trim()).filter(|text| *text != "none").into())
+        .map_err(|_| invalid("--if-version", "give the version that `leasehold actor state` shows, or `none`"))
 }
 
 /// Prints the state as data and its version as a note, so that a pipe gets plain JSON.
-fn show(stored: &ActorSnapshot, target: &Target) {
+fn show(stored: &ActorStored, target: &Target) {
     if target.connection.json {
         return render::line(stored, true);
     }
@@ -69,10 +49,13 @@ fn show(stored: &ActorSnapshot, target: &Target) {
         Some((version, schema)) => format!("version {version}, schema {schema}"),
         None => "version none: no state is stored".to_owned(),
     });
+    for warning in &stored.warnings {
+        output::note(&output::printable(&format!("warning: {warning}")));
+    }
 }
 
 pub(super) async fn read(server: &Server, target: &Target) -> Result<(), CliError> {
-    show(&server.ask(server.engine.read_actor(at!(ReadActor, target))).await?, target);
+    show(&server.ask(server.engine.read_actor(at!(ReadActor, target))).await?.into(), target);
     Ok(())
 }
 
@@ -80,73 +63,43 @@ pub(super) async fn watch(server: &Server, target: &Target) -> Result<(), CliErr
     let mut feed = server.for_feeds().watch_actor(at!(WatchActor, target)).await?;
     while !output::is_closed() {
         let Some(stored) = feed.next().await else { break };
-        show(&stored?, target);
+        show(&stored?.into(), target);
     }
     Ok(())
 }
 
-impl Edit {
-    pub async fn run(&self, server: &Server) -> Result<(), CliError> {
-        let state = json("state", self.state.as_deref(), self.state_file.as_deref(), STATE_BYTES_MAX)?;
-        let mut args = at!(PutActor, self.target, state.ok_or_else(|| invalid("state", "give a JSON object"))?);
-        (args.if_version, args.schema, args.force) = (self.seen.version()?, self.schema, self.force);
-        show(&server.ask(server.engine.put_actor(args)).await?, &self.target);
-        Ok(())
-    }
+/// Returns the state and the schema if a text is the output of `actor state --json`.
+fn unwrapped(json: &JsonText) -> Option<(JsonText, u32)> {
+    let shown: ActorSnapshot = leasehold_input::from_json(json.bytes()).ok()?;
+    shown.version?;
+    shown.state.zip(shown.schema)
 }
 
-impl Delete {
+impl Edit {
     pub async fn run(&self, server: &Server) -> Result<(), CliError> {
-        let (mut args, as_json) = (at!(DeleteActor, self.target), self.target.connection.json);
-        args.if_version = self.seen.version()?;
-        let mut cancelled = 0;
-        if self.cancel {
-            if server.ask(server.engine.read_actor(at!(ReadActor, self.target))).await?.version != args.if_version {
-                return Err(invalid(
-                    "--if-version",
-                    "the state has another version, so nothing was cancelled; read it again",
-                ));
-            }
-            cancelled = self.cancel_all(server).await?;
+        let given = json("state", self.state.as_deref(), self.state_file.as_deref(), STATE_BYTES_MAX)?;
+        let given = given.ok_or_else(|| invalid("state", "give a JSON object"))?;
+        let (state, schema) = unwrapped(&given).map_or((given, None), |(state, schema)| (state, Some(schema)));
+        let mut args = at!(PutActor, self.target, state);
+        args.if_version = version(&self.if_version)?;
+        args.schema = self.schema.or(schema);
+        args.force = self.force;
+        let name = &self.target.address.0;
+        let namespace = self.target.namespace.as_ref().map_or(tasks::DEFAULT_NAMESPACE, Namespace::as_str);
+        let declared = if args.schema.is_none() { tasks::schema_of(server, name, namespace).await? } else { None };
+        if let (Some(declared @ 2..), None) = (declared, args.if_version) {
+            let remedy =
+                format!("give --schema {declared} for a state in their layout, or a lower one to migrate from");
+            return Err(invalid("--schema", format!("the workers of {name} write schema {declared}; {remedy}")));
         }
-        let deleted = server.ask(server.engine.delete_actor(args)).await;
-        if self.cancel && !as_json {
-            let rest =
-                if deleted.is_ok() { "" } else { "; the mailbox stays paused until you repeat this or resume it" };
-            output::note(&format!("cancelled messages: {cancelled}{rest}"));
+        let mut stored = server.ask(server.engine.put_actor_with_warnings(args)).await?;
+        if let Some((kept, declared)) = stored.schema.zip(declared).filter(|(kept, declared)| kept < declared) {
+            stored.warnings.push(format!(
+                "the state keeps schema {kept}, and the workers will migrate it to {declared}; \
+                 if it already has that layout, edit it again with --schema {declared}"
+            ));
         }
-        deleted?;
-        output::outcome(&serde_json::json!({"outcome": "deleted", "cancelled": cancelled}), &[&"deleted"], as_json);
+        show(&stored, &self.target);
         Ok(())
-    }
-
-    /// Returns the number of cancelled messages. One that still unwinds stays in the mailbox.
-    async fn cancel_all(&self, server: &Server) -> Result<u64, CliError> {
-        let mut mailbox = server.ask(server.engine.pause_mailbox(at!(PauseMailbox, self.target))).await?;
-        let (mut tried, mut cancelled) = (BTreeSet::new(), 0);
-        let cancel = |execution_id: ExecutionId| {
-            let (reason, source) = ("its actor is deleted".to_owned(), CommandSource::OperatorOverride);
-            server.ask(server.engine.cancel_execution(CancelExecution {
-                execution_id,
-                reason,
-                source,
-                fence: FenceTriple::default(),
-            }))
-        };
-        loop {
-            mailbox.messages.retain(|id| tried.insert(*id));
-            if mailbox.messages.is_empty() {
-                return Ok(cancelled);
-            }
-            for outcome in join_all(mailbox.messages.into_iter().map(cancel)).await {
-                match outcome {
-                    Ok(_) => cancelled += 1,
-                    Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_active") => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            progress::show(&format!("{cancelled} cancelled so far"));
-            mailbox = server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, self.target))).await?;
-        }
     }
 }

@@ -13,11 +13,18 @@ use clap::{Command, Error};
 use examples::EXAMPLES;
 use leasehold_contract::FindExecutions;
 use leasehold_operations::{Tier, named};
+use std::ffi::OsString;
+
+/// The commands on the short first page.
+const EVERYDAY: [&str; 12] =
+    ["demo", "dev", "serve", "submit", "wait", "search", "explain", "steps", "doctor", "findings", "replay", "actor"];
 
 /// A list of commands. Pages show them in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Group {
     Everyday,
+    /// The other commands of the first page that have examples.
+    Frequent,
     /// The rest of a page below the first.
     Further,
     Executions,
@@ -35,9 +42,11 @@ impl Group {
         let is_under = |cli: &str| cli.strip_prefix(words).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
         let rows = leasehold_operations::all().filter(|row| row.cli.is_some_and(is_under));
         match rows.min_by_key(|row| row.tier).map(|row| (row.tier, row.concern)) {
-            Some((Tier::Everyday, _)) => Self::Everyday,
-            None if rank(words).is_some() => Self::Everyday,
-            _ if words == "actor" => Self::Everyday,
+            _ if EVERYDAY.contains(&words) => Self::Everyday,
+            Some((Tier::Everyday, _)) if words.contains(' ') => Self::Everyday,
+            Some((Tier::Everyday, _)) => Self::Frequent,
+            None if rank(words).is_some() && words.contains(' ') => Self::Everyday,
+            None if rank(words).is_some() => Self::Frequent,
             Some((Tier::Manual, _)) => Self::Manual,
             _ if words.contains(' ') => Self::Further,
             _ if ["api-key", "audit", "read-token", "whoami"].contains(&words) => Self::Access,
@@ -53,6 +62,7 @@ impl Group {
     const fn heading(self) -> &'static str {
         match self {
             Self::Everyday => "Everyday commands",
+            Self::Frequent => "Frequent commands",
             Self::Further => "Other commands",
             Self::Executions => "More on executions and lanes",
             Self::Waits => "Waitpoints and their keys",
@@ -75,28 +85,54 @@ pub(crate) fn sentence(operation: &str) -> &'static str {
     named(operation).summary.trim_end_matches('.')
 }
 
+/// The commands that a page lists in groups.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Listed {
+    /// On the first page only the everyday ones.
+    Everyday,
+    All,
+    /// None, because a man page has a list of its own.
+    None,
+}
+
+impl Listed {
+    /// Reads `--help --all` in any order, which clap would answer at `--help`. It leaves only that word.
+    pub fn take(arguments: &mut Vec<OsString>) -> Self {
+        let is_help = |word: &OsString| word == "--help" || word == "-h" || word == "help";
+        match arguments.get(1..) {
+            Some([one, other]) if is_help(one) && other == "--all" || one == "--all" && is_help(other) => {
+                arguments.splice(1.., ["--help".into()]);
+                Self::All
+            }
+            _ => Self::Everyday,
+        }
+    }
+}
+
 /// Adds groups and examples to the pages of a program.
-pub(crate) fn arranged(program: Command) -> Command {
-    page(program, "", true)
+pub(crate) fn arranged(program: Command, listed: Listed) -> Command {
+    page(program, "", listed)
 }
 
-/// Adds only the examples. A man page has a list of commands of its own.
+/// Adds only the examples.
 pub(crate) fn with_examples(program: Command) -> Command {
-    page(program, "", false)
+    page(program, "", Listed::None)
 }
 
-fn page(command: Command, words: &str, has_groups: bool) -> Command {
+fn page(command: Command, words: &str, listed: Listed) -> Command {
     let below = |name: &str| format!("{words} {name}").trim_start().to_owned();
     let command = command.mut_subcommands(|inner| {
         let words = below(inner.get_name());
-        page(inner, &words, has_groups)
+        page(inner, &words, listed)
     });
     let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
     let mut parts = Vec::new();
     let shown = command.get_subcommands().filter(|inner| !inner.is_hide_set());
     let mut shown: Vec<_> = shown.map(|inner| (Group::of(&below(inner.get_name())), inner)).collect();
-    let is_grouped = has_groups && shown.iter().any(|(group, _)| *group == Group::Manual);
+    let is_grouped = listed != Listed::None && shown.iter().any(|(group, _)| *group == Group::Manual);
     if is_grouped {
+        let all = shown.len();
+        shown.retain(|(group, _)| *group == Group::Everyday || listed == Listed::All || !words.is_empty());
         shown.sort_by_key(|(group, inner)| (*group, rank(&below(inner.get_name()))));
         let width = shown.iter().map(|(_, inner)| inner.get_name().len()).max().unwrap_or(0);
         for list in shown.chunk_by(|one, next| one.0 == next.0) {
@@ -108,6 +144,9 @@ fn page(command: Command, words: &str, has_groups: bool) -> Command {
                 format!("  {literal}{:width$}{literal:#}  {about}", inner.get_name())
             }));
             parts.push(lines.join("\n"));
+        }
+        if shown.len() < all {
+            parts.push(format!("`{literal}leasehold --help --all{literal:#}` lists all {all} commands."));
         }
     }
     if let Some(place) = rank(words) {
@@ -160,7 +199,7 @@ mod tests {
 
     #[test]
     fn every_example_parses_and_stands_on_the_page_of_its_command() {
-        let program = arranged(crate::arguments::program());
+        let program = arranged(crate::arguments::program(), Listed::All);
         for (words, lines) in EXAMPLES {
             let mut page = listed(&program, "").into_iter().find(|(own, _)| own == words).expect(words).1.clone();
             for line in *lines {
@@ -177,13 +216,13 @@ mod tests {
     fn every_command_has_a_sentence_and_every_daily_one_an_example() {
         for (words, command) in listed(&Program::command(), "") {
             assert!(command.get_about().is_some_and(|about| about.to_string().contains(' ')), "{words}");
-            assert_eq!(Group::of(&words) == Group::Everyday, rank(&words).is_some(), "{words}");
+            assert_eq!(Group::of(&words) <= Group::Frequent, rank(&words).is_some(), "{words}");
         }
     }
 
     #[test]
     fn a_page_lists_all_its_commands_with_the_daily_ones_first_and_the_manual_ones_last() {
-        let program = arranged(Program::command());
+        let program = arranged(Program::command(), Listed::All);
         let flow = program.find_subcommand("flow").unwrap();
         for (command, order) in [
             (&program, ["Everyday", "  submit ", "Operating:", "  cluster ", "Manual", "  expire-suspension "]),

@@ -22,7 +22,7 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("errors", "errors", "window kind category lane namespace limit cursor"),
     ("tasks", "tasks", "kind lane namespace limit cursor"),
     ("approvals", "approvals", "approver lane namespace limit cursor"),
-    ("actors", "actor list", "name prefix stuck namespace limit cursor"),
+    ("actors", "actor list", "name prefix stuck details idle min_bytes schema_below namespace limit cursor"),
     ("actor_state", "actor state", "address namespace"),
     ("submit", "submit", "kind payload as_declared idempotency_key lane namespace priority tag in"),
     ("replay", "replay", "id reason from"),

@@ -6,6 +6,7 @@ mod lines;
 #[cfg(test)]
 mod tests;
 
+use crate::error::CliError;
 use clap::{Args, ValueEnum};
 use csv::Csv;
 use encoding_rs::Encoding;
@@ -47,7 +48,7 @@ pub(crate) struct Layout {
     json_columns: Vec<String>,
 }
 
-fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+pub(crate) fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
     Encoding::for_label_no_replacement(name.as_bytes()).ok_or("give a name such as windows-1252, latin2 or shift_jis")
 }
 
@@ -55,7 +56,17 @@ fn delimiter(text: &str) -> Result<char, &'static str> {
     if ["tab", r"\t"].contains(&text) { Ok('\t') } else { text.parse().map_err(|_| "give one character, or `tab`") }
 }
 
+/// Words the failure of the temporary file that holds checked rows.
+pub(crate) fn unbuffered(error: std::io::Error) -> CliError {
+    CliError::Failed(format!("the temporary copy of the rows has failed: {error}; TMPDIR names its folder"))
+}
+
 impl Layout {
+    /// Returns the layout of a file that can only be JSON Lines.
+    pub fn json_lines(encoding: Option<&'static Encoding>) -> Self {
+        Self { format: Some(Format::Jsonl), encoding, ..Self::default() }
+    }
+
     /// Passes each payload to `take`, with the number of its first line. A payload is JSON without line breaks.
     /// The first fault ends the read, and gets the number of its line.
     pub fn read(

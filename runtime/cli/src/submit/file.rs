@@ -4,7 +4,7 @@
 //! the original cannot slip in between the check and the submit.
 
 use crate::error::{CliError, invalid};
-use crate::rows::Layout;
+use crate::rows::{Layout, unbuffered};
 use crate::{output, payload, progress};
 use clap::Args;
 use leasehold_core::command::KIND_BYTES_MAX;
@@ -116,10 +116,6 @@ impl Checked {
         }
         Ok(())
     }
-}
-
-fn unbuffered(error: io::Error) -> CliError {
-    CliError::Failed(format!("the temporary copy of the rows has failed: {error}; TMPDIR names its folder"))
 }
 
 /// Returns the text or the digits of a payload's member.

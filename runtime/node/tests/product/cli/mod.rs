@@ -2,6 +2,7 @@
 //! process.
 
 mod access;
+mod actor_upkeep;
 mod actors;
 mod backup;
 mod budgets;

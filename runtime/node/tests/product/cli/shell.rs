@@ -1,6 +1,17 @@
-//! Completions, man pages and `open`.
+//! Help, completions, man pages and `open`.
 
 use crate::cli::{command, nobody, run};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_page_of_help_has_twelve_commands_and_names_the_way_to_the_others() {
+    let short = run(command(&["--help"])).await.data;
+    let listed = short.split("\n\n").find(|part| part.starts_with("Everyday")).unwrap();
+    assert!(listed.lines().count() == 13 && listed.contains("  steps ") && listed.contains("  doctor "), "{short}");
+    assert!(short.contains("`leasehold --help --all`") && !short.contains("  cluster "), "{short}");
+    for words in [["--help", "--all"], ["--all", "-h"], ["help", "--all"]] {
+        assert!(run(command(&words)).await.data.contains("  cluster "), "{words:?}");
+    }
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn completions_and_man_pages_have_the_shared_options_and_no_secret() {

@@ -44,6 +44,25 @@ async fn a_submit_as_declared_takes_all_that_is_not_typed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_declaration_of_a_tenant_does_not_hide_that_of_the_default_namespace() {
+    let server = Server::start().await;
+    for (namespace, lane, priority) in [("default", "mail", 1), ("shop", "shop:mail", 9000)] {
+        let task = json!({"execution_kind": "post.send", "lane_id": lane, "priority": priority});
+        let tasks = json!({"namespace": namespace, "tasks": [task]});
+        server.node.engine().declare_tasks(serde_json::from_str(&tasks.to_string()).unwrap()).await.unwrap();
+    }
+    let submit = ["submit", "post.send", "--namespace=shop", "--as-declared"];
+    let tell = ["actor", "tell", "post/a", "send", "--namespace=shop"];
+    for line in [&submit[..], &tell] {
+        server.run(line).await.says(1, "shop:mail (by shop), mail (by default); choose one with --lane");
+        for (lane, priority) in [("--lane=mail", 1), ("--lane=shop:mail", 9000)] {
+            let id = server.run(&[line, &[lane]].concat()).await.data;
+            assert_eq!(server.json(&["inspect", id.trim()]).await["execution"]["priority"], priority);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn explain_names_the_lane_of_a_waiting_kind_and_a_missing_handler() {
     let server = declared().await;
     let id = server.submit(&["fetch"]).await;

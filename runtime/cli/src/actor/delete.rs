@@ -1,0 +1,198 @@
+//! `leasehold actor delete`: one key, one key with its ended messages, or many keys.
+
+use super::keys::{Consent, Keys};
+use super::{Target, at, state};
+use crate::erase::{self, Chosen};
+use crate::error::{CliError, invalid};
+use crate::server::Server;
+use crate::{output, progress};
+use clap::Args;
+use futures::future::join_all;
+use leasehold_contract::{
+    CancelExecution, CommandSource, DeleteActors, Executions, FenceTriple, FindExecutions, KeysChanged, Streams,
+};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::ADDRESS_TAG;
+use serde_json::json;
+use std::collections::BTreeSet;
+
+#[derive(Args, Debug)]
+pub(super) struct Delete {
+    #[command(flatten)]
+    pub keys: Keys,
+    /// The version that `actor state` has shown, or `none`. Any other state stays as it is.
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["prefix", "all"])]
+    #[arg(required_unless_present_any = ["prefix", "all", "purge", "dry_run"])]
+    if_version: Option<String>,
+    /// Pause the mailbox and cancel its messages first.
+    #[arg(long)]
+    cancel: bool,
+    /// Also erase the arguments, results, steps and errors of its ended messages, and list their copies.
+    #[arg(long, conflicts_with_all = ["prefix", "all"])]
+    purge: bool,
+}
+
+impl Delete {
+    pub async fn run(&self, server: &Server) -> Result<(), CliError> {
+        let as_json = self.keys.connection.json;
+        match self.keys.one()? {
+            Some(target) if self.purge => self.purge(server, &target).await,
+            Some(target) if self.keys.consent.dry_run => {
+                let (_, effect) = self.look(server, &target).await?;
+                output::outcome(&json!({"outcome": "would_delete", "detail": effect}), &[&effect], as_json);
+                Ok(())
+            }
+            Some(target) => {
+                let cancelled = self.delete(server, &target).await?;
+                output::outcome(&json!({"outcome": "deleted", "cancelled": cancelled}), &[&"deleted"], as_json);
+                Ok(())
+            }
+            None => {
+                self.keys
+                    .change("delete", "deleted", &|cursor, dry_run| Box::pin(self.page(server, cursor, dry_run)))
+                    .await
+            }
+        }
+    }
+
+    /// Refuses what a deletion would refuse. Returns the search for the key's ended messages, and what would go.
+    async fn look(&self, server: &Server, target: &Target) -> Result<(FindExecutions, String), CliError> {
+        let mailbox = server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await?;
+        let address = format!("{}/{}", mailbox.name, mailbox.key);
+        if mailbox.count > 0 && !self.cancel {
+            let count = mailbox.count;
+            return Err(invalid(&address, format!("it has open messages ({count}); let them end, or add --cancel")));
+        }
+        if self.if_version.is_some() {
+            self.check_version(server, target).await?;
+        }
+        let state = if mailbox.has_state { "its state" } else { "no state" };
+        let effect = format!(
+            "to delete: {address}, with {state}; reminders: {}, open messages: {}",
+            mailbox.reminders.len(),
+            mailbox.count
+        );
+        let mut search = FindExecutions::default();
+        search.state = Some("ended".to_owned());
+        search.tag = Some(format!("{ADDRESS_TAG}={address}"));
+        search.namespace = Some(mailbox.namespace);
+        Ok((search, effect))
+    }
+
+    async fn check_version(&self, server: &Server, target: &Target) -> Result<(), CliError> {
+        let expected = state::version(self.if_version.as_deref().unwrap_or("none"))?;
+        if server.ask(server.engine.read_actor(at!(ReadActor, target))).await?.version != expected {
+            return Err(invalid(
+                "--if-version",
+                "the state has another version, so nothing was cancelled; read it again",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Deletes one key, in the version that was given or else in its present one. Returns the cancelled messages.
+    async fn delete(&self, server: &Server, target: &Target) -> Result<u64, CliError> {
+        let mut cancelled = 0;
+        if self.cancel {
+            if self.if_version.is_some() {
+                self.check_version(server, target).await?;
+            }
+            cancelled = cancel_all(server, target).await?;
+        }
+        let mut args = at!(DeleteActor, target);
+        args.if_version = match &self.if_version {
+            Some(text) => state::version(text)?,
+            None => server.ask(server.engine.read_actor(at!(ReadActor, target))).await?.version,
+        };
+        let deleted = server.ask(server.engine.delete_actor(args)).await;
+        if self.cancel && !target.connection.json {
+            let rest =
+                if deleted.is_ok() { "" } else { "; the mailbox stays paused until you repeat this or resume it" };
+            output::note(&format!("cancelled messages: {cancelled}{rest}"));
+        }
+        deleted.map(|_| cancelled)
+    }
+
+    /// The deletion comes first, because it ends a pause, and a failed message that pauses cannot be erased.
+    async fn purge(&self, server: &Server, target: &Target) -> Result<(), CliError> {
+        let (consent, as_json) = (&self.keys.consent, target.connection.json);
+        let (search, effect) = self.look(server, target).await?;
+        let chosen = Chosen::Found(Box::new(search));
+        if consent.previews() {
+            let preview = erase::run(server, &chosen, true, as_json).await?;
+            if !as_json {
+                output::data(&output::printable(&effect));
+            }
+            if consent.dry_run || !as_json {
+                preview.show(as_json);
+            }
+            if consent.dry_run {
+                return Ok(());
+            }
+            Consent::ask("delete the key and erase its messages for good", as_json)?;
+        } else {
+            // A server that cannot erase must say so while the state is still there.
+            erase::run(server, &Chosen::Ids(Vec::new(), None), true, as_json).await?;
+        }
+        self.delete(server, target).await?;
+        if !as_json {
+            output::data("deleted");
+        }
+        erase::run(server, &chosen, false, as_json).await?.finish(as_json)
+    }
+
+    async fn page(&self, server: &Server, cursor: Option<String>, dry_run: bool) -> Result<KeysChanged, CliError> {
+        let mut args = DeleteActors::new(self.keys.name());
+        args.namespace.clone_from(&self.keys.namespace);
+        args.prefix.clone_from(&self.keys.prefix);
+        args.all = self.keys.all;
+        args.dry_run = dry_run;
+        args.cursor = cursor;
+        let mut page = server.ask(server.patient().delete_actors(args)).await?;
+        if !self.cancel {
+            return Ok(page);
+        }
+        for mut busy in std::mem::take(&mut page.refused) {
+            let deleted = if dry_run { Ok(0) } else { self.delete(server, &self.keys.target(&busy.key)).await };
+            match deleted {
+                Ok(_) => page.keys.push(busy.key),
+                Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "invalid_input") => {
+                    busy.reason = error.to_string();
+                    page.refused.push(busy);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(page)
+    }
+}
+
+/// Returns the number of cancelled messages. One that still unwinds stays in the mailbox.
+async fn cancel_all(server: &Server, target: &Target) -> Result<u64, CliError> {
+    let mut mailbox = server.ask(server.engine.pause_mailbox(at!(PauseMailbox, target))).await?;
+    let (mut tried, mut cancelled) = (BTreeSet::new(), 0);
+    let cancel = |execution_id: ExecutionId| {
+        let (reason, source) = ("its actor is deleted".to_owned(), CommandSource::OperatorOverride);
+        server.ask(server.engine.cancel_execution(CancelExecution {
+            execution_id,
+            reason,
+            source,
+            fence: FenceTriple::default(),
+        }))
+    };
+    loop {
+        mailbox.messages.retain(|id| tried.insert(*id));
+        if mailbox.messages.is_empty() {
+            return Ok(cancelled);
+        }
+        for outcome in join_all(mailbox.messages.into_iter().map(cancel)).await {
+            match outcome {
+                Ok(_) => cancelled += 1,
+                Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_active") => {}
+                Err(error) => return Err(error),
+            }
+        }
+        progress::show(&format!("{cancelled} cancelled so far"));
+        mailbox = server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await?;
+    }
+}

@@ -1,0 +1,178 @@
+//! Chooses one key of an actor or many, and changes many after a preview.
+
+use super::Target;
+use crate::connection::Connection;
+use crate::error::{CliError, invalid};
+use crate::output;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use futures::future::BoxFuture;
+use leasehold_contract::{KeysChanged, MailboxAddress, RefusedKey};
+use leasehold_core::ids::Namespace;
+use serde_json::json;
+
+/// The keys and the refusals that a report names.
+pub(super) const NAMED_MAX: usize = 10;
+
+/// One key, or many of one name.
+#[derive(Args, Debug)]
+pub(super) struct Keys {
+    /// The actor, such as cart/ann. With --prefix or --all only its name, such as cart.
+    #[arg(value_name = "NAME[/KEY]", value_parser = split)]
+    address: (String, Option<String>),
+    /// Each key of the name that begins with this text.
+    #[arg(long, conflicts_with = "all", value_parser = NonEmptyStringValueParser::new())]
+    pub prefix: Option<String>,
+    /// Each key of the name.
+    #[arg(long)]
+    pub all: bool,
+    /// Its namespace; without it that of a confined key, or `default`.
+    #[arg(long)]
+    pub namespace: Option<Namespace>,
+    #[command(flatten)]
+    pub consent: Consent,
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+fn split(text: &str) -> Result<(String, Option<String>), String> {
+    if text.contains('/') {
+        return super::split(text).map(|(name, key)| (name, Some(key)));
+    }
+    MailboxAddress::check_name(text).map_err(|error| error.to_string())?;
+    Ok((text.to_owned(), None))
+}
+
+/// The options of a command that shows what it will change, and asks first.
+#[derive(Args, Debug)]
+pub(crate) struct Consent {
+    /// Show what would change, and change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Change many without asking.
+    #[arg(long, short)]
+    pub yes: bool,
+}
+
+impl Consent {
+    /// Returns true if the command must look before it changes anything.
+    pub const fn previews(&self) -> bool {
+        self.dry_run || !self.yes
+    }
+
+    /// Asks a person whether to do something, such as `delete 3 keys`. A program is refused.
+    pub fn ask(action: &str, as_json: bool) -> Result<(), CliError> {
+        if as_json || !output::is_confirmed(&output::printable(&format!("Really {action}?"))) {
+            return Err(CliError::Failed(format!("nothing was changed; pass --yes to {action}")));
+        }
+        Ok(())
+    }
+}
+
+/// Changes the page of keys after a cursor, or with true only looks at it.
+pub(super) type Change<'a> = dyn Fn(Option<String>, bool) -> BoxFuture<'a, Result<KeysChanged, CliError>> + Sync + 'a;
+
+/// The sum of the pages of a change.
+#[derive(Default)]
+struct Tally {
+    changed: usize,
+    kept: usize,
+    keys: Vec<String>,
+    refused: Vec<RefusedKey>,
+}
+
+impl Keys {
+    pub fn name(&self) -> &str {
+        &self.address.0
+    }
+
+    /// Returns the one actor that was named, or none for many.
+    pub fn one(&self) -> Result<Option<Target>, CliError> {
+        let name = self.name();
+        match (&self.address.1, self.all || self.prefix.is_some()) {
+            (Some(key), false) => Ok(Some(self.target(key))),
+            (None, true) => Ok(None),
+            (Some(_), true) => Err(invalid("NAME", format!("with --prefix or --all give only the name, {name}"))),
+            (None, false) => Err(invalid("NAME/KEY", format!("give a key, as in {name}/ann, or --prefix or --all"))),
+        }
+    }
+
+    pub fn target(&self, key: &str) -> Target {
+        Target {
+            address: (self.name().to_owned(), key.to_owned()),
+            namespace: self.namespace.clone(),
+            connection: self.connection.clone(),
+        }
+    }
+
+    /// Previews a change, asks, and makes it. `action` goes before a count of keys, and `done` after it.
+    pub async fn change(&self, action: &str, done: &str, change: &Change<'_>) -> Result<(), CliError> {
+        let as_json = self.connection.json;
+        if self.consent.previews() {
+            let preview = self.tally(change, true, "found").await?;
+            let is_last = self.consent.dry_run || preview.changed == 0;
+            if is_last || !as_json {
+                self.show(&preview, true, &format!("to {action}"));
+            }
+            if self.consent.dry_run {
+                return Ok(());
+            }
+            if is_last {
+                return preview.verdict();
+            }
+            Consent::ask(&format!("{action} {}", self.counted(preview.changed)), as_json)?;
+        }
+        let report = self.tally(change, false, done).await?;
+        self.show(&report, false, done);
+        report.verdict()
+    }
+
+    fn counted(&self, keys: usize) -> String {
+        format!("{keys} {} of {}", if keys == 1 { "key" } else { "keys" }, self.name())
+    }
+
+    async fn tally(&self, change: &Change<'_>, dry_run: bool, done: &str) -> Result<Tally, CliError> {
+        let mut tally = Tally::default();
+        let mut cursor = None;
+        loop {
+            let page = change(cursor, dry_run).await.inspect_err(|_| {
+                if tally.changed > 0 && !dry_run && !self.connection.json {
+                    output::note(&format!("{done} so far: {}; the same command does the rest", tally.changed));
+                }
+            })?;
+            tally.changed += page.keys.len();
+            tally.kept += page.refused.len();
+            tally.keys.extend(page.keys.into_iter().take(NAMED_MAX - tally.keys.len()));
+            tally.refused.extend(page.refused.into_iter().take(NAMED_MAX - tally.refused.len()));
+            cursor = page.next;
+            if cursor.is_none() {
+                return Ok(tally);
+            }
+            output::advance(&format!("{done} so far: {}", tally.changed), self.connection.json);
+        }
+    }
+
+    fn show(&self, tally: &Tally, dry_run: bool, done: &str) {
+        let Tally { changed, kept, keys, refused } = tally;
+        if self.connection.json {
+            let report =
+                json!({"dry_run": dry_run, "changed": changed, "kept": kept, "keys": keys, "refused": refused});
+            return output::json(&report);
+        }
+        for one in refused {
+            output::note(&output::printable(&format!("kept: {}", one.reason)));
+        }
+        let more = if *changed > keys.len() { ", …" } else { "" };
+        let named = if keys.is_empty() { String::new() } else { format!(" ({}{more})", keys.join(", ")) };
+        output::data(&output::printable(&format!("{done}: {}{named}", self.counted(*changed))));
+    }
+}
+
+impl Tally {
+    fn verdict(&self) -> Result<(), CliError> {
+        match self.kept {
+            0 => Ok(()),
+            kept => Err(CliError::Failed(format!("keys that stay as they were: {kept}; repeat the command for them"))),
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! `leasehold erase`: removes the users' values from ended executions, and lists the copies.
+
+use crate::actor::Consent;
+use crate::bulk::Filter;
+use crate::connection::Connection;
+use crate::error::{CliError, invalid};
+use crate::fields::typed;
+use crate::output;
+use crate::server::Server;
+use clap::Args;
+use leasehold_contract::{ERASE_IDS_MAX, EraseExecutions, EraseOutcome, FindExecutions, Looking, Retention};
+use leasehold_core::erasure::ERASED_TAG;
+use leasehold_core::ids::{ExecutionId, Namespace};
+use leasehold_core::time::Rfc3339;
+use serde_json::json;
+use std::collections::{BTreeSet, HashSet};
+
+/// The executions in one page of the search.
+const PAGE_MAX: u32 = 1000;
+
+/// Erase the arguments, results, steps and errors of ended executions.
+#[derive(Args, Debug)]
+pub struct EraseArgs {
+    /// The executions. Without any, the options choose them as in `search`.
+    #[arg(value_name = "ID")]
+    ids: Vec<ExecutionId>,
+    #[command(flatten)]
+    filter: Filter,
+    #[command(flatten)]
+    consent: Consent,
+    /// The server.
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+/// The executions of an erasure.
+pub(crate) enum Chosen {
+    /// These, if they lie in the namespace.
+    Ids(Vec<ExecutionId>, Option<Namespace>),
+    /// The matches of a search, up to its limit.
+    Found(Box<FindExecutions>),
+}
+
+/// The sum of the answers.
+#[derive(Default)]
+pub(crate) struct Report {
+    dry_run: bool,
+    erased: HashSet<ExecutionId>,
+    already_erased: u64,
+    not_settled: Vec<ExecutionId>,
+    not_found: Vec<ExecutionId>,
+    copies: BTreeSet<ExecutionId>,
+    has_more_copies: bool,
+}
+
+impl EraseArgs {
+    pub(crate) async fn run(&self) -> Result<(), CliError> {
+        let (server, as_json) = (self.connection.server()?, self.connection.json);
+        let chosen = self.chosen(&server).await?;
+        if let Chosen::Found(search) = &chosen
+            && search.error.is_some()
+            && !self.consent.dry_run
+        {
+            // An erasure blanks the error first, so the filter no longer finds one that was interrupted.
+            let mut begun = search.clone();
+            begun.error = None;
+            begun.limit = None;
+            begun.tag = Some(format!("{}={}", ERASED_TAG.0, ERASED_TAG.1));
+            run(&server, &Chosen::Found(begun), false, as_json).await?;
+        }
+        if self.consent.previews() {
+            let preview = run(&server, &chosen, true, as_json).await?;
+            if preview.erased.is_empty() && !self.consent.dry_run {
+                return preview.finish(as_json);
+            }
+            if self.consent.dry_run || !as_json {
+                preview.show(as_json);
+            }
+            if self.consent.dry_run {
+                return Ok(());
+            }
+            Consent::ask(&format!("erase these executions ({}) for good", preview.erased.len()), as_json)?;
+        }
+        run(&server, &chosen, false, as_json).await?.finish(as_json)
+    }
+
+    async fn chosen(&self, server: &Server) -> Result<Chosen, CliError> {
+        let mut search: FindExecutions = typed(&self.filter.0.resolve(server).await?)?;
+        if !self.ids.is_empty() {
+            let namespace = search.namespace.take();
+            if search != FindExecutions::default() {
+                return Err(invalid("ID", "give ids or a filter, not both"));
+            }
+            return Ok(Chosen::Ids(self.ids.clone(), namespace));
+        }
+        let filter = search.search().filter()?;
+        let texts = [&filter.kind, &filter.tag, &filter.error];
+        // An empty text is mostly an unset variable, and `--error ''` would match every failure.
+        if filter == leasehold_core::search::Filter::default() || texts.iter().any(|text| text.as_deref() == Some("")) {
+            return Err(invalid("ID", "give executions, or a filter that is not empty, such as --tag app.customer=42"));
+        }
+        search.state.get_or_insert_with(|| "ended".to_owned());
+        // Work that ends while the operator reads the preview stays out.
+        let now = server.now().await?.plus(1);
+        search.until = Some(Rfc3339(search.until.map_or(now, |until| until.0.min(now))));
+        Ok(Chosen::Found(Box::new(search)))
+    }
+}
+
+/// Erases the chosen executions, or only looks at them.
+pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json: bool) -> Result<Report, CliError> {
+    let mut report = Report { dry_run, ..Report::default() };
+    match chosen {
+        Chosen::Ids(ids, namespace) if ids.is_empty() => report.add(server, &[], namespace.as_ref()).await?,
+        Chosen::Ids(ids, namespace) => {
+            for ids in ids.chunks(ERASE_IDS_MAX) {
+                report.add(server, ids, namespace.as_ref()).await?;
+            }
+        }
+        Chosen::Found(search) => {
+            let mut search = (**search).clone();
+            let mut room = search.limit.unwrap_or(u32::MAX);
+            let mut examined = 0;
+            while room > 0 {
+                search.limit = Some(room.min(PAGE_MAX));
+                let page = server.ask(server.patient().find_executions(search.clone())).await?;
+                let ids: Vec<_> = page.items.iter().map(|found| found.execution_id).collect();
+                for ids in ids.chunks(ERASE_IDS_MAX) {
+                    // The search has checked the namespace, and copies in others must be listed too.
+                    report.add(server, ids, None).await?;
+                }
+                room = room.saturating_sub(ids.len() as u32);
+                examined += page.examined;
+                search.cursor = page.next;
+                if search.cursor.is_none() {
+                    break;
+                }
+                let done = if dry_run { "found" } else { "erased" };
+                output::advance(&format!("{done} so far: {} among {examined}", report.erased.len()), as_json);
+            }
+        }
+    }
+    report.copies.retain(|id| !report.erased.contains(id));
+    Ok(report)
+}
+
+impl Report {
+    async fn add(
+        &mut self,
+        server: &Server,
+        ids: &[ExecutionId],
+        namespace: Option<&Namespace>,
+    ) -> Result<(), CliError> {
+        let mut args = EraseExecutions::new(ids.to_vec());
+        args.namespace = namespace.cloned();
+        args.dry_run = self.dry_run;
+        for item in server.ask(server.patient().erase_executions(args)).await?.items {
+            self.copies.extend(item.copies);
+            self.has_more_copies |= item.has_more_copies;
+            match item.outcome {
+                EraseOutcome::Erased | EraseOutcome::WouldErase => drop(self.erased.insert(item.execution_id)),
+                EraseOutcome::AlreadyErased => self.already_erased += 1,
+                EraseOutcome::NotFound => self.not_found.push(item.execution_id),
+                _ => self.not_settled.push(item.execution_id),
+            }
+        }
+        Ok(())
+    }
+
+    pub fn show(&self, as_json: bool) {
+        let Self { dry_run, erased, already_erased, not_settled, not_found, copies, has_more_copies } = self;
+        if as_json {
+            return output::json(&json!({
+                "dry_run": dry_run, "erased": erased.len(), "already_erased": already_erased,
+                "not_settled": not_settled, "not_found": not_found, "copies": copies, "has_more_copies": has_more_copies,
+            }));
+        }
+        let done = if *dry_run { "to erase" } else { "erased" };
+        output::data(&format!("{done}: {}, already erased: {already_erased}", erased.len()));
+        let others =
+            not_settled.iter().map(|id| ("not settled", id)).chain(not_found.iter().map(|id| ("not found", id)));
+        for (what, id) in others.chain(copies.iter().map(|id| ("copy", id))) {
+            output::data(&format!("{what}: {}", id.plain()));
+        }
+        if !copies.is_empty() {
+            output::note("a copy may hold the same values, and is not erased; `leasehold erase ID` erases it too");
+        }
+        if *has_more_copies {
+            output::note("there are more copies; erase these, and repeat the command to list the next");
+        }
+    }
+
+    /// Shows it, and fails if a chosen execution keeps its values or is unknown.
+    pub fn finish(&self, as_json: bool) -> Result<(), CliError> {
+        self.show(as_json);
+        match (self.not_settled.len(), self.not_found.len()) {
+            (0, 0) => Ok(()),
+            (0, unknown) => Err(CliError::Failed(format!("executions that were not found: {unknown}"))),
+            (open, _) => Err(CliError::Failed(format!(
+                "executions that keep their values: {open}; each is open, unwinds or pauses its mailbox, \
+                 so repeat the command once it has settled"
+            ))),
+        }
+    }
+}
