@@ -59,7 +59,8 @@ def test_a_step_may_reverse_an_ask(leasehold: Engine) -> None:
 
     worker = Worker()
     worker.actor(Stock)
-    assert start(leasehold, order, worker=worker).wait() == "failed"
+    with pytest.raises(ExecutionFailed, match="declined"):
+        start(leasehold, order, worker=worker).result()
     leasehold.advance()
     assert leasehold.client.actor(Stock, 1).state().count == 10
 
