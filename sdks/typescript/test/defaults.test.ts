@@ -73,10 +73,10 @@ test("an assigned field is stored, also with its default value", async () => {
   const User = actor("user", { state, methods: { act: method<string, unknown>() } });
   const w = worker().actor(User, {
     act(me, how) {
-      if (how === "field") me.state.opt = false;
+      if (how === "field" || how === "deleted") me.state.opt = false;
       if (how === "nested") me.state.mail.daily = false;
       if (how === "whole") me.state = { ...me.state };
-      if (how === "deleted") ((me.state.opt = false), me.delete());
+      if (how === "deleted") me.delete();
       return [structuredClone(me.state), inspect(me.state)];
     },
   });

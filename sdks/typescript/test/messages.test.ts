@@ -174,7 +174,7 @@ test("steps and methods send once under a key", async () => {
     return steps.ask("ask", Box.at("b")).put(2, { idempotencyKey: "asked", undo: undo ? "put" : null });
   });
   await e.start(w);
-  for (const _ of [1, 2]) {
+  for (let round = 0; round < 2; round++) {
     expect(await (await e.client.submit("job", false)).result()).toBe(2);
     await box("a").act();
     await e.advance();

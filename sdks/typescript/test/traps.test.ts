@@ -136,7 +136,7 @@ test.for(
 test("a join that drops results or leaves upstreams running warns once", () => {
   const { lines, logger } = recorder();
   const client = new Client({ logger });
-  for (const _ of [1, 2]) {
+  for (let round = 0; round < 2; round++) {
     const flow = client.flow("quotes");
     const all = ["a", "b", "c"].map((name) => flow.add(name, "quote"));
     flow.add("vague", "pick", null, { after: all, quorum: 2 });

@@ -3,6 +3,7 @@ import { checkSize, decode, encode, type Encoded, type Schema, sizeOf } from "..
 import { checkDefaults } from "../core/defaults.js";
 import { builtin } from "../core/node.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
+import { TOO_OLD } from "../worker/outcome.js";
 import { Attempt, type Queued, unstorable, type Work } from "./attempt.js";
 import { VALUE_BYTES_MAX } from "./plan.js";
 import { type Checked, currentBody, RENAME, type Site, unfit } from "./site.js";
@@ -73,13 +74,18 @@ export function run<T>(site: Site, options: RunOptions<T>, work: Work, isTransac
   return repeat(site, returns, once, isTransaction || !!undo || undoes !== undefined);
 }
 
+/** Refuses before the body, because a refusal of its result would start the undo that it replaces. */
 function checkReversal(site: Site, name: string, hasUndo: boolean): void {
-  const { journal, named } = site.state;
+  const { journal, named, lease } = site.state;
   const step = named.has(name) ? journal.steps.get(name) : undefined;
   const hasSucceeded = step?.kind === "result" || (step?.kind === "child" && step.endedBy && !step.failure);
-  if (hasUndo) site.misuse("it has both undo and undoes; give only one");
-  else if (!hasSucceeded)
+  if (hasUndo) {
+    site.misuse("it has both undo and undoes; give only one");
+  } else if (!hasSucceeded) {
     site.misuse(`it undoes ${JSON.stringify(name)}, which has no result in this run; await that first`);
+  } else if ((lease.task.steps?.version ?? 1) < 3) {
+    site.misuse(`undoes needs a newer server; ${TOO_OLD}`);
+  }
 }
 
 /** Warns at a body, because the parameters of a handler do not show that it has one: `ctx` comes after `steps`. */
