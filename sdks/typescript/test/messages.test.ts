@@ -65,7 +65,7 @@ test.for([{ orderedBy: "k" }, { quota: "one" }])(
       if (effects.push(`begin ${String(job)}`) === 1) await (hasBegun.resolve(), mayEnd);
       effects.push(`end ${String(job)}`);
     });
-    await client.putQuota("one", { concurrency: 1 });
+    await client.createQuota("one", { concurrency: 1 });
     await w.start();
     const retries = { retries: 1, backoff: { seconds: 0 } };
     const first = await client.submit("job", 1, { ...limit, ...retries, timeout: { seconds: 1 } });

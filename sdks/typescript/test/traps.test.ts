@@ -129,7 +129,7 @@ test.for(
     await release(steps, () => ++calls);
   });
   await e.start(w);
-  await expect((await e.client.submit("order")).result()).rejects.toThrow(fault);
+  await expect((await e.client.submit("order")).result()).rejects.toThrow(new RegExp(`^Misuse of .*: it .*${fault}`));
   expect(calls).toBe(0);
 });
 
