@@ -93,10 +93,7 @@ impl EraseArgs {
             }
             return Ok(Chosen::Ids(self.ids.clone(), namespace));
         }
-        let filter = search.search().filter()?;
-        let texts = [&filter.kind, &filter.tag, &filter.error];
-        // An empty text is mostly an unset variable, and `--error ''` would match every failure.
-        if filter == leasehold_core::search::Filter::default() || texts.iter().any(|text| text.as_deref() == Some("")) {
+        if search.search().filter()? == leasehold_core::search::Filter::default() {
             return Err(invalid("ID", "give executions, or a filter that is not empty, such as --tag app.customer=42"));
         }
         search.state.get_or_insert_with(|| "ended".to_owned());
