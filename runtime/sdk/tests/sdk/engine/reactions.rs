@@ -4,7 +4,7 @@ use crate::engine::log::Log;
 use crate::engine::races::{World, undo};
 use crate::engine::rig::Rig;
 use crate::engine::steps::{begin, entries, misuse, ok};
-use leasehold_contract::{EntryKind, ExplainExecution, Operator};
+use leasehold_contract::{EntryKind, ExplainExecution, Looking};
 use leasehold_sdk::{
     Child, Data, HandlerError, HandlerOutcome, OnError, Payload, StepDefaults, Steps, TaskInfo, TaskOptions,
 };
@@ -41,7 +41,7 @@ async fn a_refused_child_that_nobody_awaits_shows_in_its_completed_parent() {
         let id = rig.client.submit_json("parent", &is_for_engine).await.unwrap().execution_id;
         assert!(rig.outcome(id).await.is_success());
         let explained = rig.engine.explain_execution(ExplainExecution::new(id)).await.unwrap();
-        let warning = explained.warnings.iter().find(|warning| warning.cause.to_string() == "step_refused");
+        let warning = explained.warnings.iter().find(|warning| warning.cause == "step_refused");
         assert!(warning.is_some_and(|warning| warning.detail.contains("next")), "{explained:?}");
     }
 }

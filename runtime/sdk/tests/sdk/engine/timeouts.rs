@@ -1,7 +1,6 @@
 //! Work that runs one at a time does so also around a timeout, for as long as its worker's grace.
 
 use crate::engine::races::World;
-use crate::engine::rig::Rig;
 use leasehold_contract::CreateQuotaPolicyWithWarnings;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_sdk::{Cancel, Data, HandlerError, Payload, Steps, Submission, TaskInfo, WorkerBuilder};

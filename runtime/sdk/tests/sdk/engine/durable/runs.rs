@@ -4,9 +4,9 @@ use super::{ACT, Done, List, PUSH, push};
 use crate::engine::races::{World, nap};
 use crate::engine::rig::Rig;
 use crate::engine::steps::{entries, ok};
-use leasehold_contract::{EntryKind, Leases, ListTasks, Reads, RevokeLease, Workers};
+use leasehold_contract::{EntryKind, Leases, ListTasks, RevokeLease, Workers};
 use leasehold_core::ids::ExecutionId;
-use leasehold_sdk::{Cancel, Data, DurableActor, Me, Method, Remind, Steps, TaskInfo};
+use leasehold_sdk::{Cancel, Data, DurableActor, HandlerError, Me, Method, Remind, Steps, TaskInfo};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -33,8 +33,9 @@ async fn charge<A: DurableActor>(me: &mut Me<A>, steps: &Steps, value: String) -
         world.note(&value);
         if is_first {
             token.cancelled().await;
+            return Err(HandlerError::transient("cut off"));
         }
-        Done::Ok(())
+        Ok(())
     });
     Ok(charging.await?)
 }
