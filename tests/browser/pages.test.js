@@ -62,6 +62,7 @@ test("the pages of a full store have no fault", async (t) => {
     task: "/submit?task=mail.send&of=default&lane=mail",
     actor: "/actor?name=cart&key=ann",
     "actor-edit": "/actor/edit?name=cart&key=ann",
+    "actor-send": "/actor/send?name=cart&key=ann",
     audit: "/access/audit",
     lane: "/lane?name=media",
     budget: `/budgets/${BUDGET}`,

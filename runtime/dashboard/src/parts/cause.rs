@@ -52,6 +52,8 @@ pub(crate) const fn heading(cause: Cause) -> Option<(&'static str, Tone)> {
         | Cause::DescendantUnreversed
         | Cause::DescendantOpen
         | Cause::EffectLeft
+        | Cause::StepRefused
+        | Cause::CancelMetHandler
         | Cause::MessagesUntaken
         | Cause::JournalUnchecked
         | Cause::ReplaySkipsSteps => return None,

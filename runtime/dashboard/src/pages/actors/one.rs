@@ -145,7 +145,7 @@ fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
 
 fn reminders(cx: &Cx, mailbox: &MailboxView) -> Markup {
     if mailbox.reminders.is_empty() {
-        return card("Reminders", html! { small { "No reminder is set." } }, html! {});
+        return html! {};
     }
     let rows = html! {
         @for reminder in &mailbox.reminders {

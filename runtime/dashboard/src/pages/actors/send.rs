@@ -19,7 +19,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let body = html! {
         p.soft {
             @if mailbox.count > 0 { "It waits behind " (plural(mailbox.count, "message")) ". " }
-            "Its page then shows the result. If it fails, the mailbox goes on."
+            "The page of the message shows its result. A failure does not pause the mailbox."
         }
         @if methods.is_empty() {
             (notice(Tone::Late, html! {

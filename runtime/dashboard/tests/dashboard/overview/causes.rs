@@ -81,6 +81,8 @@ fn setup(cause: Cause) -> Option<Setup> {
         | C::EffectLeft
         | C::MessagesUntaken
         | C::JournalUnchecked
+        | C::StepRefused
+        | C::CancelMetHandler
         | C::ReplaySkipsSteps => return None,
     })
 }

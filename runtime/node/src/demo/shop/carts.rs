@@ -56,7 +56,7 @@ fn add(me: &mut Me<Cart>, good: String) -> u32 {
 /// A replay finds the cause mended.
 fn redeem(me: &mut Me<Cart>, code: String) -> Result<(), HandlerError> {
     if me.ctx::<TaskInfo>()?.claimed.attempt_type == AttemptType::Initial {
-        return Err(HandlerError::permanent(format!("KeyError: the coupon {code:?} has no rate")));
+        return Err(HandlerError::transient(format!("KeyError: the coupon {code:?} has no rate")));
     }
     me.coupon = Some(code);
     Ok(())
@@ -108,7 +108,8 @@ pub(super) async fn click(client: &Client, number: u64) -> EngineResult<()> {
 pub(super) async fn spoil(client: &Client) -> EngineResult<()> {
     let cart = client.durable(Cart::at(UNLUCKY)).namespace(Namespace::new("shop"));
     cart.tell(ADD, "teapot".to_owned()).await?;
-    cart.tell(REDEEM, "WINTER-25".to_owned()).await?;
+    let redeem = cart.tell(REDEEM, "WINTER-25".to_owned());
+    redeem.options(|message| message.policy_json(r#"{"max_retries": 0}"#)).await?;
     cart.tell(ADD, "green tea".to_owned()).await?;
     cart.tell(CHECK_OUT, ()).await.map(drop)
 }

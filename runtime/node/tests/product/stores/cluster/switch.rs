@@ -51,11 +51,12 @@ async fn a_cluster_on_postgres_serves_through_the_switch() {
         let (server, store) = postgres();
         store.done(&["migrate"]).await;
         let sql = |text: &str| server.sql(&format!("SET search_path TO leasehold; {text}"));
-        if format < 5 {
-            sql("DROP FUNCTION keep_heads CASCADE; DROP TABLE heads, claims CASCADE").unwrap();
-        }
+        sql("DROP FUNCTION keep_heads CASCADE; DROP TABLE heads, claims CASCADE").unwrap();
         sql(&format!("DROP FUNCTION refuse_older_program CASCADE; DELETE FROM migrations WHERE version > {program}"))
             .unwrap();
+        if format == 5 {
+            sql(include_str!("../../../../../../migrations/postgres/0011_format_5.sql")).unwrap();
+        }
         let register = format!(
             "INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
             VALUES ('{OLDER}', extract(epoch FROM now()) * 1000 + 200000, false, 0, 0, 0, 3, {program}); \
