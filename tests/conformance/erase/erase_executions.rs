@@ -15,7 +15,7 @@ use leasehold_contract::{
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::state::PublicState;
-use leasehold_tests::harness::{NAMESPACE, act};
+use leasehold_tests::harness::{NAMESPACE, Target, act};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ pub async fn a_marker_is_in_no_answer_and_no_dump_and_a_neighbour_keeps_its_own(
 async fn erase_as(
     case: &Case,
     ids: &[ExecutionId],
-    namespace: Option<&str>,
+    namespace: Option<&'static str>,
     dry_run: bool,
 ) -> EngineResult<Vec<ErasedExecution>> {
     let mut args = EraseExecutions::new(ids.to_vec());
@@ -203,6 +203,8 @@ pub async fn the_claim_of_a_retry_leaves_no_copy_of_its_reason(case: &mut Case) 
     for task in tasks {
         case.engine.complete_execution(act::completion(&task.claimed)).await.unwrap();
     }
+    let is_packed = places_of(case, MARKER, &[]).await.contains("dump of claims");
+    assert_eq!(is_packed, case.target() == Target::Postgres);
     erase(case, &ids).await;
     assert_gone(case, &ids).await;
 }
