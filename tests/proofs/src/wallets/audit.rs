@@ -51,18 +51,17 @@ impl Account {
 
 /// Checks that each told transfer has completed, although some have met a deadlock.
 pub(super) fn told(messages: &[Arc<Execution>], transfers: u32) -> Vec<String> {
-    let (own, credits): (Vec<_>, Vec<_>) = messages.iter().partition(|message| &*message.spec.kind == "wallet.ask");
+    let own: Vec<_> = messages.iter().filter(|message| &*message.spec.kind == "wallet.ask").collect();
     let completed = own.iter().filter(|message| message.vector().public_state() == PublicState::Completed).count();
-    let is_broken =
-        |credit: &&&Arc<Execution>| credit.failure_reason.as_ref().is_some_and(|why| why.starts_with(DEADLOCK));
-    let deadlocks = credits.iter().filter(is_broken).count();
-    line(&format!("  told: {}, completed: {completed}; asks that a deadlock has failed: {deadlocks}", own.len()));
+    // Only the engine replays here, once for each deadlock in which a message yields.
+    let yields: u32 = own.iter().map(|message| message.replay_count).sum();
+    line(&format!("  told: {}, completed: {completed}, yields: {yields}", own.len()));
     let mut problems = Vec::new();
     if [own.len(), completed] != [transfers as usize; 2] {
         problems
             .push(format!("of {transfers} told transfers, {} are stored and {completed} have completed", own.len()));
     }
-    if deadlocks == 0 {
+    if yields == 0 {
         problems.push("no told transfer has met a deadlock; raise --transfers".to_owned());
     }
     problems

@@ -141,7 +141,7 @@ fn has_cause(errand: &Errand, report: &Report) -> bool {
     // On a slow machine each try may time out.
     let is_late = errand.mishap == Some(Mishap::Outlasts) && report.explain.contains("attempt_timeout");
     // The step of its arm has no undo, so it cannot yield to an ask that changes its state.
-    let is_outdated = errand.reads_now && errand.asks() && report.explain.contains("steps_outdated");
+    let is_outdated = errand.reads_now && errand.asks() && report.explain.contains("rest on an earlier state");
     errand.is_too_large || is_late || is_outdated
 }
 

@@ -82,6 +82,7 @@ impl<'a> Courier<'a> {
             self.send(errand).await?;
         }
         let mut active = Instant::now();
+        let mut busy = Vec::new();
         while (self.evidence.visits.len() as u64) < QUESTIONS_MAX {
             let look = Instant::now() + QUIET + active.elapsed() / 2;
             let next = self.agenda.keys().next().map_or(look, |(time, _)| *time);
@@ -92,15 +93,16 @@ impl<'a> Courier<'a> {
                 self.end_call(ask);
                 waiter.send(count).map_err(|_| "the driver has ended")?;
             } else {
-                let busy = self.look().await?;
+                let before = std::mem::replace(&mut busy, self.look().await?);
+                if busy != before || !self.questions.is_empty() {
+                    active = Instant::now();
+                }
                 let is_over = active.elapsed() > patience;
-                match busy {
-                    _ if !self.questions.is_empty() => {}
-                    Some(mailbox) if is_over => {
-                        return Err(format!("nothing has happened for {patience:?}: {mailbox}"));
-                    }
-                    None if is_over || self.verdict().violations.is_empty() => return self.note_events().await,
-                    _ => {}
+                if !busy.is_empty() && is_over {
+                    return Err(format!("nothing has happened for {patience:?} in {}", brief(json!(busy))));
+                }
+                if busy.is_empty() && self.questions.is_empty() && (is_over || self.verdict().violations.is_empty()) {
+                    return self.note_events().await;
                 }
             }
         }
@@ -199,19 +201,19 @@ impl<'a> Courier<'a> {
         keyed.map(|errand| (&errand.key, errand)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
-    /// Acts on the findings, and reads the states. Returns a mailbox that still has work instead, if there is one.
-    async fn look(&mut self) -> Verdict<Option<Value>> {
-        let mut busy = None;
+    /// Acts on the findings, and returns the mailboxes that still have work. Without one it reads the states.
+    async fn look(&mut self) -> Verdict<Vec<Value>> {
+        let mut busy = Vec::new();
         for errand in self.mailboxes() {
             let mailbox = self.node.get(&self.path(errand, "mailbox")).await?;
             if let Some(poison) = mailbox["paused"]["poison"].as_str() {
                 self.skip(errand, poison).await?;
             }
             if mailbox["count"] != 0 || !mailbox["paused"].is_null() || !items(&mailbox["reminders"]).is_empty() {
-                busy = Some(mailbox);
+                busy.push(mailbox);
             }
         }
-        if busy.is_none() {
+        if busy.is_empty() {
             self.evidence.items.clear();
             for errand in self.mailboxes().into_iter().filter(|errand| !errand.way.is_task()) {
                 self.evidence.items.extend(items(&self.node.items_of(&self.key(errand)).await?).iter().map(text));
@@ -221,15 +223,18 @@ impl<'a> Courier<'a> {
         Ok(busy)
     }
 
-    /// Returns true if a finding has these members.
-    async fn is_found(&self, members: [(&str, &str); 2]) -> Verdict<bool> {
-        let findings = self.node.get("/v1/findings").await?;
-        Ok(items(&findings["items"]).iter().any(|found| members.iter().all(|(name, value)| found[name] == *value)))
+    async fn findings(&self, code: &str) -> Verdict<Vec<Value>> {
+        let page = self.node.get("/v1/findings").await?;
+        Ok(items(&page["items"]).iter().filter(|found| found["code"] == code).cloned().collect())
     }
 
-    /// Skips a message that has paused its mailbox, once a finding names it.
+    /// Skips a message that has paused its mailbox, once it is in the findings.
     async fn skip(&mut self, errand: &Errand, poison: &str) -> Verdict {
-        if self.is_found([("code", "mailbox_paused"), ("execution_id", poison)]).await? {
+        // A finding of several mailboxes names only the oldest.
+        let covers = |found: &Value| {
+            found["execution_id"] == poison || (found["count"].as_u64() > Some(1) && found["kind"] == "list.stepped")
+        };
+        if self.findings("mailbox_paused").await?.iter().any(covers) {
             let explain = self.node.about(poison, "/explain").await?.to_string();
             self.evidence.reports.push(Report { execution: poison.to_owned(), explain });
             self.node.post(&self.path(errand, "resume"), &json!({"poison": "skip"})).await?;
@@ -249,7 +254,7 @@ impl<'a> Courier<'a> {
             }
             let explain = self.node.about(&execution, "/explain").await?;
             let warns = items(&explain["warnings"]).iter().any(|warning| warning["cause"] == "step_refused");
-            if warns && self.is_found([("code", "step_refused"), ("kind", KIND)]).await? {
+            if warns && self.findings("step_refused").await?.iter().any(|found| found["kind"] == KIND) {
                 self.evidence.reports.push(Report { execution, explain: explain.to_string() });
             }
         }
