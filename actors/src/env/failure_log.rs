@@ -37,7 +37,8 @@ pub(crate) fn has_lapsed(execution: &Execution) -> bool {
 
 /// Returns true when a change is a final failure or the lapse of a lease.
 pub(crate) fn is_failure(old: &Execution, new: &Execution) -> bool {
-    (has_failed(new) && !has_failed(old)) || (has_lapsed(new) && !has_lapsed(old) && !new.withdraws_attempt_of(old))
+    let is_final = has_failed(new) && !has_failed(old) && new.has_ended_for_good();
+    is_final || (has_lapsed(new) && !has_lapsed(old) && !new.withdraws_attempt_of(old))
 }
 
 impl FailureLog {

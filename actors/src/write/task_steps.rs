@@ -35,7 +35,9 @@ pub(crate) fn of_task(
     let mut steps = task_steps(execution, memory.unwrap_or(&Nothing))
         .inspect_err(|error| tracing::error!(execution = %execution.id, %error, "a journal cannot be read"))
         .ok()?;
-    steps.version = (offered.contains(STEPS_2_CAPABILITY) && env.format.in_force() >= Format::FIVE).then_some(2);
+    let format = env.format.in_force();
+    let version = if format >= Format::SIX { 3 } else { 2 };
+    steps.version = (offered.contains(STEPS_2_CAPABILITY) && format >= Format::FIVE).then_some(version);
     Some(steps)
 }
 

@@ -4,7 +4,7 @@ use crate::fixture::{Fixture, cancellation, completion, settle, spawn};
 use futures::TryStreamExt;
 use leasehold_contract::{
     AppendFrame, ClaimPolicy, CreateExecution, CreateQuotaPolicy, Executions, FollowExecution, FollowItem, Frame,
-    Leases, PollTasks, Quotas, ReadQuotaPolicyLimits, Streams, Task, Work,
+    GiveBack, Leases, PollTasks, Quotas, ReadQuotaPolicyLimits, Streams, Task, Work,
 };
 use leasehold_core::command::SettleDelivery;
 use leasehold_core::handle::{BackendTag, HandleKind};
@@ -145,6 +145,19 @@ async fn a_timeout_keeps_the_slot_through_audits_and_a_crash_until_the_lease_wou
     node.pass(37).await;
     assert_eq!((load(&node).await[0], other(&node).await.len()), (1, 0));
     node.pass(1).await;
+    assert_eq!((load(&node).await[0], other(&node).await.len()), (0, 1));
+}
+
+#[tokio::test]
+async fn a_timeout_keeps_the_slot_and_the_retry_until_the_worker_gives_the_lease_back() {
+    let policy = r#","timeout_policy":{"attempt_timeout_ms":1000},"retry_policy":{"max_retries":1}"#;
+    let node = limited(0, 2, policy).await;
+    let claimed = node.claim().await.claimed;
+    node.pass(4).await;
+    let renewal = node.engine.renew(&claimed.handle(BackendTag::Memory)).await;
+    assert_eq!(renewal.unwrap_err().code(), "execution_not_active");
+    assert_eq!((load(&node).await[0], other(&node).await.len()), (1, 0));
+    node.engine.give_back(GiveBack::new(claimed.execution_id, claimed.fence())).await.unwrap();
     assert_eq!((load(&node).await[0], other(&node).await.len()), (0, 1));
 }
 

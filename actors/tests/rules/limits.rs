@@ -213,3 +213,29 @@ async fn a_stopped_limit_admits_nothing_until_it_is_resumed() {
         assert_eq!(node.claim().await.claimed.execution_id, id);
     }
 }
+
+#[tokio::test]
+async fn work_that_keeps_returning_to_a_rate_limit_starves_neither_new_work_nor_itself() {
+    let node = Fixture::new().await;
+    let policy =
+        CreateQuotaPolicy { max_requests_per_window: 2, window_seconds: Some(4), ..CreateQuotaPolicy::new(QUOTA) };
+    node.engine.create_quota_policy(policy).await.unwrap();
+    let create = async || {
+        let policy_json = Some(format!(r#"{{"quota_policy_id":"{QUOTA}"}}"#).into());
+        let args = CreateExecution { policy_json, ..node.create_args(node.id()) };
+        node.engine.create_execution(args).await.unwrap().execution_id()
+    };
+    let mut ids = Vec::new();
+    let mut started = Vec::new();
+    for second in 0..32 {
+        if matches!(second, 0..4 | 10) {
+            ids.push(create().await);
+        }
+        for task in node.engine.poll_tasks(node.poll(8, 0)).await.unwrap() {
+            started.extend((second > 10).then_some(task.claimed.execution_id));
+            node.engine.delay(&task.claimed.handle(BackendTag::Memory), node.engine.env().time.now()).await.unwrap();
+        }
+        node.pass(1).await;
+    }
+    assert!(ids.iter().all(|id| started.contains(id)), "{ids:?}, {started:?}");
+}

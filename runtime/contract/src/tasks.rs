@@ -3,7 +3,8 @@
 use crate::JsonText;
 use leasehold_core::catalogue::DeclaredTask;
 pub use leasehold_core::catalogue::{
-    DECLARE_TASKS_MAX, DeclareTasks, DeclineOutcome, DeclineTask, TaskDeclaration, TaskDeclined, TasksDeclared,
+    DECLARE_TASKS_MAX, DeclareTasks, DeclaredActor, DeclineOutcome, DeclineTask, TaskDeclaration, TaskDeclined,
+    TasksDeclared,
 };
 use leasehold_core::ids::{LaneId, Namespace};
 use leasehold_core::time::Rfc3339;
@@ -62,14 +63,30 @@ pub struct TaskEntry {
     pub declared_at: Rfc3339,
     /// The number of live workers of the lane that list the kind.
     pub workers: u32,
+    /// The actor whose method it is, if its worker has said so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub actor: Option<DeclaredActor>,
 }
 
 impl TaskEntry {
     /// Describes a stored declaration.
     #[doc(hidden)]
-    pub fn new(DeclaredTask { namespace, task, declared_at, .. }: DeclaredTask, workers: u32) -> Self {
+    pub fn new(declared: DeclaredTask, workers: u32) -> Self {
+        let actor = declared.actor();
+        let DeclaredTask { namespace, task, declared_at, .. } = declared;
         let TaskDeclaration { execution_kind, lane_id, description, priority, policy, payload_schema, .. } = task;
         let declared_at = Rfc3339(declared_at);
-        Self { namespace, execution_kind, lane_id, description, priority, policy, payload_schema, declared_at, workers }
+        Self {
+            namespace,
+            execution_kind,
+            lane_id,
+            description,
+            priority,
+            policy,
+            payload_schema,
+            declared_at,
+            workers,
+            actor,
+        }
     }
 }

@@ -156,7 +156,8 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
     let delay = (vector.eligibility_state() == EligibilityState::NotEligibleUntilTime)
         .then_some(execution.delay_until)
         .flatten()
-        .map(|at| (at, DueKind::Delay));
+        // A retry waits for the handler that has timed out. The command that follows reports a damaged tag.
+        .map(|at| (execution.lingers_until().ok().flatten().map_or(at, |until| until.max(at)), DueKind::Delay));
     let attempt = execution.attempt_timeout_at().map(|at| (at, DueKind::AttemptTimeout));
     let deadline = execution.deadline_at.map(|at| (at, DueKind::Deadline));
     // A grant is void only after its last millisecond.

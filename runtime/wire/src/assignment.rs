@@ -5,6 +5,7 @@ use leasehold_contract::{ActorTask, Assignment, EngineError, EngineResult, TaskS
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// A task with its steps.
@@ -48,8 +49,16 @@ impl<'de> Deserialize<'de> for AssignmentView {
         }
         let json = <&RawValue>::deserialize(from)?.get();
         let Added { steps, terms, actor, fair } = serde_json::from_str(json).map_err(Error::custom)?;
-        Ok(Self { task: serde_json::from_str(json).map_err(Error::custom)?, steps, terms, actor, fair })
+        let task = serde_json::from_str(json).or_else(|_| task_alone(json)).map_err(Error::custom)?;
+        Ok(Self { task, steps, terms, actor, fair })
     }
+}
+
+/// Reads a task without its steps and its state. `flatten` parses them too, and fails on JSON such as `1e400`.
+fn task_alone(json: &str) -> serde_json::Result<TaskView> {
+    let mut members: BTreeMap<&str, &RawValue> = serde_json::from_str(json)?;
+    members.retain(|name, _| !["steps", "actor"].contains(name));
+    serde_json::from_str(&serde_json::to_string(&members)?)
 }
 
 impl TryFrom<AssignmentView> for Assignment {

@@ -175,7 +175,7 @@ pub async fn a_finish_that_is_refused_for_its_content_leaves_no_trace(case: &mut
         (json!({"state": {}, "delete": true}), "invalid_input"),
         (json!({"messages": []}), "invalid_input"),
         (end(json!({"rejected": {"reason": "no"}})), "invalid_input"),
-        (end(json!({"tells": vec![to("bob", "a"); 97]})), "invalid_input"),
+        (end(json!({"tells": vec![to("bob", "a"); 16_385]})), "invalid_input"),
         (end(json!({"tells": vec![large(190_000); 23]})), "invalid_input"),
         (end(json!({"reminders": reminders(65)})), "invalid_input"),
         (end(json!({"reminders": [reminder(0, "every_ms", 999, "ann")]})), "invalid_input"),

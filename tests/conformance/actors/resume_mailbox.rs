@@ -5,6 +5,7 @@ use crate::case::Case;
 use crate::flows::graph::cancel;
 use crate::journal::state;
 use crate::retention::set_retention::{age, left, set};
+use leasehold_contract::GiveBack;
 use leasehold_core::state::PublicState;
 use leasehold_tests::harness::act;
 use serde_json::{Value, json};
@@ -31,14 +32,17 @@ pub async fn poison_pauses_and_outlasts_retention_until_it_is_retried_or_skipped
     assert_eq!(left(case, &[poison]).await, []);
 }
 
-pub async fn an_expired_front_is_poison_and_a_cancelled_one_is_not(case: &mut Case) {
+pub async fn a_front_that_expires_after_a_try_is_poison_and_a_cancelled_or_untried_one_is_not(case: &mut Case) {
     automatic(case).await;
-    let ids =
-        send(case, json!([{"method": "add"}, {"method": "add", "execution_deadline_at": case.now().plus(10)}])).await;
+    let until = |ms| json!({"method": "add", "execution_deadline_at": case.now().plus(ms)});
+    let ids = send(case, json!([{"method": "add"}, until(10), until(20)])).await;
     cancel(case, ids[0]).await;
-    assert_eq!(mailbox(case).await.paused, None);
     case.pass(10).await;
-    assert_eq!(mailbox(case).await.paused.unwrap().poison, Some(ids[1]));
+    assert_eq!(mailbox(case).await.paused, None);
+    let claimed = claim(case).await.task.claimed;
+    case.pass(10).await;
+    case.engine.give_back(GiveBack::new(ids[2], claimed.fence())).await.unwrap();
+    assert_eq!(mailbox(case).await.paused.unwrap().poison, Some(ids[2]));
     resume(case, json!("skip")).await.unwrap();
     assert_eq!(listed(case, json!({})).await, [""; 0]);
 }
@@ -63,6 +67,6 @@ pub async fn a_replay_puts_poison_first_and_any_other_message_last(case: &mut Ca
 crate::suite::cases! {
     codes [invalid_input]
     poison_pauses_and_outlasts_retention_until_it_is_retried_or_skipped
-    an_expired_front_is_poison_and_a_cancelled_one_is_not
+    a_front_that_expires_after_a_try_is_poison_and_a_cancelled_or_untried_one_is_not
     a_replay_puts_poison_first_and_any_other_message_last
 }

@@ -4,7 +4,7 @@ use crate::case::Case;
 use crate::limited::{ID, budget, plain, report, status, with};
 use leasehold_contract::UnblockExecution;
 use leasehold_core::ids::ExecutionId;
-use leasehold_tests::harness::{completion, replay};
+use leasehold_tests::harness::act::{completion, replay};
 use serde_json::json;
 
 pub async fn a_cron_text_and_an_interval_replace_each_other(case: &mut Case) {

@@ -3,7 +3,7 @@
 use crate::case::Case;
 use leasehold_contract::FindExecution;
 use leasehold_core::ids::{ExecutionId, Namespace};
-use leasehold_tests::harness::{cancellation, policy};
+use leasehold_tests::harness::act::{cancellation, policy};
 
 pub async fn a_key_finds_its_execution_in_its_own_namespace(case: &mut Case) {
     const KEY: &str = "order/7 &é";

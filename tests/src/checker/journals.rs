@@ -101,7 +101,9 @@ pub async fn check(backend: &dyn Backend, contents: &Contents, timers: &[Arc<Tim
         }
         if let Ok(Some(head)) = execution.journal() {
             let bytes: usize = entries.iter().filter(|entry| entry.seq >= head.floor).map(StepEntry::size).sum();
-            report.ensure(bytes as u64 == head.bytes, id, Rule::Journal, || format!("{bytes} bytes under {head:?}"));
+            report.ensure(bytes as u64 == head.bytes || execution.is_erased(), id, Rule::Journal, || {
+                format!("{bytes} bytes under {head:?}")
+            });
             let entries = &entries[entries.iter().rposition(|entry| entry.floor.is_some()).unwrap_or(0)..];
             if let Err(found) = children(contents, &tags, execution, &head, entries) {
                 report.add(Some(id), Rule::Children, found);

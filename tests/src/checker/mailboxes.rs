@@ -24,8 +24,14 @@ pub async fn check(backend: &dyn Backend, contents: &Contents, timers: &[Arc<Tim
         // The replay of a failed undo unwinds a message again, after it has left its mailbox.
         let unwinds = message.page.is_some() && matches!(execution.is_settled(), Ok(false));
         let is_open = unwinds || !execution.vector().is_terminal();
-        report.ensure(is_open == message.page.is_some(), execution.id, Rule::Mailbox, || format!("{message:?}"));
-        *unsettled.entry(message.address).or_default() += u64::from(is_open);
+        let is_outside = execution.retries_outside() && !execution.is_behind_in_mailbox() && execution.lease.is_none();
+        report.ensure(
+            is_open == message.page.is_some() || (is_open && is_outside),
+            execution.id,
+            Rule::Mailbox,
+            || format!("{message:?}"),
+        );
+        *unsettled.entry(message.address).or_default() += u64::from(is_open && message.page.is_some());
     }
     let mut flaws = Vec::new();
     for mailbox in &mailboxes {

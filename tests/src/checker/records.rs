@@ -32,7 +32,8 @@ pub fn check(contents: &Contents, assumptions: Assumptions, report: &mut Report)
 
 fn blobs(stored: &Stored, report: &mut Report) {
     let id = stored.execution.id;
-    report.ensure(stored.payload.is_some(), id, Rule::Blobs, || "no payload".to_owned());
+    report
+        .ensure(stored.payload.is_some() != stored.execution.is_erased(), id, Rule::Blobs, || "no payload".to_owned());
     let said = match stored.execution.result {
         Some(ResultRef::Stored(bytes)) => Some(bytes as usize),
         _ => None,

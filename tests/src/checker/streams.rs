@@ -17,7 +17,7 @@ pub(super) async fn check(backend: &dyn Backend, contents: &Contents, report: &m
     streams.extend(frames.iter().map(|frame| frame.stream).chain(summaries.iter().map(|summary| summary.stream)));
     for stream in streams {
         let execution = contents.executions.get(&stream.execution_id.uuid()).map(|stored| &stored.execution);
-        if execution.is_some_and(|execution| execution.is_being_removed()) {
+        if execution.is_some_and(|one| one.is_being_removed() || (one.is_erased() && !one.is_erased_wholly())) {
             continue;
         }
         let head =

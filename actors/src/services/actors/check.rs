@@ -135,7 +135,7 @@ fn message_flaw(
     } else if execution.vector().is_terminal() {
         (!matches!(execution.is_settled(), Ok(false))).then_some("has ended, and is still listed")
     } else if may_run {
-        execution.is_behind_in_mailbox().then_some("is the front, and still waits")
+        (execution.is_behind_in_mailbox() && !execution.may_end_unrun()).then_some("is the front, and still waits")
     } else {
         (!execution.is_behind_in_mailbox()).then_some("can run before its turn")
     }

@@ -6,8 +6,8 @@ use crate::services::executions::reads::in_record;
 use futures::future::join_all;
 use leasehold_contract::{
     ActorMessage, Binary, ChildRequest, CreateExecution, CreateOutcome, EngineError, EngineResult, JsonText,
-    MailboxAddress, MailboxPolicy, OnFailure, Reads, SEND_ITEMS_MAX, SEND_WAIT_MS_MAX, SendToActor, SentMessage,
-    SentToActor,
+    MailboxAddress, MailboxPolicy, OnFailure, Operator, Reads, SEND_ITEMS_MAX, SEND_WAIT_MS_MAX, SendToActor,
+    SentMessage, SentToActor,
 };
 use leasehold_core::command::Sender;
 use leasehold_core::error::ValidationKind;
@@ -27,7 +27,9 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
         return Err(EngineError::invalid_input(detail));
     }
     let asks: Vec<_> = args.items.iter().map(|item| item.ask).collect();
-    let creates = args.items.into_iter().map(|item| Ok((create(engine, &address, item)?, true))).collect();
+    let creates: Vec<_> = args.items.into_iter().map(|item| Ok((create(engine, &address, item)?, true))).collect();
+    let requests: Vec<_> =
+        creates.iter().map(|create| create.as_ref().ok().map(|(create, _)| create.clone())).collect();
     let outcomes = create_in_order(engine, creates).await;
     // As the error of the call, trouble such as a move gets the retries that clients have for it.
     if let Some(first @ Err(error)) = outcomes.first()
@@ -37,8 +39,8 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
         return Err(error.clone());
     }
     let wait = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
-    let answers =
-        outcomes.into_iter().zip(asks).map(|(outcome, is_ask)| answer(engine, outcome, is_ask.then_some(wait)));
+    let answers = outcomes.into_iter().zip(requests).zip(asks);
+    let answers = answers.map(|((outcome, request), is_ask)| answer(engine, outcome, request, is_ask.then_some(wait)));
     Ok(join_all(answers).await.into_iter().collect())
 }
 
@@ -70,6 +72,7 @@ fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -
 async fn answer(
     engine: &EngineHandle,
     outcome: EngineResult<CreateOutcome>,
+    request: Option<CreateExecution>,
     wait: Option<Duration>,
 ) -> EngineResult<SentMessage> {
     let mut sent = match outcome? {
@@ -77,6 +80,15 @@ async fn answer(
         CreateOutcome::Duplicate { execution_id } => SentMessage::new(execution_id, None),
     };
     sent.duplicate = sent.public_state.is_none();
+    if let Some(request) = request.filter(|_| sent.duplicate) {
+        sent.differs = match engine.compare_execution(sent.execution_id, &request).await {
+            Ok(parts) => parts.into_iter().map(str::to_owned).collect(),
+            // A key may outlive its message.
+            Err(error) if matches!(error.root(), EngineError::NotFound { .. }) => Vec::new(),
+            // Nothing new is stored, so the sender may repeat.
+            Err(error) => return Err(error),
+        };
+    }
     // An error here would make the sender believe that the message is lost.
     if let Err(error) = add_state(engine, &mut sent, wait).await {
         tracing::debug!(execution = %sent.execution_id, %error, "a sent message is answered without its outcome");

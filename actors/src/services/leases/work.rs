@@ -137,7 +137,7 @@ impl EngineHandle {
             () = self.env.clock.sleep(max_wait) => {
                 // Whoever does not wait is told of an end all the same.
                 let execution = self.get("wait_terminal", execution_id).await?;
-                Ok(execution.vector().is_terminal().then_some(execution))
+                Ok(execution.has_ended_for_good().then_some(execution))
             }
         }
     }

@@ -46,7 +46,7 @@ pub(crate) async fn replay_warnings(
 pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Execution) -> EngineResult<Tree> {
     let (reader, mut tree) = (Reader { engine, op }, Tree::default());
     match execution.journal()? {
-        Some(journal) if needs_review(execution, &journal) => tree.review = reader.whole(execution).await?,
+        Some(_) if needs_review(execution) => tree.review = reader.whole(execution).await?,
         Some(Journal { park: Some(park), .. }) => {
             tree.review = reader.review(execution, TAIL_ENTRIES).await?;
             let awaited = park.waits_for.iter().filter_map(|wait| tree.review.open_child(&wait.name)).collect();

@@ -3,6 +3,7 @@
 use super::Cluster;
 use leasehold_contract::{CreateExecution, CreateQuotaPolicy, Executions, PollTasks, Quotas, Work};
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
+use leasehold_core::partition::Partition;
 use leasehold_memory::CommitFault;
 
 const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
@@ -54,6 +55,23 @@ async fn polls_waste_no_claim_on_slow_commits() {
         cluster.pass(5000).await;
         assert_eq!(cluster.undelivered().await, 0, "{owners} {door} {has_quota}");
     }
+}
+
+#[tokio::test]
+async fn a_poll_with_a_few_tasks_waits_for_the_first_large_claim_at_a_peer() {
+    let cluster = Cluster::of(2).await;
+    for number in 0..6 {
+        let count = if cluster.engine(0).router().routes().get(Partition::flow(number)).is_some() { 1 } else { 4 };
+        for _ in 0..count {
+            let id = ExecutionId::from_parts(number, cluster.entropy.uuid());
+            cluster.engine(0).create_execution(cluster.nodes[0].create_args(id)).await.unwrap();
+        }
+    }
+    cluster.pass(1000).await;
+    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(2200));
+    let poll = PollTasks { lease_ttl_ms: 600_000, ..cluster.nodes[0].poll(15, 2000) };
+    assert_eq!(cluster.time(cluster.engine(0).poll_tasks(poll)).await.0.unwrap().len(), 15);
+    assert_eq!(cluster.undelivered().await, 0);
 }
 
 #[tokio::test]

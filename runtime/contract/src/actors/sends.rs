@@ -72,6 +72,9 @@ pub struct SentMessage {
     /// True if an earlier message has its idempotency key. The contents were not compared.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub duplicate: bool,
+    /// The parts in which a duplicate differs from the stored message: `payload`, `lane` or `policy`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differs: Vec<String>,
     /// Its state when it was stored, or its end. It is null for a duplicate that cannot be read, as after retention.
     pub public_state: Option<PublicState>,
     /// The result.
@@ -96,6 +99,7 @@ impl SentMessage {
         Self {
             execution_id,
             duplicate: false,
+            differs: Vec::new(),
             public_state,
             result: None,
             result_base64: None,

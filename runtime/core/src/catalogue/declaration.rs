@@ -2,11 +2,12 @@
 
 use crate::ids::{LaneId, Namespace};
 use crate::policy::ExecutionPolicy;
-use crate::record::Extras;
+use crate::record::{Extension, Extras, Tag};
 use crate::steps::JsonText;
 use crate::text::KIND_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The most tasks in one call of `declare_tasks`.
@@ -64,6 +65,20 @@ impl TaskDeclaration {
     }
 }
 
+/// The actor whose method a declared task is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, bincode::Encode, bincode::Decode)]
+#[non_exhaustive]
+pub struct DeclaredActor {
+    /// Its name.
+    pub name: String,
+    /// The schema that its workers write.
+    pub schema: u32,
+}
+
+impl Extension for DeclaredActor {
+    const TAG: u16 = Tag::DeclaredActor as u16;
+}
+
 fn first_line(text: &str) -> Option<String> {
     let line = text.trim().lines().next()?;
     Some(line[..line.floor_char_boundary(KIND_BYTES_MAX)].replace(char::is_control, " "))
@@ -100,12 +115,22 @@ pub struct DeclareTasks {
     pub namespace: Option<Namespace>,
     /// The tasks, at most 256. Each replaces the declaration with the same kind and lane.
     pub tasks: Vec<TaskDeclaration>,
+    /// The schema of each actor's state, by the actor's name. A task whose kind is `NAME.METHOD` is its method.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub actors: BTreeMap<String, u32>,
 }
 
 impl DeclareTasks {
     /// Returns arguments for the default namespace.
     pub const fn new(tasks: Vec<TaskDeclaration>) -> Self {
-        Self { namespace: None, tasks }
+        Self { namespace: None, tasks, actors: BTreeMap::new() }
+    }
+
+    /// Returns the actor that has a kind as its method. A name may have dots, so the longest one counts.
+    pub(crate) fn actor_of(&self, kind: &str) -> Option<DeclaredActor> {
+        let mut names = kind.rmatch_indices('.').map(|(at, _)| &kind[..at]);
+        let (name, schema) = names.find_map(|name| self.actors.get_key_value(name))?;
+        Some(DeclaredActor { name: name.clone(), schema: *schema })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Defines the records of the catalogue. They live in the system partition.
 
-use super::TaskDeclaration;
+use super::{DeclaredActor, TaskDeclaration};
 use crate::ids::{LaneId, Namespace};
 use crate::record::{Extensions, KeptKind, Named, RecordKey};
 use crate::time::TimestampMs;
@@ -21,6 +21,11 @@ pub struct DeclaredTask {
 }
 
 impl DeclaredTask {
+    /// Returns the actor whose method it is. An unreadable tag counts as none, since it only advises.
+    pub fn actor(&self) -> Option<DeclaredActor> {
+        self.extensions.get().ok().flatten()
+    }
+
     /// Returns the key of a declaration. An empty kind or lane sorts before all others.
     pub fn key_of(namespace: &str, kind: &str, lane: &str) -> RecordKey {
         KeptKind::DeclaredTask.key(&[namespace.as_bytes(), &[0], kind.as_bytes(), &[0], lane.as_bytes()])

@@ -1,22 +1,26 @@
 //! `admit`: turn what an outside writer left in the inbox into an execution.
 //!
 //! It is `create_execution` decided later, and the entry leaves the inbox in
-//! the same commit. Whatever the entry says, it leaves: one that can never
-//! become an execution (bytes that do not parse, a rule that refuses it) is
-//! told as an event with the code of its error, so that it neither disappears
-//! without a word nor comes up again for ever.
+//! the same commit. Whatever the entry says, it leaves. One that a rule refuses
+//! becomes a failed execution with its id and its payload, because its writer
+//! has that id. Any refusal is also an event and a finding.
 //!
 //! The state of a lane refuses no entry, because its writer has committed.
 
 use super::create_execution::Writer;
-use super::{CreateExecution, CreateOutcome, Decide};
+use super::{CreateExecution, CreateOutcome, Decide, losses, mailbox, text};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::event::Fact;
 use crate::ids::ExecutionId;
 use crate::inbox;
 use crate::record::RecordKey;
+use crate::tags::validate_tags;
 use crate::view::View;
+use std::collections::BTreeMap;
+
+/// The category of an execution whose create was refused.
+const CREATE_REFUSED: &str = "create_refused";
 
 /// Arguments of `admit`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -31,7 +35,7 @@ pub struct Admit {
 pub enum AdmitOutcome {
     /// It became an execution, or its key or id stands for one already.
     Admitted(CreateOutcome),
-    /// Nothing can ever come of it.
+    /// It cannot run as it was written.
     Refused {
         /// The error that the create got.
         error: EngineError,
@@ -80,6 +84,11 @@ impl Decide for Admit {
             Ok(outcome) => AdmitOutcome::Admitted(outcome),
             Err(error) => {
                 view.take_back();
+                let create = self.create.as_ref().ok();
+                if create.is_some_and(|create| store_failed(view, context, create, &error).is_err()) {
+                    view.take_back();
+                }
+                losses::note_create(view, self.execution_id, create, &error, context.now)?;
                 let fact = Fact::CreateRefused { code: error.code().to_owned(), message: error.to_string() };
                 view.tell(self.execution_id, context.now, fact);
                 AdmitOutcome::Refused { error }
@@ -88,4 +97,30 @@ impl Decide for Admit {
         view.leave_inbox(self.number);
         Ok(outcome)
     }
+}
+
+/// Stores a refused create as a failed execution, without the parts that may have been the cause.
+fn store_failed(
+    view: &mut View<'_>,
+    context: &Context,
+    refused: &CreateExecution,
+    error: &EngineError,
+) -> Result<(), Rejection> {
+    let has_kind = text::name("execution_kind", &refused.execution_kind).is_ok();
+    let bare = CreateExecution {
+        execution_kind: if has_kind { refused.execution_kind.clone() } else { CREATE_REFUSED.into() },
+        payload_encoding: refused.payload_encoding.clone().filter(|label| text::label("encoding", label).is_ok()),
+        creator_identity: text::fitted(&refused.creator_identity, text::KIND_BYTES_MAX).into(),
+        idempotency_key: None,
+        tags: if validate_tags(&refused.tags).is_ok() { refused.tags.clone() } else { BTreeMap::new() },
+        policy_json: None,
+        delay_until: None,
+        execution_deadline_at: None,
+        ..refused.clone()
+    };
+    if let CreateOutcome::Created { execution_id, .. } = bare.create(view, context, Writer::Committed)? {
+        let reason = format!("its create was refused, and a replay would run it without its options: {error}");
+        mailbox::fail_unrun(view, context, execution_id, CREATE_REFUSED, reason)?;
+    }
+    Ok(())
 }

@@ -4,6 +4,7 @@ use super::flow::{FlowView, Halt, On};
 use super::workers::{NAMESPACE, REGISTRY, within};
 use super::{Step, Subject, text};
 use crate::catalogue::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredCount, DeclaredKind, DeclaredTask, TasksDeclared};
+use crate::format::Format;
 use crate::ids::Namespace;
 use crate::record::{Extensions, Named, RecordKey, StoredCommand, Timer};
 use crate::view::View;
@@ -36,12 +37,15 @@ impl Step for DeclareTasks {
             self.tasks.iter().map(|task| ((&task.execution_kind, &task.lane_id), task)).collect();
         let mut outcome = TasksDeclared::default();
         for ((kind, _), task) in last {
-            let (task, extensions) = (task.fitted(&mut outcome.warnings), Extensions::default());
+            let task = task.fitted(&mut outcome.warnings);
+            let mut extensions = Extensions::default();
+            extensions.keep(self.actor_of(kind).filter(|_| view.format() >= Format::SIX).as_ref())?;
             let new = DeclaredTask { namespace: namespace.clone(), task, declared_at: now, extensions };
             let key = new.key();
             let name = key.kept().map(|(_, name)| name).unwrap_or_default();
+            let is_same = |old: &DeclaredTask| old.task == new.task && old.extensions == new.extensions;
             match view.named::<DeclaredTask>(&key) {
-                Some(old) if old.task == new.task && now < old.declared_at.plus(REFRESH_MS) => continue,
+                Some(old) if is_same(&old) && now < old.declared_at.plus(REFRESH_MS) => continue,
                 Some(old) => view.cancel_timer(old.declared_at.plus(KEPT_MS), &name),
                 None if tasks_of(view, &namespace) >= TASKS_MAX => {
                     let full = format!("the task {kind:?} is not declared: a namespace has at most {TASKS_MAX}");

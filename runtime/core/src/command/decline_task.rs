@@ -1,13 +1,14 @@
 //! `decline_task`: takes a task back from a worker that lacks its handler, and decides whether it waits or fails.
 
 use super::fencing::Source;
-use super::{Decide, FailExecution, give_back, leasing};
+use super::{Decide, FailExecution, give_back, leasing, mailbox};
 use crate::backoff::FailureClass;
 use crate::catalogue::{DeclineOutcome, DeclineTask, Handlers, TaskDeclined, Unhandled};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
+use crate::mailbox::OnFailure;
 use crate::record::{Attempt, Execution};
 use crate::state::{DelayReason, Park};
 use crate::steps::ChildRole;
@@ -47,8 +48,9 @@ impl Decide for AwaitHandler {
         next.set_extension(&wait)?;
         let (is_first, reason) = (wait.count == 1, wait.reason);
         if wait.fails_at.is_some_and(|at| at <= now) {
+            let class = if self.is_skipped(view, &next)? { FailureClass::Permanent } else { FailureClass::Transient };
             view.put_execution(Arc::new(next));
-            self.failure(reason.clone()).decide(view, context)?;
+            self.failure(reason.clone(), class).decide(view, context)?;
             return Ok(TaskDeclined { outcome: DeclineOutcome::Failed, is_first, reason, delay_until: None });
         }
         let paused = now.plus(self.pause_ms(wait.count));
@@ -70,16 +72,25 @@ impl AwaitHandler {
         // A failure would lose an undo, or unwind steps that have succeeded.
         let has_effects = execution.has_journal() || link.as_ref().is_some_and(|link| link.role == ChildRole::Undo);
         let may_fail = !(has_effects || self.handlers.is_declared || self.handlers.is_served);
+        let patience_ms = self.call.patience_ms.unwrap_or(PATIENCE_MS);
+        let is_skipped = self.is_skipped(view, execution)?;
         let parent = link.and_then(|link| view.find_execution(link.id));
         Ok(Unhandled {
             since,
             count: count.saturating_add(1),
-            fails_at: may_fail.then(|| since.plus(self.call.patience_ms.unwrap_or(PATIENCE_MS))),
+            fails_at: if is_skipped { Some(now) } else { may_fail.then(|| since.plus(patience_ms)) },
             reason: self.reason(execution, parent.is_some_and(|parent| parent.lane_id == execution.lane_id)),
             is_reported,
             lease_epoch: execution.lease_epoch,
             replay_count: execution.replay_count,
         })
+    }
+
+    /// Returns true for the message of a period that no live worker can run. It would block its actor with each tick.
+    fn is_skipped(&self, view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
+        let Some(message) = execution.message()? else { return Ok(false) };
+        let is_futile = !self.handlers.is_served && !execution.has_journal() && message.on_failure == OnFailure::Skip;
+        Ok(is_futile && mailbox::open(view, &message.address).is_period(execution.id))
     }
 
     fn pause_ms(&self, count: u32) -> u64 {
@@ -95,6 +106,12 @@ impl AwaitHandler {
                  or give the task its own lane"
             );
         }
+        if matches!(execution.message(), Ok(Some(message)) if message.is_actor) {
+            return format!(
+                "no handler for {kind:?} on any live worker of the lane `{lane}`; deploy that method, \
+                 or drop its message with `actor resume --skip` and its reminder with `actor forget`"
+            );
+        }
         let origin = if has_parents_lane { ", which it inherited from its parent" } else { "" };
         let lanes: Vec<_> = self.handlers.elsewhere.iter().map(|lane| format!("`{lane}`")).collect();
         let other = if lanes.is_empty() { "that serves it".to_owned() } else { lanes.join(" or ") };
@@ -104,14 +121,14 @@ impl AwaitHandler {
         )
     }
 
-    fn failure(&self, failure_reason: String) -> FailExecution {
+    fn failure(&self, failure_reason: String, class: FailureClass) -> FailExecution {
         FailExecution {
             execution_id: self.call.execution_id,
             fence: self.call.fence.into(),
             attempt_index: None,
             failure_reason,
             failure_category: "runtime_no_handler".to_owned(),
-            failure_class: Some(FailureClass::Transient),
+            failure_class: Some(class),
             retry_policy_json: None,
             source: Source::LeaseHolder,
         }

@@ -134,5 +134,5 @@ pub(super) fn expire(
         leasing::terminate(view, &mut next, TerminalOutcome::Expired, false, now);
     }
     view.put_execution(Arc::new(next));
-    Ok(())
+    Ok(super::steps::linger_after_timeout(view, context, execution)?)
 }

@@ -77,6 +77,10 @@ impl Decide for FailExecution {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<FailOutcome, Rejection> {
         if let Some(outcome) = view.find_execution(self.execution_id).and_then(|execution| self.repeat(&execution)) {
+            // It may be the late failure of a handler that has timed out. The retry need not wait for that any more.
+            if let Some(fence) = self.fence.shape()? {
+                super::steps::let_go(view, self.execution_id, fence)?;
+            }
             return Ok(outcome);
         }
         let held = fencing::validate(
@@ -123,7 +127,8 @@ pub(super) fn schedule_retry(
 ) -> Option<TimestampMs> {
     let policy = given
         .or_else(|| next.spec.policy.as_ref()?.retry_policy.as_ref())
-        .filter(|policy| backoff::should_retry(Some(policy), next.retry_count, class, category))?;
+        .filter(|policy| backoff::should_retry(Some(policy), next.retry_count, class, category))
+        .filter(|_| !next.has_no_retry_left())?;
     let delay_until = context.now.plus(backoff::delay_ms(&policy.backoff, next.retry_count, context.random));
     let attempt = next.attempt.as_ref()?;
     next.pending = Some(Pending::Retry {

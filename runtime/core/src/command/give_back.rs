@@ -55,6 +55,7 @@ impl Decide for GiveBack {
         let has_overrun = held.execution.attempt_timeout_at().is_some_and(|at| at <= ran_until);
         if self.started && has_overrun && held.execution.grace_until().is_some() {
             expire(view, &held.execution, ExpirePhase::AttemptTimeout, context)?;
+            super::steps::let_go(view, self.execution_id, self.fence)?;
             return Ok(GivenBack { public_state: view.execution(self.execution_id)?.vector().public_state() });
         }
         let mut next = (*held.execution).clone();

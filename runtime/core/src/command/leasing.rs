@@ -11,6 +11,7 @@ use crate::ids::{
     AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseFence, LeaseId, RequestId, SuspensionId, WorkerId,
     WorkerInstanceId,
 };
+use crate::mailbox::keep_time;
 use crate::record::{
     Attempt, AttemptTimeout, ExcusedLapse, Execution, Extension, Holder, Lease, Lineage, Pending, Record, Tag,
 };
@@ -119,6 +120,10 @@ pub(super) fn start_attempt(
     now: TimestampMs,
 ) -> ClaimedExecution {
     let mut next = execution.clone();
+    // Whoever reads the task reports a damaged tag.
+    if view.format() >= Format::SIX && keep_time(&mut next).is_err() {
+        next.clone_from(execution);
+    }
     let index = AttemptIndex(execution.total_attempt_count);
     if let Some(mut previous) = next.attempt.take() {
         if !previous.lifecycle.is_terminal() {

@@ -61,7 +61,7 @@ impl Decide for PromoteDelayed {
         if execution.vector().eligibility_state() != EligibilityState::NotEligibleUntilTime {
             return Ok(PromoteOutcome::NotDelayedCleaned);
         }
-        if execution.delay_until.is_some_and(|until| until > context.now) {
+        if execution.delay_until.max(execution.lingers_until()?).is_some_and(|until| until > context.now) {
             return Ok(PromoteOutcome::NotYetDue);
         }
         promote(view, &execution, context.now);

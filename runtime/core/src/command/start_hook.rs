@@ -77,10 +77,10 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     }
     for (failed, hook) in owing {
         let mut failed = Arc::unwrap_or_clone(failed);
-        let (id, created_at, replays) = (failed.id, failed.spec.created_at.0, failed.replay_count);
-        let uuid = digest(&[b"hook", id.uuid().as_bytes(), &created_at.to_be_bytes(), &replays.to_be_bytes()]);
+        let (id, replays) = (failed.id, failed.replay_count);
         let mut create = hook.create(Sender::Execution(&failed), id.plain()).map_err(|error| fault(&error))?;
-        create.execution_id = ExecutionId::from_parts(id.home().index, uuid);
+        create.execution_id = failed.hook_id(replays);
+        let uuid = create.execution_id.uuid();
         let command = StoredCommand::of(&StartHook { create, failure: Failure::of(&failed)? })?;
         view.set_timer(Timer::new(AT_ONCE, &[uuid.as_bytes(), b"hook".as_slice()].concat(), command));
         failed.set_extension(&HookStarted(replays))?;

@@ -33,8 +33,8 @@ impl Cause {
                 Err(_) => Self::Blocked,
             },
             (_, EligibilityState::BlockedByDependencies) => Self::DependencyOpen,
-            _ if execution.gate().waits_for.is_some() => Self::LimitQueue,
             _ if !matches!(execution.unhandled(), Ok(None)) => Self::HandlerMissing,
+            _ if execution.gate().waits_for.is_some() => Self::LimitQueue,
             (_, EligibilityState::EligibleNow | EligibilityState::NotApplicable) => Self::Queued,
             (_, EligibilityState::NotEligibleUntilTime) => match execution.predecessor() {
                 Ok(Some(_)) => Self::WaitsForPredecessor,
@@ -51,7 +51,9 @@ pub(super) fn codec_fault(execution: &Execution) -> Option<String> {
     let report = execution.codec_fault()?;
     let vector = execution.vector();
     let is_leased = vector.lifecycle_phase() == LifecyclePhase::Active && !vector.is_reclaimable();
-    (is_leased || vector.public_state() == PublicState::Delayed).then(|| format!("{WAITS}{report}"))
+    // A wait for a limit must not hide it. Only the next run shows whether it is mended.
+    let waits = matches!(vector.public_state(), PublicState::Delayed | PublicState::RateLimited);
+    (is_leased || waits).then(|| format!("{WAITS}{report}"))
 }
 
 /// Returns the cause of a delay that is no park.

@@ -102,6 +102,8 @@ causes! {
     DescendantUnreversed "descendant_unreversed" Own Repair,
     DescendantOpen "descendant_open" Own Nobody,
     EffectLeft "effect_left" Own Nobody,
+    StepRefused "step_refused" Own Nobody,
+    CancelMetHandler "cancel_met_handler" Own Nobody,
     MessagesUntaken "messages_untaken" Own Nobody,
     JournalUnchecked "journal_unchecked" Own Nobody,
     ReplaySkipsSteps "replay_skips_steps" Own Nobody,

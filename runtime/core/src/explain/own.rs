@@ -54,7 +54,7 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     } else if let Some(cancelled) = flow.and_then(|flow| flow.cancelled.as_ref()) {
         let blocker = Blocker::new(Cause::FlowCancelled, APPLICATION, "its flow is cancelled and cannot be replayed");
         found.push(blocker.because(Some(&cancelled.reason)));
-    } else if execution.replay_count >= execution.replay_cap() {
+    } else if execution.counted_replays() >= execution.replay_cap() {
         let detail = format!("its policy allows {} replays; submit it anew", execution.replay_cap());
         found.push(Blocker::new(Cause::ReplaysExhausted, APPLICATION, detail));
     } else {
@@ -159,7 +159,7 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             found.extend(later(beneath.and_then(Beneath::wake_at)));
             found
         }
-        _ if execution.gate().waits_for.is_some() => Vec::new(),
+        _ if execution.gate().waits_for.is_some() => unhandled(execution).into_iter().collect(),
         _ => {
             let text = format!("it is blocked as {} until POST /v1/executions/{id}/unblock", vector.blocking_reason());
             vec![Blocker::new(Cause::Blocked, APPLICATION, text).because(detail)]

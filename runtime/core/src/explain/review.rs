@@ -4,7 +4,7 @@ use super::{ReplayFrom, quoted};
 use crate::envelope::readable;
 use crate::ids::ExecutionId;
 use crate::state::PublicState;
-use crate::steps::{EntryKind, StepEntry, StoredStep};
+use crate::steps::{EntryKind, NOT_STARTED, STEP_REFUSED, StepEntry, StoredStep};
 use crate::text::fitted;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +66,8 @@ pub struct Review {
     /// The children without an end, by their spawn.
     open: BTreeMap<u64, ExecutionId>,
     resumed: BTreeMap<String, Resumed>,
+    /// The reasons for which steps and children were refused, by name.
+    refused: BTreeMap<String, String>,
 }
 
 impl Review {
@@ -115,9 +117,20 @@ impl Review {
         }
     }
 
+    /// Returns a sentence for each of the first steps and children that were refused.
+    pub(super) fn refusals(&self) -> impl Iterator<Item = String> {
+        self.refused.iter().take(NAMED_MAX).map(|(name, reason)| {
+            format!("its child or step {name:?} was refused: {}", fitted(readable(reason), REASON_BYTES))
+        })
+    }
+
     fn store(&mut self, name: &str, entry: &StepEntry) {
         let before = self.names.get(name).copied().and_then(|seq| self.forget(seq));
         self.resumed.remove(name);
+        self.refused.remove(name);
+        if entry.category.as_deref() == Some(STEP_REFUSED) {
+            self.refused.insert(name.to_owned(), entry.reason.clone().unwrap_or_default());
+        }
         let is_result = entry.kind == EntryKind::Result;
         let step = Step {
             name: name.to_owned(),
@@ -152,6 +165,8 @@ impl Review {
     fn end(&mut self, entry: &StepEntry) {
         let Some((spawn, outcome)) = entry.of.zip(entry.outcome) else { return };
         self.open.remove(&spawn);
+        let refusal = entry.reason.as_deref().and_then(|reason| reason.strip_prefix(NOT_STARTED));
+        self.refused.extend(self.steps.get(&spawn).map(|step| step.name.clone()).zip(refusal.map(str::to_owned)));
         match self.open_undos.remove(&spawn) {
             Some((result, undo)) if outcome != PublicState::Completed => {
                 let reason =

@@ -2,12 +2,14 @@
 
 use super::review::{NAMED_MAX, Review, further_undos};
 use super::{APPLICATION, Blocker, Cause, ENGINE, Explanation, OPERATOR, ReplayFrom, WORKER};
+use crate::command::CommandSource;
 use crate::flow::name_list;
 use crate::ids::{ExecutionId, LaneId};
 use crate::mailbox::{Mailbox, MailboxAddress};
+use crate::record::Attempt;
 use crate::record::Execution;
 use crate::state::PublicState;
-use crate::steps::{ChildRole, Journal, STEPS_2_CAPABILITY};
+use crate::steps::{ChildRole, Journal};
 use std::sync::Arc;
 
 /// The facts from an execution's journal, its relatives and the catalogue.
@@ -42,9 +44,10 @@ pub fn has_failed(execution: &Execution) -> bool {
 }
 
 /// Returns true if the whole journal of an execution matters to its explanation.
-pub fn needs_review(execution: &Execution, journal: &Journal) -> bool {
-    let may_have_given_up = execution.spec.requirements.contains(STEPS_2_CAPABILITY);
-    has_failed(execution) || execution.vector().is_terminal() && (journal.messages > 0 || may_have_given_up)
+///
+/// Also after a success it may hold untaken messages, steps that were given up and children that were refused.
+pub fn needs_review(execution: &Execution) -> bool {
+    execution.vector().is_terminal()
 }
 
 /// Returns true if a child or an undo runs again through its parent, and not by its own replay.
@@ -77,11 +80,19 @@ pub(super) fn unwinding(execution: &Execution, review: &Review) -> Option<Blocke
     }
 }
 
-/// Returns the lease that outlasts a cancel or an expiry.
+/// Returns true if somebody other than its worker has cancelled an execution under a lease.
+fn was_running_at_cancel(execution: &Execution) -> bool {
+    let is_foreign = execution.cancelled_by.as_deref().is_some_and(|by| !CommandSource::parse(by).is_worker());
+    let was_running = |attempt: &Attempt| attempt.suspended_at.is_none() && attempt.ended_at == execution.completed_at;
+    is_foreign && execution.attempt.as_ref().is_some_and(was_running)
+}
+
+/// Returns the lease that outlasts a cancel or a timeout.
 fn lingering(execution: &Execution) -> Option<Blocker> {
     Some(match execution.lingers_until().transpose()? {
         Ok(until) => {
-            let detail = "its handler may still run; undos and successors start once the worker returns the lease";
+            let detail =
+                "its handler may still run; undos, retries and successors start once the worker returns the lease";
             Blocker::new(Cause::LeaseLingers, WORKER, detail).until(Some(until))
         }
         Err(error) => Blocker::new(Cause::Blocked, OPERATOR, error.to_string()),
@@ -119,10 +130,16 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
             _ => None,
         });
     }
+    let listed = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["steps", &id]);
+    explanation.warnings.extend(review.refusals().map(|text| listed(Cause::StepRefused, APPLICATION, text)));
     if !execution.vector().is_terminal() {
+        explanation.blockers.extend(lingering(execution));
         return;
     }
-    let listed = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["steps", &id]);
+    if was_running_at_cancel(execution) {
+        let detail = "the cancel met a running handler, whose effects since its last stored step are unknown";
+        explanation.warnings.push(listed(Cause::CancelMetHandler, APPLICATION, detail.to_owned()));
+    }
     if has_failed(execution) {
         advise(execution, tree, explanation);
         explanation.blockers.extend(lingering(execution));

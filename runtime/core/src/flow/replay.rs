@@ -98,6 +98,7 @@ fn check_join<'g>(node: &Node, kept: impl Iterator<Item = &'g Node>) -> Result<(
 fn check_member(node: &Node, is_start: bool) -> Result<(), EngineError> {
     let execution = &node.execution;
     let (kind, why) = if node.has_ended() {
+        execution.check_not_erased()?;
         if execution.replay_count < execution.replay_cap() {
             return execution.check_replay();
         }

@@ -4,6 +4,7 @@ use super::{Violation, ensure};
 use crate::capability::CapabilitySet;
 use crate::error::EngineError;
 use crate::record::{Execution, ExecutionSpec};
+use crate::state::AttemptState;
 use crate::state::EligibilityState;
 use crate::steps::{Awaiting, ChildRole, Journal, Linger, NEVER, Predecessor, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 
@@ -20,7 +21,8 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
     let (vector, journal) = (execution.vector(), readable(execution, execution.journal())?);
     let rule = |holds, rule| ensure(execution, holds, rule);
     let is_settled = readable(execution, execution.is_settled())?;
-    rule(execution.is_lost() || !execution.has_extension::<Linger>(), "a lease lingers only after a lost end")?;
+    let is_cut_off = execution.is_lost() || vector.attempt_state() == AttemptState::PendingRetryAttempt;
+    rule(is_cut_off || !execution.has_extension::<Linger>(), "a lease lingers only after a lost end or a timeout")?;
     rule(!is_settled || !execution.has_extension::<Awaiting>(), "nothing waits for a settled execution")?;
     rule(!readable(execution, execution.owes_hook())?, "a settled failure has started its hook")?;
     let may_run = vector.is_eligible() || vector.is_active();

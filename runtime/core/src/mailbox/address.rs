@@ -128,6 +128,9 @@ pub struct MailboxPolicy {
     /// The effect of its failure. By default an ask is skipped, and any other message pauses the mailbox.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<OnFailure>,
+    /// The idempotency key of a message that a step or a method sends to an actor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idempotency_key: Option<String>,
 }
 
 fn ordered() -> String {
@@ -137,12 +140,12 @@ fn ordered() -> String {
 impl MailboxPolicy {
     /// Returns the member for a task that is ordered by a key.
     pub fn ordered_by(key: impl Into<String>) -> Self {
-        Self { name: ordered(), key: key.into(), actor: false, on_failure: None }
+        Self { name: ordered(), key: key.into(), actor: false, on_failure: None, idempotency_key: None }
     }
 
     /// Returns the member for a message to an actor.
     pub fn actor(name: impl Into<String>, key: impl Into<String>) -> Self {
-        Self { name: name.into(), key: key.into(), actor: true, on_failure: None }
+        Self { name: name.into(), key: key.into(), actor: true, on_failure: None, idempotency_key: None }
     }
 
     /// Reads it from a policy's JSON, or returns `invalid_policy_json`.

@@ -25,7 +25,7 @@ pub struct ActorSnapshot {
     pub version: Option<Uuid>,
 }
 
-/// Sets a reminder, with exactly one of four times. Without a message it removes the reminder.
+/// Sets a reminder, with one of four times, or with `at` and `every_ms`. Without a message it removes the reminder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ReminderChange {
@@ -43,7 +43,7 @@ pub struct ReminderChange {
     /// Like `after_ms`, but keeps an earlier date or a waiting message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within_ms: Option<u64>,
-    /// Repeats with this period, at least 1,000. The same period keeps its rhythm.
+    /// Repeats with this period, at least 1,000. Its rhythm counts from `at`. Without that, the same period keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every_ms: Option<u64>,
 }
@@ -159,6 +159,9 @@ pub struct MessagesFinished {
     /// The present state, with `stale`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<ActorSnapshot>,
+    /// A sentence for each limit that the actor comes near.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// An operator's choice about the failed message that has paused a mailbox.

@@ -1,8 +1,10 @@
 //! Defines the tags of an execution that belongs to a mailbox.
 
-use super::{DEADLOCK, MailboxAddress, OnFailure, REJECTED, STATE_CHANGED};
+use super::{DEADLOCK, FRONT_RETRIES, MailboxAddress, OnFailure, REJECTED, STATE_CHANGED};
 use crate::error::EngineError;
-use crate::record::{Execution, Extension, Tag};
+use crate::ids::ExecutionId;
+use crate::policy::{Backoff, RetryPolicy};
+use crate::record::{Execution, Extension, Pending, Tag};
 use crate::state::{PublicState, TerminalOutcome};
 use crate::steps::NEVER;
 use crate::time::TimestampMs;
@@ -10,6 +12,9 @@ use bincode::{Decode, Encode};
 
 /// The time for which an actor's completed message is kept, unless it has a journal.
 const BRIEF_MS: u64 = 3_600_000;
+
+/// The reason of the replay with which a message yields.
+pub(crate) const YIELDED: &str = "it has yielded in a deadlock";
 
 /// The link from a message to its mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -25,7 +30,8 @@ pub struct Message {
     pub page: Option<u64>,
     /// True if it joined ahead of the waiting messages.
     pub(crate) has_cut_in: bool,
-    /// The version of the state on which its finished steps rest, once it has ended without success. 0 is no state.
+    /// The version of the state on which its finished steps rest, once it has ended without success or has yielded.
+    /// 0 is no state.
     pub(crate) version: Option<u128>,
     /// The date up to which its idempotency key counts.
     pub(crate) key_until: Option<TimestampMs>,
@@ -41,6 +47,50 @@ pub(crate) struct KeepsSteps;
 
 impl Extension for KeepsSteps {
     const TAG: u16 = Tag::KeepsSteps as u16;
+}
+
+/// The `now` of a message, if that is earlier than the start of its attempt.
+#[derive(Encode, Decode)]
+pub(crate) struct MessageTime(pub TimestampMs);
+
+impl Extension for MessageTime {
+    const TAG: u16 = Tag::MessageTime as u16;
+}
+
+/// All that a front needs in order to yield after a deadlock.
+#[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
+pub(crate) struct Yields {
+    /// The waiting asks that a probe has passed. They go first.
+    pub asks: Vec<ExecutionId>,
+    /// True if a child has ended by a deadlock since the last yield. A stored error alone would yield for ever.
+    pub has_deadlock: bool,
+    /// The length of the journal at the last yield.
+    pub length: u64,
+    /// True if the journal up to there keeps the result of a body.
+    pub keeps_result: bool,
+    /// The number of yields. Its limit of replays does not count them.
+    pub count: u32,
+    /// The latest of them in a row that let no ask pass.
+    pub futile: u32,
+}
+
+impl Extension for Yields {
+    const TAG: u16 = Tag::Yields as u16;
+}
+
+/// Marks the message of a step whose idempotency key an earlier message has. It ends as that one did, without a run.
+#[derive(Encode, Decode)]
+pub(crate) struct RepeatOf(pub ExecutionId);
+
+impl Extension for RepeatOf {
+    const TAG: u16 = Tag::RepeatOf as u16;
+}
+
+/// Returns the retries of work that nobody waits for. They last about a day, in which a deployment can mend the cause.
+pub(crate) const fn patient_retries() -> RetryPolicy {
+    let backoff =
+        Backoff::Exponential { initial_delay_ms: 1000, max_delay_ms: 600_000, multiplier: 2.0, jitter: false };
+    RetryPolicy { max_retries: 150, backoff, retryable_categories: Vec::new() }
 }
 
 /// Returns true if a failure of this category lets the next message run, whatever `on_failure` says.
@@ -71,8 +121,67 @@ impl Execution {
 
     /// Returns true if it has failed by a rejection.
     pub fn is_rejected(&self) -> bool {
-        let category = self.attempt.as_ref().and_then(|attempt| attempt.failure_category.as_deref());
-        self.vector().terminal_outcome() == TerminalOutcome::Failed && category.is_some_and(is_rejection)
+        self.failed_as().is_some_and(is_rejection)
+    }
+
+    /// Returns true if it has failed by a deadlock.
+    pub(crate) fn is_deadlocked(&self) -> bool {
+        self.failed_as() == Some(DEADLOCK)
+    }
+
+    fn failed_as(&self) -> Option<&str> {
+        let attempt = self.attempt.as_ref().filter(|_| self.vector().terminal_outcome() == TerminalOutcome::Failed);
+        attempt?.failure_category.as_deref()
+    }
+
+    /// An unreadable tag counts as none. The mailbox then pauses.
+    pub(crate) fn yields(&self) -> Yields {
+        self.extension().ok().flatten().unwrap_or_default()
+    }
+
+    /// Returns the replays that count against its limit.
+    pub(crate) fn counted_replays(&self) -> u32 {
+        self.replay_count.saturating_sub(self.yields().count)
+    }
+
+    /// Returns true if it has failed by a deadlock, and runs again once it has unwound.
+    pub(crate) fn must_yield(&self) -> bool {
+        self.is_deadlocked() && self.yields().has_deadlock
+    }
+
+    /// Returns true once it has ended, unless it is about to run again by itself. Callers that wait go by this.
+    pub fn has_ended_for_good(&self) -> bool {
+        self.vector().is_terminal() && !self.must_yield()
+    }
+
+    /// Returns true once the ask of a told message has had its retries at the front. Further ones wait outside.
+    pub fn retries_outside(&self) -> bool {
+        self.retry_count > FRONT_RETRIES && self.is_patient_ask()
+    }
+
+    /// Returns true if it would have to retry outside its mailbox, but has steps that no other message may pass.
+    pub(crate) fn has_no_retry_left(&self) -> bool {
+        let has_steps = || matches!(self.journal(), Ok(Some(journal)) if journal.has_steps);
+        self.retry_count >= FRONT_RETRIES && self.is_patient_ask() && has_steps()
+    }
+
+    fn is_patient_ask(&self) -> bool {
+        let retries = self.spec.policy.as_ref().and_then(|policy| policy.retry_policy.as_ref());
+        retries == Some(&patient_retries())
+            && matches!(self.message(), Ok(Some(message)) if message.is_actor && message.on_failure == OnFailure::Skip)
+    }
+
+    /// Returns true from a yield until its next run.
+    pub fn has_yielded(&self) -> bool {
+        matches!(&self.pending, Some(Pending::Replay { reason, .. }) if reason == YIELDED)
+    }
+
+    /// Returns true if the engine may end it at the front, without a run.
+    #[doc(hidden)]
+    pub fn may_end_unrun(&self) -> bool {
+        // The rule of any other replay judges the steps by itself.
+        let is_bound = || matches!(self.message(), Ok(Some(message)) if message.version.is_some());
+        self.has_extension::<RepeatOf>() || (self.has_yielded() && is_bound())
     }
 
     /// Returns true for an actor's message without a journal. There may be very many, so they leave little history.

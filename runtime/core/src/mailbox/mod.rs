@@ -21,8 +21,9 @@ pub use records::{ActorReminder, ActorState, Mailbox, MailboxPage, MailboxPause,
 pub use task::{ActorTask, Follower};
 
 pub(crate) use address::digest;
-pub(crate) use message::KeepsSteps;
-pub(crate) use task::{may_follow, read_task};
+pub(crate) use message::{KeepsSteps, MessageTime, RepeatOf, YIELDED, Yields, patient_retries};
+pub(crate) use records::StateChangedAt;
+pub(crate) use task::{keep_time, may_follow, read_task};
 
 /// The tag of each message. Its value is `NAME/KEY`.
 pub const ADDRESS_TAG: &str = "mailbox.address";
@@ -45,8 +46,17 @@ pub const STATE_BYTES_MAX: usize = 1_000_000;
 /// The most bytes of an actor's message, and of its result.
 pub const MESSAGE_BYTES_MAX: usize = 192 * 1024;
 
-/// The most tells and reminders of one finish.
+/// The most changes of reminders in one finish, and the most tells to the own address that pass the waiting messages.
 pub const FINISH_ITEMS_MAX: usize = 96;
+
+/// The fewest bytes that a tell counts for in a finish.
+pub const TELL_BYTES_MIN: usize = 256;
+
+/// The default retries of a step's ask and of a periodic message. They block the actor, so they are few.
+pub const FRONT_RETRIES: u32 = 3;
+
+/// The category of a message whose finished steps rest on a state that has changed while it yielded.
+pub const STEPS_OUTDATED: &str = "steps_outdated";
 
 /// The most bytes of one finish.
 pub const FINISH_BYTES_MAX: usize = 4 << 20;

@@ -2,7 +2,7 @@
 
 use super::{ActorSnapshot, MailboxAddress};
 use crate::ids::ExecutionId;
-use crate::record::{Extensions, KeptKind, Named, RecordKey};
+use crate::record::{Extension, Extensions, KeptKind, Named, RecordKey, Tag};
 use crate::steps::JsonText;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -197,6 +197,21 @@ pub struct ActorState {
     pub json: JsonText,
     /// Its tagged fields. It stays the last field.
     pub extensions: Extensions,
+}
+
+/// The time of a state's last change.
+#[derive(Encode, Decode)]
+pub(crate) struct StateChangedAt(pub TimestampMs);
+
+impl Extension for StateChangedAt {
+    const TAG: u16 = Tag::StateChangedAt as u16;
+}
+
+impl ActorState {
+    /// Returns the time of its last change, unless that was before format 6. An unreadable tag counts as none.
+    pub fn changed_at(&self) -> Option<TimestampMs> {
+        self.extensions.get().ok().flatten().map(|StateChangedAt(at)| at)
+    }
 }
 
 impl Named for ActorState {

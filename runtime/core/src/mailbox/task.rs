@@ -1,10 +1,11 @@
 //! Gathers the state and the followers that the task of a message carries.
 
-use super::{ActorSnapshot, ActorState, Mailbox, OnFailure};
+use super::{ActorSnapshot, ActorState, Mailbox, MessageTime, OnFailure, RepeatOf};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::flow::Beneath;
 use crate::record::{BlobKey, BlobKind, Execution, KeptKind};
+use crate::state::AttemptLifecycle;
 use crate::steps::JsonText;
 use crate::time::TimestampMs;
 use crate::view::{Need, Source, View};
@@ -26,6 +27,9 @@ pub struct Follower {
     /// The argument; `null` without one.
     #[schema(value_type = Value)]
     pub payload: JsonText,
+    /// The time at which it was stored. A server of 0.3.0 leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent_at: Option<TimestampMs>,
 }
 
 /// The part of a task that concerns its mailbox.
@@ -41,8 +45,11 @@ pub struct ActorTask {
     pub ordered: bool,
     /// The effect of its failure.
     pub on_failure: OnFailure,
-    /// The server's time at the start of the attempt.
+    /// The server's time at the message's first run. Only a failure that a worker reports before any step renews it.
     pub now: TimestampMs,
+    /// The time at which the message was stored. A server of 0.3.0 leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent_at: Option<TimestampMs>,
     /// The actor's state.
     pub stored: ActorSnapshot,
     /// The next messages.
@@ -53,12 +60,14 @@ pub struct ActorTask {
 impl ActorTask {
     /// Returns the part of a claimed message without followers, or none for any other execution.
     pub fn alone(execution: &Execution, stored: ActorSnapshot) -> Result<Option<Self>, EngineError> {
+        let now = time_of(execution)?;
         Ok(execution.message()?.map(|message| Self {
             name: message.address.name,
             key: message.address.key,
             ordered: !message.is_actor,
             on_failure: message.on_failure,
-            now: execution.attempt.as_ref().map_or(execution.last_transition_at, |attempt| attempt.started_at),
+            now,
+            sent_at: Some(execution.spec.created_at),
             stored,
             followers: Vec::new(),
         }))
@@ -76,6 +85,24 @@ impl ActorTask {
     }
 }
 
+fn time_of(execution: &Execution) -> Result<TimestampMs, EngineError> {
+    let started_at = execution.attempt.as_ref().map_or(execution.last_transition_at, |attempt| attempt.started_at);
+    Ok(execution.extension()?.map_or(started_at, |MessageTime(at)| at))
+}
+
+/// Passes the `now` of an actor's message on to its next attempt, unless the last one has provably had no effect.
+pub(crate) fn keep_time(next: &mut Execution) -> Result<(), EngineError> {
+    let is_method = next.message()?.is_some_and(|message| message.is_actor);
+    let Some(last) = next.attempt.as_ref().filter(|_| is_method) else { return Ok(()) };
+    let is_cut_off = matches!(last.failure_reason.as_deref(), Some("attempt_timeout" | "execution_deadline"));
+    let is_reported = last.lifecycle == AttemptLifecycle::EndedFailure && !is_cut_off;
+    if is_reported && !next.journal()?.is_some_and(|journal| journal.has_steps) {
+        next.remove_extension::<MessageTime>();
+        return Ok(());
+    }
+    next.set_extension(&MessageTime(time_of(next)?))
+}
+
 /// Returns true if nothing but the front keeps a message from running on the front's worker.
 pub(crate) fn may_follow(mailbox: &Mailbox, front: &Execution, next: &Execution, now: TimestampMs) -> bool {
     mailbox.pause.is_none()
@@ -84,6 +111,7 @@ pub(crate) fn may_follow(mailbox: &Mailbox, front: &Execution, next: &Execution,
         && next.is_brief()
         && (&next.lane_id, &next.spec.requirements) == (&front.lane_id, &front.spec.requirements)
         && !next.has_extension::<Beneath>()
+        && !next.has_extension::<RepeatOf>()
         && next.budget_ids().is_empty()
         && next.quota_policy_id().is_none()
         && next.deadline_at.is_none_or(|at| now < at)
@@ -113,7 +141,8 @@ fn followers(view: &mut View<'_>, mailbox: &Mailbox, front: &Execution) -> Vec<F
         let bytes = view.blob(payload_of(execution_id))?;
         room = room.checked_sub(bytes.len()).filter(|_| may_follow(mailbox, front, &next, front.last_transition_at))?;
         let payload = JsonText::new(if bytes.is_empty() { Bytes::from_static(b"null") } else { bytes })?;
-        Some(Follower { execution_id, execution_kind: next.spec.kind.to_string(), payload })
+        let sent_at = Some(next.spec.created_at);
+        Some(Follower { execution_id, execution_kind: next.spec.kind.to_string(), payload, sent_at })
     };
     ids.map_while(follower).collect()
 }

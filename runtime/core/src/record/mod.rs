@@ -23,6 +23,7 @@ mod lane_order;
 mod lane_shares;
 mod lease;
 pub mod limits;
+mod loss;
 mod named;
 mod post;
 pub(crate) mod schedule;
@@ -58,6 +59,8 @@ pub use lane_order::{LaneOrder, LaneVersion};
 #[doc(hidden)]
 pub use lane_shares::{FairRound, Fairness, LaneShares};
 pub use lease::{Holder, Lease, renewal_advice_ms};
+#[doc(hidden)]
+pub use loss::{Loss, LossCause, Lost};
 pub use named::{Kinded, Named, NamedKey};
 pub(crate) use post::{Hop, PostBody, Replay};
 #[doc(hidden)]

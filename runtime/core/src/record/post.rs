@@ -41,6 +41,8 @@ pub(crate) enum PostBody {
     Break { front: ExecutionId, cycle: String },
     /// Ends a parent's wait for an undo that is part of a cycle.
     Detach(Parent),
+    /// A probe from format 6 on. It has the stake of each hop, by which it chooses the ask that fails.
+    RankedProbe { path: Vec<Hop>, stakes: Vec<i64>, entries: u32 },
 }
 
 /// The arguments of a replay that waits for a parent's consent.
@@ -78,7 +80,9 @@ impl Post {
             PostBody::AskReplay { replay, .. } | PostBody::GrantReplay { replay, .. } => {
                 replay.reason.as_ref().map_or(0, String::len)
             }
-            PostBody::Probe { path, .. } => path.iter().map(|hop| 64 + hop.label.len()).sum(),
+            PostBody::Probe { path, .. } | PostBody::RankedProbe { path, .. } => {
+                path.iter().map(|hop| 64 + hop.label.len()).sum()
+            }
             PostBody::Detach(_) => 0,
         }
     }

@@ -183,6 +183,7 @@ pub struct TaskSteps {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub items: Option<Vec<StepEntry>>,
     /// 2 if the worker offers `leasehold.steps.2`, and the store takes `gave_up`, `close`, adoptions and `linger_ms`.
+    /// 3 if it also takes `names` on a `result`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
 }

@@ -40,7 +40,7 @@ pub struct ChildRequest {
     /// Labels with keys of the form `namespace.name`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, String>,
-    /// The policy. Budgets, quota policy and quota key are the parent's unless it names them.
+    /// The policy. Budgets, quota policy and quota key are the parent's unless it names others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     pub policy: Option<JsonText>,

@@ -112,7 +112,8 @@ pub struct NewEntry {
     /// The child of a `spawn`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child: Option<Box<ChildRequest>>,
-    /// The steps that a `forget` names, at most 256.
+    /// The steps that a `forget` names, at most 256. On a `result` they are the steps that it has reversed, whose
+    /// undos are dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Vec<String>>,
     /// The `seq` from which a `forget` covers all steps, instead of `names`.
@@ -203,7 +204,7 @@ pub struct StepEntry {
     /// The `seq` of the step whose undo a `spawn` starts, or that is `kept`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undoes: Option<u64>,
-    /// The steps that a `forget` names.
+    /// The steps that a `forget` names, or that a `result` has reversed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Vec<String>>,
     /// The `seq` from which a `forget` covers all steps.

@@ -127,7 +127,8 @@ impl Journal {
         self.last_step = entry.seq;
         self.has_steps = entry.from != Some(1) || entry.floor.is_some();
         let undos = self.undos.filter(|undos| entry.from.is_none_or(|from| from > undos.first));
-        let matters = entry.undo.is_some() || (undos.is_some() && entry.kind == EntryKind::Forget);
+        let matters =
+            entry.undo.is_some() || (undos.is_some() && (entry.kind == EntryKind::Forget || entry.names.is_some()));
         self.undos = if matters { Span::grown(undos, entry.seq) } else { undos };
     }
 }
@@ -156,7 +157,7 @@ pub struct Parent {
     pub seq: u64,
     /// The tie.
     pub role: ChildRole,
-    /// The number of the child's ancestors. An undo has that of its parent.
+    /// The number of the child's ancestors. An undo has that of its parent, and a detached child none.
     pub(crate) depth: u32,
     /// True if the parent's unwinding cancelled the child.
     pub(crate) by_parent: bool,

@@ -8,7 +8,7 @@ use crate::state::PublicState;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
-/// The lease of a cancelled or expired execution whose worker has not let go yet.
+/// The lease of a cancelled or timed-out attempt whose worker has not let go yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Linger {
     pub lease: (LeaseId, LeaseEpoch),
@@ -96,7 +96,7 @@ impl Execution {
         Ok(self.extension()?.unwrap_or_default())
     }
 
-    /// Returns the time up to which its unwinding waits for the worker that ran it at its end.
+    /// Returns the time up to which its unwinding or its retry waits for the worker that ran it at its end.
     pub fn lingers_until(&self) -> Result<Option<TimestampMs>, EngineError> {
         Ok(self.extension::<Linger>()?.map(|linger| linger.until))
     }
@@ -129,9 +129,10 @@ impl Execution {
         self.vector().is_terminal() && self.vector().public_state() != PublicState::Completed
     }
 
-    /// Returns true if it has ended without success, and a child or an undo is left.
+    /// Returns true if it has ended without success, and a child, an undo or its yield is left.
     pub(crate) fn must_unwind(&self, journal: &Journal, marks: &Marks) -> bool {
-        self.is_lost() && (journal.open_children > 0 || journal.undos.is_some() || marks.next_due().is_some())
+        self.is_lost()
+            && (journal.open_children > 0 || journal.undos.is_some() || marks.next_due().is_some() || self.must_yield())
     }
 
     /// Returns true if nothing keeps its next undo from starting.

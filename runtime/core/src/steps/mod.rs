@@ -40,6 +40,12 @@ pub const STEPS_CAPABILITY: &str = "leasehold.steps";
 /// The capability that an execution requires from its first entry that a worker of 0.2.0 would misread.
 pub const STEPS_2_CAPABILITY: &str = "leasehold.steps.2";
 
+/// The category of the error that a worker stores for a child or a step which the server has refused.
+pub const STEP_REFUSED: &str = "step_refused";
+
+/// Opens the reason of a posted child that its partition has refused.
+pub(crate) const NOT_STARTED: &str = "the child could not be started: ";
+
 /// The key and the value of the tag by which a search finds undos.
 pub const UNDO_TAG: (&str, &str) = ("leasehold.role", "undo");
 
@@ -76,7 +82,7 @@ pub const JOURNAL_ENTRIES_MAX: u64 = 1_000_000;
 /// The most bytes above the floor.
 pub const JOURNAL_BYTES_MAX: u64 = 1 << 30;
 
-/// The most ancestors of a child.
+/// The most ancestors of a child, up to the nearest detached one.
 pub const DEPTH_MAX: u32 = 100;
 
 /// The most names that a park carries.

@@ -2,11 +2,14 @@
 
 use crate::fixture::{World, lane};
 use bytes::Bytes;
-use leasehold_core::command::{Admit, AdmitOutcome, CreateExecution, CreateOutcome, Operation, PAYLOAD_BYTES_MAX};
+use leasehold_core::command::{
+    Admit, AdmitOutcome, Command, CreateExecution, CreateOutcome, Operation, PAYLOAD_BYTES_MAX, RunDeferred,
+};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::inbox;
-use leasehold_core::record::{Lane, Record, RecordKey};
+use leasehold_core::record::{Lane, Loss, Record, RecordKey, Timer};
 use leasehold_core::state::{LaneState, PublicState};
+use leasehold_core::wire::decode_request;
 use std::sync::Arc;
 
 fn entry(number: i64, create: &CreateExecution) -> Admit {
@@ -141,4 +144,32 @@ fn the_bytes_of_an_entry_stay_what_they_are() {
     );
     assert_eq!(hex, expected);
     assert_eq!(Admit::NAME, "admit");
+}
+
+#[test]
+fn a_refused_entry_becomes_a_failed_execution_with_its_payload_and_a_finding() {
+    let mut world = World::new();
+    let args = world.create_args();
+    let good = r#"{"quota_policy_id":"00000000-0000-0000-0000-000000000001"}"#;
+    let bytes = inbox::encode(&CreateExecution { policy_json: Some(good.into()), ..args.clone() }).unwrap();
+    let at = bytes.windows(good.len()).position(|window| window == good.as_bytes()).unwrap();
+    let mut damaged = bytes;
+    damaged[at + 20] = b'x';
+    assert_eq!(refusal(&mut world, Admit::new(1, args.execution_id, &damaged)), "invalid_policy_json");
+    let stored = world.execution(args.execution_id);
+    assert_eq!(stored.vector().public_state(), PublicState::Failed);
+    assert!(stored.failure_reason.as_ref().unwrap().contains("quota_policy_id"), "{stored:?}");
+    assert_eq!(world.blobs.values().collect::<Vec<_>>(), [&args.input_payload]);
+
+    let note = world.last.sends[0].clone();
+    for _ in 0..2 {
+        let Command::NoteLoss(note) = decode_request(note.bytes()).unwrap() else { panic!("another command") };
+        world.run(*note).unwrap();
+    }
+    let losses: Vec<_> = world.records.values().filter_map(Record::named::<Loss>).collect();
+    assert_eq!(losses.iter().map(|loss| (loss.count, loss.last.execution_id)).collect::<Vec<_>>(), [(1, stored.id)]);
+    world.pass(86_400_000);
+    let timer = world.records.values().find_map(Record::named::<Timer>).unwrap();
+    world.run(RunDeferred::new(decode_request(timer.command.bytes()).unwrap(), Some(timer))).unwrap();
+    assert!(world.records.values().all(|record| record.named::<Loss>().is_none()));
 }

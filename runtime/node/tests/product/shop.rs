@@ -111,8 +111,10 @@ async fn transfers_keep_their_sum_over_crashes_cancels_and_deadlocks() {
     let (node, mut ends) = (crash_until_done(node, &store, cancel_begun).await, std::collections::BTreeSet::new());
     for &(id, from, to, cents) in &sent {
         let outcome = node.outcome(id).await;
-        let last = node.engine().list_attempts(id, None, 100).await.unwrap().attempts.pop().unwrap();
-        ends.extend(last.failure_category.into_iter().chain([outcome.public_state.to_string()]));
+        let mut attempts = node.engine().list_attempts(id, None, 100).await.unwrap().attempts;
+        assert_ne!(attempts.pop().unwrap().failure_category.as_deref(), Some("deadlock"), "{id} is dropped");
+        let errors = attempts.into_iter().filter_map(|attempt| attempt.failure_category);
+        ends.extend(errors.chain([outcome.public_state.to_string()]));
         if outcome.is_success() {
             (due[from], due[to]) = (due[from] - cents, due[to] + cents);
         }

@@ -4,7 +4,7 @@ use super::Scope;
 use super::words::{counted, finding};
 use crate::services::stats::{list_errors, list_kinds};
 use leasehold_contract::{EngineResult, FindingPage, LaneErrors, ListErrors, ListKinds, Severity};
-use leasehold_core::mailbox::REJECTED;
+use leasehold_core::mailbox::{DEADLOCK, REJECTED};
 use leasehold_core::search::headline;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +39,10 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
             _ if group.category.as_deref().is_some_and(|category| category.starts_with(REJECTED)) => continue,
             // One cause often shows as several groups. A kind names its worst, which comes first.
             _ if surge.is_none() || !named.insert((&group.namespace, kind)) => continue,
+            // A told message runs again after it, so it mostly costs only time.
+            failed if group.category.as_deref() == Some(DEADLOCK) => {
+                ("kind_failing", Severity::Warning, format!("{kind} has met a deadlock {} lately.", times(failed)))
+            }
             0 => ("kind_failing", Severity::Warning, format!("{kind} was retried {} lately.", times(group.retried))),
             failed => ("kind_failing", Severity::Failure, format!("{kind} has failed {} lately.", times(failed))),
         };

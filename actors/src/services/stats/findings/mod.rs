@@ -4,6 +4,7 @@
 //! With a namespace the answer is fit for a confined caller: it names no node, store or foreign worker.
 
 mod failures;
+mod losses;
 mod mailboxes;
 pub(crate) mod progress;
 mod records;
@@ -78,6 +79,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         "Waiting work",
         "Mailboxes",
         "Failures",
+        "Lost work",
         "Schedules",
         "API keys",
         "The store's memory",
@@ -88,6 +90,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         in_time(engine, waits::check(scope).boxed()),
         in_time(engine, mailboxes::check(scope).boxed()),
         in_time(engine, failures::check(scope).boxed()),
+        in_time(engine, losses::check(scope).boxed()),
         in_time(engine, records::schedules(scope).boxed()),
         in_time(engine, records::keys(scope).boxed()),
         in_time(engine, room::check(scope).boxed()),

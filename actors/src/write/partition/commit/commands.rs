@@ -373,7 +373,7 @@ impl State {
         let staged_in = self.commit.hot.staged_in(std::slice::from_ref(&key));
         match self.commit.hot.find(&key).flatten().as_ref().and_then(Record::as_execution) {
             None => drop(port.send(Err(EngineError::execution_not_found()))),
-            Some(execution) if execution.vector().is_terminal() && staged_in <= self.commit.durable => {
+            Some(execution) if execution.has_ended_for_good() && staged_in <= self.commit.durable => {
                 drop(port.send(Ok(Arc::clone(execution))));
             }
             Some(_) => {

@@ -77,7 +77,7 @@ impl State {
             if old.is_some_and(|old| failure_log::is_failure(old, execution)) {
                 self.commit.waiting.add(commit, Release::Failure(Arc::clone(execution)));
             }
-            if execution.vector().is_terminal() {
+            if execution.has_ended_for_good() {
                 self.commit.waiting.add(commit, Release::Ended(Arc::clone(execution)));
             }
         }

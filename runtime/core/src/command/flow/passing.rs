@@ -57,6 +57,7 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
     for id in upstreams {
         let (name, execution) = (view.member(flow_id, id)?.label(), view.execution(id)?);
         match (execution.vector().public_state(), &execution.result) {
+            _ if execution.is_erased() => drop(results.missing.insert(name, crate::erasure::ERASED.to_owned())),
             (PublicState::Completed, Some(ResultRef::Stored(bytes))) => sized.push((*bytes as usize, name, id, true)),
             (PublicState::Completed, Some(ResultRef::Inline(bytes))) => sized.push((bytes.len(), name, id, false)),
             (PublicState::Completed, None) => results.insert(name, &[]),

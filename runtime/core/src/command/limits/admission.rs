@@ -4,6 +4,7 @@ use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{AdmissionBlock, Age, BlockExecution, Command, Decide, Reply, Step, Subject, UnblockExecution};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::{ExecutionId, QuotaPolicyId};
 use crate::partition::Partition;
 use crate::record::limits::{Effect, Gate, LimitId, Lingering, Slot, Waiter};
@@ -81,6 +82,15 @@ impl Step for Admitted {
     }
 }
 
+/// Ranks work that a rate limit has admitted before from the time of its return. Its age would let it starve all others.
+///
+/// It keeps that place until its next run. A lost lease keeps the place that it had.
+fn queue_again(blocked: &mut Execution, before: &Execution) -> Result<(), EngineError> {
+    let Some(attempt) = before.attempt.as_ref().filter(|_| before.vector().is_eligible()) else { return Ok(()) };
+    let ran_until = attempt.ended_at.or(attempt.suspended_at).unwrap_or(attempt.started_at);
+    if before.ranked_at() < ran_until { blocked.rank_from(before.last_transition_at.max(ran_until)) } else { Ok(()) }
+}
+
 /// Makes a refused execution wait for its limit. One that lost its lease stays active, but is not offered.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct HoldBack {
@@ -112,7 +122,10 @@ impl Step for HoldBack {
             let detail = Some(self.refusal.for_key(before.quota_key()?));
             BlockExecution { execution_id, reason, detail }.decide(view, on.context)?;
         }
-        let blocked = view.execution(execution_id)?;
+        let mut blocked = Arc::unwrap_or_clone(view.execution(execution_id)?);
+        if self.refusal.cause == "rate" && matches!(limit, LimitId::Quota(_)) && view.format() >= Format::FIVE {
+            queue_again(&mut blocked, &before)?;
+        }
         set_gate(view, &blocked, Gate { turn: before.gate().turn + 1, waits_for: Some(limit), ..Gate::default() });
         Ok(())
     }

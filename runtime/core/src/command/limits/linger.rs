@@ -1,6 +1,7 @@
 //! Keeps the slot of a lease that another party has ended, because its handler may still run.
 //!
 //! The slot returns when a call of that worker is answered, or when its lease would have lapsed.
+//! While the lease itself lingers, only its end counts as such a call.
 //! A revoked lease keeps no slot: the operator says that its worker is gone.
 
 use crate::command::flow::{FlowView, Halt, On};
@@ -11,6 +12,7 @@ use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::limits::Lingering;
 use crate::record::{Execution, Record, RecordKey, StoredCommand, Timer};
+use crate::steps::Linger;
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -97,7 +99,8 @@ pub(in crate::command) fn follow_answer(
 ) -> Result<Reply, Halt> {
     let Some((execution_id, lease_epoch)) = caller(command) else { return result };
     let free = FreeSlot { execution_id, lease_epoch };
-    if free.kept(view)?.is_none() {
+    let lingers = |execution: Arc<Execution>| execution.has_extension::<Linger>();
+    if free.kept(view)?.is_none() || view.find_execution(execution_id).is_some_and(lingers) {
         return result;
     }
     match &mut result {

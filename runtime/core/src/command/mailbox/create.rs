@@ -5,6 +5,7 @@ use crate::error::{EngineError, ValidationKind};
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::mailbox::{MailboxAddress, MailboxPolicy, OnFailure};
 use crate::partition::PartitionConfig;
+use crate::policy::RetryPolicy;
 use crate::record::{Execution, PRIORITY_MAX};
 use crate::steps::ChildRequest;
 use serde_json::{Map, Value, json};
@@ -18,6 +19,11 @@ pub enum Sender<'a> {
     Client(&'a Namespace),
     /// An execution. It passes on no budget or quota, so that one sender cannot block a shared actor.
     Execution(&'a Execution),
+}
+
+fn members_of(policy: &[u8]) -> Result<Map<String, Value>, EngineError> {
+    serde_json::from_slice(policy)
+        .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))
 }
 
 impl CreateExecution {
@@ -38,6 +44,19 @@ impl CreateExecution {
         }
     }
 
+    /// Gives retries to a message that has none of its own, and whose failure would be skipped.
+    pub(in crate::command) fn retry_by_default(&mut self, retries: &RetryPolicy) -> Result<(), EngineError> {
+        if self.mailbox()?.is_none_or(|mailbox| mailbox.on_failure != Some(OnFailure::Skip)) {
+            return Ok(());
+        }
+        let mut members = members_of(self.policy_json.as_deref().unwrap_or(b"{}"))?;
+        if members.get("retry_policy").is_none_or(Value::is_null) {
+            members.insert("retry_policy".to_owned(), json!(retries));
+            self.policy_json = Some(Value::Object(members).to_string().into());
+        }
+        Ok(())
+    }
+
     /// Returns the checked create of a message, or of a task that an actor starts.
     #[doc(hidden)]
     pub fn requested(
@@ -55,8 +74,7 @@ impl CreateExecution {
             return Err(EngineError::invalid_input("payload and input_payload: give only one"));
         }
         let given: &[u8] = request.policy.as_ref().map_or(b"{}", |policy| policy.bytes());
-        let mut members: Map<String, Value> = serde_json::from_slice(given)
-            .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))?;
+        let mut members = members_of(given)?;
         let (namespace, creator_identity) = match sender {
             Sender::Client(namespace) => (namespace.clone(), Arc::default()),
             Sender::Execution(sender) => {
@@ -70,7 +88,9 @@ impl CreateExecution {
             }
         };
         let (mut execution_id, mut lane_id) = (ExecutionId::spread(uuid, config), request.lane_id.clone());
+        let mut idempotency_key = None;
         if let Some(mut mailbox) = MailboxPolicy::from_policy(given)? {
+            idempotency_key = mailbox.idempotency_key.take().map(Into::into);
             execution_id = mailbox.address(&namespace)?.place(uuid, config);
             if mailbox.actor && lane_id.is_none() {
                 lane_id = Some(MailboxAddress::lane_of(&mailbox.name)?);
@@ -88,7 +108,7 @@ impl CreateExecution {
             payload_encoding: payload_encoding.map(Into::into),
             priority,
             creator_identity,
-            idempotency_key: None,
+            idempotency_key,
             tags: request.tags.clone(),
             policy_json: (!members.is_empty()).then(|| Value::Object(members).to_string().into()),
             delay_until: request.delay_until,

@@ -7,7 +7,7 @@ use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::handle::HandleKind;
 use crate::ids::{ExecutionId, WorkerId, WorkerInstanceId};
-use crate::mailbox::{FinishedMessage, MessageRejection, REJECTED, digest, is_rejection};
+use crate::mailbox::{FinishedMessage, REJECTED, digest, is_rejection};
 use crate::record::{Execution, Holder, Lease};
 use crate::view::View;
 
@@ -53,20 +53,30 @@ pub(super) fn end(
         return complete.decide(view, context).map(drop);
     };
     let mark = if is_rejection(&rejected.category) { "" } else { REJECTED };
+    fail(view, context, (execution_id, fence), format!("{mark}{}", rejected.category), rejected.reason.clone())
+}
+
+fn fail(
+    view: &mut View<'_>,
+    context: &Context,
+    (execution_id, fence): (ExecutionId, FenceTriple),
+    failure_category: String,
+    failure_reason: String,
+) -> Result<(), Rejection> {
     let fail = FailExecution {
         execution_id,
         fence,
         attempt_index: None,
-        failure_reason: rejected.reason.clone(),
-        failure_category: format!("{mark}{}", rejected.category),
+        failure_reason,
+        failure_category,
         failure_class: Some(FailureClass::Permanent),
         retry_policy_json: None,
-        source,
+        source: CommandSource::LeaseHolder,
     };
     fail.decide(view, context).map(drop)
 }
 
-/// Rejects a message that has no lease. It gets an attempt, which is where readers find the category.
+/// Fails an execution that has no lease. It gets an attempt, which is where readers find the category.
 pub(in crate::command) fn fail_unrun(
     view: &mut View<'_>,
     context: &Context,
@@ -74,7 +84,6 @@ pub(in crate::command) fn fail_unrun(
     category: &str,
     reason: String,
 ) -> Result<(), Rejection> {
-    let rejected = Some(MessageRejection { reason, category: category.to_owned() });
     let fence = begin(view, context, id, None)?;
-    end(view, context, &FinishedMessage { rejected, ..FinishedMessage::new(id) }, fence)
+    fail(view, context, (id, fence), category.to_owned(), reason)
 }

@@ -5,8 +5,9 @@ use crate::capability::CapabilitySet;
 use crate::error::{EngineError, ValidationKind};
 use crate::mailbox::{
     ADDRESS_TAG, MESSAGE_BYTES_MAX, MailboxAddress, MailboxPolicy, Message, OPEN_MESSAGES_MAX, OnFailure,
+    patient_retries,
 };
-use crate::policy::{Backoff, ExecutionPolicy, RetryPolicy};
+use crate::policy::ExecutionPolicy;
 use crate::record::Execution;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -28,14 +29,15 @@ pub(in crate::command) fn enrol(
     payload_bytes: usize,
     key_until: Option<TimestampMs>,
 ) -> Result<(), EngineError> {
+    if mailbox.idempotency_key.is_some() {
+        let detail = "mailbox.idempotency_key: only a step's or a method's message to an actor has it there";
+        return Err(EngineError::invalid_input(detail));
+    }
     let (address, on_failure) = (mailbox.address(&next.spec.namespace)?, mailbox.on_failure.unwrap_or_default());
     let spec = Arc::make_mut(&mut next.spec);
     let policy = spec.policy.get_or_insert_with(ExecutionPolicy::default);
     if on_failure == OnFailure::Pause {
-        // These last about a day, in which a deployment can mend the cause.
-        let backoff =
-            Backoff::Exponential { initial_delay_ms: 1000, max_delay_ms: 600_000, multiplier: 2.0, jitter: false };
-        policy.retry_policy.get_or_insert(RetryPolicy { max_retries: 150, backoff, retryable_categories: Vec::new() });
+        policy.retry_policy.get_or_insert_with(patient_retries);
     }
     if mailbox.actor {
         check_size("message", payload_bytes)?;

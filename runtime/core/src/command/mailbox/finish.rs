@@ -5,19 +5,28 @@ use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
 use crate::command::create_execution::Writer;
 use crate::command::fencing::{self, OnLapse, Override};
-use crate::command::{CommandSource, CreateExecution, Decide, posts};
+use crate::command::{CommandSource, CreateExecution, CreateOutcome, Decide, posts};
 use crate::decision::{Context, Rejection};
+use crate::erasure::tell_uuid;
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::mailbox::{
     FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FOLLOWERS_MAX, FinishMessages, FinishOutcome, FinishedMessage, MailboxAddress,
-    Message, MessagesFinished, OnFailure, digest, may_follow,
+    Message, MessagesFinished, OnFailure, TELL_BYTES_MIN, may_follow,
 };
 use crate::record::RecordKey;
 use crate::state::PublicState;
-use crate::steps::{ChildRequest, JsonText};
+use crate::steps::JsonText;
 use crate::view::View;
 use std::sync::Arc;
+
+/// The tells of a finish to its own address.
+struct OwnTells {
+    count: usize,
+    /// The place in the mailbox at which the next one cuts in.
+    place: usize,
+}
 
 impl FinishMessages {
     fn check(&self) -> Result<(), EngineError> {
@@ -27,8 +36,9 @@ impl FinishMessages {
             check_size("result", size(&message.result))?;
             let own = message.tells.len() + message.reminders.len();
             is_mixed |= message.rejected.is_some() && (own > 0 || message.forget_all || message.result.is_some());
-            items += own;
-            bytes += size(&message.result) + message.requests().map(ChildRequest::size).sum::<usize>();
+            items += message.reminders.len();
+            bytes += size(&message.result);
+            bytes += message.requests().map(|request| request.size().max(TELL_BYTES_MIN)).sum::<usize>();
         }
         let changes_state = self.state.is_some() || self.delete;
         let detail = if self.messages.first().is_none_or(|first| first.execution_id != self.execution_id) {
@@ -40,7 +50,7 @@ impl FinishMessages {
         } else if self.state.is_some() && self.delete {
             "state and delete: give only one".to_owned()
         } else if items > FINISH_ITEMS_MAX {
-            format!("{items} tells and reminders, at most {FINISH_ITEMS_MAX}; let a further message send the rest")
+            format!("{items} changes of reminders, at most {FINISH_ITEMS_MAX}; let a further message make the rest")
         } else if bytes > FINISH_BYTES_MAX {
             format!("a finish of {bytes} bytes, at most {FINISH_BYTES_MAX}; let a further message send the rest")
         } else {
@@ -49,33 +59,43 @@ impl FinishMessages {
         Err(EngineError::invalid_input(detail))
     }
 
-    /// Stages the tells and reminders of one message. `cut_in` is the place of its next tell to itself.
+    /// Stages the tells and reminders of one message.
     fn send(
         &self,
         view: &mut View<'_>,
         context: &Context,
         (finished, address): (&FinishedMessage, &MailboxAddress),
-        cut_in: &mut usize,
+        own: &mut OwnTells,
     ) -> Result<(), Rejection> {
         let sender = view.execution(finished.execution_id)?;
-        let (lease, id) = (self.fence.lease_id.as_uuid(), sender.id.uuid());
-        let uuid = |index: usize| digest(&[lease.as_bytes(), id.as_bytes(), &(index as u64).to_be_bytes()]);
+        let uuid = |index| tell_uuid(self.fence.lease_id, sender.id, index);
+        let mut partitions = Vec::new();
         let config = view.partitions();
         for (index, tell) in finished.tells.iter().enumerate() {
             let create =
                 CreateExecution::requested(tell, Sender::Execution(&sender), OnFailure::Pause, uuid(index), &config)?;
-            if create.mailbox()?.is_none_or(|to| (&to.name, &to.key) != (&address.name, &address.key)) {
+            partitions.push(create.execution_id.partition());
+            let is_own = create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key));
+            // Each own one is several rows of this commit, so any further ones follow by post.
+            if !is_own || own.count == FINISH_ITEMS_MAX {
                 posts::create(view, &create, context.now)?;
                 continue;
             }
-            create.create(view, context, Writer::Committed)?;
+            own.count += 1;
+            let is_new = matches!(create.create(view, context, Writer::Committed)?, CreateOutcome::Created { .. });
             // An actor that keeps telling itself must not starve its other senders.
-            if sender.message()?.is_some_and(|message| !message.has_cut_in) {
-                move_up(view, context, create.execution_id, *cut_in)?;
-                *cut_in += 1;
+            if is_new && sender.message()?.is_some_and(|message| !message.has_cut_in) {
+                move_up(view, context, create.execution_id, own.place)?;
+                own.place += 1;
             }
         }
-        reminders::change(view, context, (&sender, address), finished, uuid(FINISH_ITEMS_MAX))
+        if !partitions.is_empty() && view.format() >= Format::SIX {
+            // An erasure lists the told messages as copies.
+            let mut next = Arc::unwrap_or_clone(view.execution(sender.id)?);
+            next.note_tells(self.fence.lease_id, partitions)?;
+            view.put_execution(Arc::new(next));
+        }
+        reminders::change(view, context, (&sender, address), finished, uuid(usize::MAX))
     }
 }
 
@@ -104,8 +124,8 @@ impl Decide for FinishMessages {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<MessagesFinished, Rejection> {
         self.check()?;
         let (id, fence, now) = (self.execution_id, self.fence.into(), context.now);
-        let (front, finished) =
-            (view.execution(id)?, MessagesFinished { outcome: FinishOutcome::Finished, stored: None });
+        let front = view.execution(id)?;
+        let mut finished = MessagesFinished { outcome: FinishOutcome::Finished, stored: None, warnings: Vec::new() };
         let Some(Message { address, .. }) = front.message()?.filter(|message| message.is_actor) else {
             return Err(EngineError::invalid_input(format!("{id} is no actor's message; complete it instead")).into());
         };
@@ -123,7 +143,7 @@ impl Decide for FinishMessages {
                     .is_some_and(|next| may_follow(&mailbox, &front, &next, now))
         });
         if stored.version != self.version || !follow_on {
-            return Ok(MessagesFinished { outcome: FinishOutcome::Stale, stored: Some(stored) });
+            return Ok(MessagesFinished { outcome: FinishOutcome::Stale, stored: Some(stored), ..finished });
         }
         if let Some(json) = &self.state {
             mailbox.store(view, json, (self.schema, self.fence.lease_id.as_uuid()), now)?;
@@ -132,12 +152,15 @@ impl Decide for FinishMessages {
         }
         mailbox.batch = self.pure.then(|| (id, (2 * self.messages.len()).min(FOLLOWERS_MAX) as u8));
         mailbox.close(view, now)?;
-        let mut cut_in = self.messages.len();
+        let mut own = OwnTells { count: 0, place: self.messages.len() };
         for message in &self.messages {
             let execution_id = message.execution_id;
             let fence = if execution_id == id { fence } else { begin(view, context, execution_id, Some(&held.lease))? };
             end(view, context, message, fence)?;
-            self.send(view, context, (message, &address), &mut cut_in)?;
+            self.send(view, context, (message, &address), &mut own)?;
+        }
+        if self.messages.iter().any(|message| !message.reminders.is_empty()) {
+            finished.warnings.extend(open(view, &address).reminder_warning());
         }
         Ok(finished)
     }

@@ -18,13 +18,16 @@ mod replay;
 mod send;
 mod state;
 mod turns;
+mod unrun;
+pub(super) mod yields;
 
 pub use create::Sender;
 pub use operate::{StartMailbox, StopMailbox};
-pub use reminders::FireReminder;
+pub use reminders::{FireReminder, RemoveReminder};
 pub use send::SendMessages;
 pub use state::{ActorRecords, EditActor, ReadMailbox, RemoveActor};
 pub use turns::LookAtMailbox;
+pub use unrun::EndUnrun;
 
 pub(super) use ending::fail_unrun;
 pub(super) use enrol::{check_room, enrol};

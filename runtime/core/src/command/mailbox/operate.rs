@@ -1,10 +1,14 @@
 //! Pauses and resumes a mailbox for an operator, and finds one that needs an operator.
 
-use super::{LookAtMailbox, open};
+use super::{LookAtMailbox, follow, open};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Decide, ReplayExecution, Step, Subject, text};
+use crate::command::{
+    CancelExecution, CommandSource, Decide, FenceTriple, ReplayExecution, Step, Subject, steps, text,
+};
+use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::mailbox::{Mailbox, MailboxAddress, MailboxPause, PoisonChoice};
+use crate::view::View;
 use std::sync::Arc;
 
 /// Keeps a mailbox from freeing further messages. An earlier pause stays as it is.
@@ -34,7 +38,7 @@ impl Step for StopMailbox {
     }
 }
 
-/// Ends the pause of a mailbox.
+/// Ends the pause of a mailbox. Without a pause, `skip` cancels a front that is blocked.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StartMailbox {
     /// The mailbox.
@@ -62,6 +66,7 @@ impl Step for StartMailbox {
                 let reason = Some("its mailbox was resumed".to_owned());
                 ReplayExecution { execution_id, requested_by: None, reason }.decide(view, on.context)?;
             }
+            (None, Some(PoisonChoice::Skip)) if mailbox.pause.is_none() => skip_front(view, on.context, &mailbox)?,
             _ => {
                 mailbox.resume(view, on.context.now);
                 mailbox.close(view, on.context.now)?;
@@ -69,6 +74,21 @@ impl Step for StartMailbox {
         }
         Ok(Arc::new(open(view, address)))
     }
+}
+
+/// Cancels a front that has failed a try, lacks its handler or is stuck. A healthy one goes on.
+fn skip_front(view: &mut View<'_>, context: &Context, mailbox: &Mailbox) -> Result<(), Rejection> {
+    let Some(front) = mailbox.front().and_then(|id| view.find_execution(id)) else { return Ok(()) };
+    let is_blocked = mailbox.has_failed || mailbox.stuck_since.is_some() || front.unhandled()?.is_some();
+    if !is_blocked || front.vector().is_terminal() {
+        return Ok(());
+    }
+    let reason = "an operator has skipped it".to_owned();
+    let source = CommandSource::OperatorOverride;
+    CancelExecution { execution_id: front.id, reason, source, fence: FenceTriple::NONE }.decide(view, context)?;
+    // The answer shows the next front.
+    steps::settle_all(view, context)?;
+    Ok(follow(view, context.now)?)
 }
 
 impl Step for LookAtMailbox {

@@ -10,6 +10,7 @@ use crate::ids::ExecutionId;
 use crate::mailbox::{
     ActorReminder, FinishedMessage, Mailbox, MailboxAddress, OnFailure, REMINDERS_MAX, ReminderChange, digest,
 };
+use crate::policy::RetryPolicy;
 use crate::record::{Execution, StoredCommand, Timer};
 use crate::steps::NEVER;
 use crate::time::TimestampMs;
@@ -60,7 +61,7 @@ pub(super) fn change(
         }
         mailbox.remind(view, context, change, create)?;
     }
-    if mailbox.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count() > REMINDERS_MAX {
+    if mailbox.due_reminders() > REMINDERS_MAX {
         let detail =
             format!("an actor has at most {REMINDERS_MAX} reminders; keep the dates in its state, and set the next");
         return Err(EngineError::invalid_input(detail).into());
@@ -73,6 +74,22 @@ fn invalid(change: &ReminderChange, fault: &str) -> EngineError {
 }
 
 impl Mailbox {
+    fn due_reminders(&self) -> usize {
+        self.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count()
+    }
+
+    /// Returns a warning from half of the most reminders on.
+    pub(super) fn reminder_warning(&self) -> Option<String> {
+        (2 * self.due_reminders() >= REMINDERS_MAX).then(|| {
+            format!(
+                "an actor {} has {} or more reminders, and its method fails beyond {REMINDERS_MAX}; \
+                 keep the dates in its state, and set only the next",
+                self.address.name,
+                REMINDERS_MAX / 2
+            )
+        })
+    }
+
     /// Removes one reminder or all, with their timers and their waiting messages.
     pub(super) fn forget(
         &mut self,
@@ -87,9 +104,7 @@ impl Mailbox {
                 view.cancel_timer(at, &self.timer_name(&reminder.name));
             }
             if let Some(execution_id) = waiting(view, &reminder) {
-                let reason = format!("the reminder {:?} was replaced or forgotten", reminder.name);
-                let source = CommandSource::Custom("reminder".to_owned());
-                CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }.decide(view, context)?;
+                cancel(view, context, execution_id, &reminder.name)?;
             }
         }
         Ok(())
@@ -107,7 +122,12 @@ impl Mailbox {
             (None, Some(ms), None, None)
             | (None, None, Some(ms), None)
             | (None, None, None, Some(ms @ EVERY_MS_MIN..)) => context.now.plus(ms),
-            _ => return Err(invalid(change, "give one of after, at, within and every; every is at least 1 s").into()),
+            (Some(at), None, None, Some(EVERY_MS_MIN..)) if at > context.now => at,
+            (Some(at), None, None, Some(every @ EVERY_MS_MIN..)) => next_period(at, every, context.now),
+            _ => {
+                let fault = "give one of after, at, within and every, or at with every; every is at least 1 s";
+                return Err(invalid(change, fault).into());
+            }
         };
         let mut message = None;
         if let Some(old) = self.reminders.iter_mut().find(|old| old.name == change.name) {
@@ -116,7 +136,9 @@ impl Mailbox {
                 return Ok(());
             }
             if change.every_ms.is_some() && change.every_ms == old.every_ms {
-                (due_at, message) = (old.due_at.unwrap_or(due_at), old.message.take());
+                // A time that is due but has not fired yet must not be skipped.
+                due_at = old.due_at.filter(|old| change.at.is_none() || *old <= context.now).unwrap_or(due_at);
+                message = old.message.take();
             }
         }
         self.forget(view, context, Some(&change.name))?;
@@ -125,6 +147,17 @@ impl Mailbox {
         self.reminders.push(ActorReminder { name, kind, due_at: Some(due_at), every_ms: change.every_ms, message });
         Ok(())
     }
+}
+
+fn cancel(view: &mut View<'_>, context: &Context, execution_id: ExecutionId, reminder: &str) -> Result<(), Rejection> {
+    let reason = format!("the reminder {reminder:?} was replaced or forgotten");
+    let source = CommandSource::Custom("reminder".to_owned());
+    CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }.decide(view, context).map(drop)
+}
+
+/// Returns the first time of a rhythm after `now`.
+fn next_period(from: TimestampMs, every_ms: u64, now: TimestampMs) -> TimestampMs {
+    from.plus((now.since(from) / every_ms + 1).saturating_mul(every_ms))
 }
 
 /// Returns the message of a reminder unless it has begun.
@@ -155,17 +188,50 @@ impl Step for FireReminder {
         let uuid = digest(&[seed.uuid().as_bytes(), self.name.as_bytes(), &at.0.to_be_bytes()]);
         let (execution_id, is_open) = (ExecutionId::from_parts(seed.partition(), uuid), reminder.message.is_some());
         reminder.message.get_or_insert(execution_id);
-        reminder.due_at = reminder.every_ms.map(|every| at.plus((now.since(at) / every + 1).saturating_mul(every)));
+        reminder.due_at = reminder.every_ms.map(|every| next_period(at, every, now));
+        let mut create = CreateExecution { execution_id, ..self.create.clone() };
         if let Some(next) = reminder.due_at {
+            create.retry_by_default(&RetryPolicy::default())?;
             self.set(view, &mailbox, next)?;
         }
         mailbox.close(view, now)?;
         if !is_open {
             // It was checked when it was set. A plain refusal would delete the timer and lose the reminder.
-            CreateExecution { execution_id, ..self.create.clone() }
+            create
                 .create(view, on.context, Writer::Committed)
                 .map_err(|refused| EngineError::corruption("mailbox", "reminder", &refused.error.to_string()))?;
         }
         Ok(())
+    }
+}
+
+/// Removes one reminder for an operator, and cancels its message unless that has begun. Answers true if it existed.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct RemoveReminder {
+    /// The actor.
+    pub address: MailboxAddress,
+    /// The name of the reminder.
+    pub name: String,
+}
+
+impl Step for RemoveReminder {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
+        let view = &mut view.view;
+        let mut mailbox = open(view, &self.address);
+        let Some(reminder) = mailbox.reminders.iter().find(|reminder| reminder.name == self.name) else {
+            return Ok(false);
+        };
+        // A front whose method is gone would block the key with or without its reminder.
+        let front = reminder.message.and_then(|id| view.find_execution(id)).filter(|open| !open.is_behind_in_mailbox());
+        if let Some(front) = front.filter(|front| matches!(front.unhandled(), Ok(Some(_)))) {
+            cancel(view, on.context, front.id, &self.name)?;
+        }
+        mailbox.forget(view, on.context, Some(&self.name))?;
+        mailbox.close(view, on.context.now)?;
+        Ok(true)
     }
 }

@@ -5,7 +5,7 @@ use crate::command::replay_choice::{Selection, StepChoice};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
-use crate::mailbox::{KeepsSteps, Message, STATE_CHANGED};
+use crate::mailbox::{KeepsSteps, Message, OnFailure, STATE_CHANGED};
 use crate::record::Execution;
 use crate::steps::ChildRole;
 use crate::view::View;
@@ -17,10 +17,12 @@ pub(in crate::command) fn check_replay(
     ended: &Execution,
     selection: Selection,
 ) -> Result<(), EngineError> {
-    let Some(Message { address, is_actor, .. }) = ended.message()? else { return Ok(()) };
+    let Some(Message { address, is_actor, on_failure, .. }) = ended.message()? else { return Ok(()) };
+    // Nobody got that deadlock as an answer.
+    let is_dropped = ended.is_deadlocked() && on_failure == OnFailure::Pause;
     let detail = if is_actor && !ended.is_lost() {
         format!("has completed, and would change {address} a second time; send a new message instead")
-    } else if ended.is_rejected() && selection == Selection::Included {
+    } else if ended.is_rejected() && !is_dropped && selection == Selection::Included {
         format!("was rejected by {address}, which is an answer; replay it by its id if you want it regardless")
     } else if let Some(link) = ended.parent()?.filter(|link| is_actor && link.role == ChildRole::Attached)
         && !is_poison(view, ended)?

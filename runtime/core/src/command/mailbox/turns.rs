@@ -1,12 +1,13 @@
 //! Lets messages join and leave, frees each front in its turn, and notices one that is stuck.
 
-use crate::command::standing;
+use crate::command::{losses, standing};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::mailbox::{ActorState, Mailbox, MailboxAddress, MailboxPause, Message, OnFailure, STUCK_MS};
-use crate::record::{Execution, KeptKind, Kinded, Named, StoredCommand, Timer};
-use crate::state::{BlockedBy, Park, PublicState};
+use crate::record::{Execution, KeptKind, Kinded, LossCause, Named, StoredCommand, Timer};
+use crate::search::last_error;
+use crate::state::{BlockedBy, BlockingReason, Park, PublicState};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::collections::BTreeMap;
@@ -61,9 +62,12 @@ pub(in crate::command) fn join(
 }
 
 /// Takes the settled ones among the staged messages out of their mailboxes, and notes failed tries.
+///
+/// An ask that retries outside leaves for each backoff, and then joins the end.
 pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
     let staged = view.staged().filter_map(|change| change.new.as_ref()?.as_execution());
     let mut changed = BTreeMap::new();
+    let mut returning = Vec::new();
     for execution in staged.filter(|new| new.is_message()).cloned().collect::<Vec<_>>() {
         if execution.flow_id.is_some() {
             return Err(EngineError::invalid_input(format!(
@@ -73,15 +77,50 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
         }
         let is_settled = execution.is_settled()?;
         let matters = is_settled || has_failed_a_try(view, &execution);
-        let Some(message) = execution.message()?.filter(|message| matters && message.page.is_some()) else { continue };
+        let Some(mut message) = execution.message()?.filter(|_| matters) else { continue };
+        let Some(page) = message.page else {
+            returning.extend(execution.vector().is_eligible().then_some(execution));
+            continue;
+        };
         let mailbox = changed.entry(message.address.clone()).or_insert_with(|| open(view, &message.address));
         if is_settled {
             mailbox.leave(view, &execution, message, now)?;
+        } else if backs_off_outside(&execution)? {
+            (mailbox.is_free, mailbox.has_failed) = (false, false);
+            mailbox.stuck_since.take_if(|_| mailbox.pause.is_none());
+            mailbox.remove(view, execution.id, page)?;
+            message.page = None;
+            let mut next = Arc::unwrap_or_clone(execution);
+            next.set_extension(&message)?;
+            view.put_execution(Arc::new(next));
         } else {
             mailbox.has_failed |= mailbox.front() == Some(execution.id);
         }
     }
-    changed.into_values().try_for_each(|mailbox| mailbox.close(view, now))
+    changed.into_values().try_for_each(|mailbox| mailbox.close(view, now))?;
+    returning.into_iter().try_for_each(|ask| join(view, Arc::unwrap_or_clone(ask), now).map(drop))
+}
+
+/// Returns true for an ask that waits for a retry outside its mailbox, once its last handler has returned.
+fn backs_off_outside(ask: &Execution) -> Result<bool, EngineError> {
+    let backs_off = ask.vector().blocking_reason() == BlockingReason::WaitingForRetryBackoff;
+    Ok(backs_off && ask.retries_outside() && ask.lingers_until()?.is_none())
+}
+
+/// Returns true if a front has ended with work undone that it was meant to do.
+fn has_failed(ended: &Execution) -> bool {
+    match ended.vector().public_state() {
+        // A deadlock gets here only if the message could not yield.
+        PublicState::Failed => !ended.is_rejected() || ended.is_deadlocked(),
+        // A deadline says that a message is of no use after it. Only one that was tried may have left something behind.
+        PublicState::Expired => ended.attempt.is_some() && !is_untried(ended),
+        _ => false,
+    }
+}
+
+/// Returns true if every worker that got a message has lacked its method.
+fn is_untried(message: &Execution) -> bool {
+    matches!(message.last_decline(), Ok(Some(wait)) if u64::from(wait.count) == message.lease_epoch.0)
 }
 
 fn has_failed_a_try(view: &View<'_>, execution: &Execution) -> bool {
@@ -106,10 +145,12 @@ impl Mailbox {
         }
         if is_first && std::mem::take(&mut self.is_free) {
             self.batch = self.batch.filter(|(front, _)| *front == ended.id);
-            let has_failed = matches!(ended.vector().public_state(), PublicState::Failed | PublicState::Expired);
-            if has_failed && message.on_failure == OnFailure::Pause && !ended.is_rejected() {
+            if has_failed(ended) && message.on_failure == OnFailure::Pause {
                 let (is_ordered, reason) = (self.pause.is_some(), self.pause.take().and_then(|pause| pause.reason));
                 self.stop(view, MailboxPause { since: now, is_ordered, reason, poison: Some(ended.id) });
+            } else if has_failed(ended) && self.is_period(ended.id) {
+                let reason = format!("{}: {}", self.address, last_error(ended).unwrap_or_default());
+                losses::note(view, LossCause::Period, ended, &reason, now)?;
             }
         }
         self.remove(view, ended.id, message.page.take().unwrap_or_default())?;
@@ -158,7 +199,7 @@ impl Mailbox {
     /// Frees the front if it is its turn, keeps the timer of the look in step, and stages the mailbox.
     pub(super) fn close(mut self, view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
         if let Some(id) = self.front().filter(|_| !self.is_free && self.pause.is_none()) {
-            self.is_free = free(view, id, now)?;
+            self.is_free = free(view, &self, id, now)?;
         }
         match (self.look, self.front().filter(|_| self.stuck_since.is_none())) {
             (Some((at, _)), None) => {
@@ -185,12 +226,20 @@ impl Mailbox {
     }
 }
 
-/// Lets the first message run, or shows its hold. Returns false if it has ended while it waited.
-fn free(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<bool, EngineError> {
+/// Lets the first message run, or shows its hold. Returns false if it has ended while it waited, or must not run.
+fn free(view: &mut View<'_>, mailbox: &Mailbox, id: ExecutionId, now: TimestampMs) -> Result<bool, EngineError> {
     let lacks = || EngineError::corruption("mailbox", "front", &format!("{id} is missing"));
     let mut next = Arc::unwrap_or_clone(view.find_execution(id).ok_or_else(lacks)?);
     if next.vector().is_terminal() {
         return Ok(false);
+    }
+    if next.may_end_unrun() {
+        if mailbox.ends_unrun(view, &next)? {
+            return Ok(false);
+        }
+        if let Some(message) = next.message()? {
+            next.set_extension(&Message { version: None, ..message })?;
+        }
     }
     let hold = standing::read(view, &next, now)?;
     standing::write(view, &mut next, None)?;

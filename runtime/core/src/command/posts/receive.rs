@@ -4,7 +4,7 @@ use crate::command::create_execution::Writer;
 use crate::command::deferred::is_fault;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::steps::{self, posted, probe};
-use crate::command::{Step, Subject};
+use crate::command::{Step, Subject, losses};
 use crate::error::EngineError;
 use crate::inbox;
 use crate::log::Notice;
@@ -41,7 +41,8 @@ fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> 
         PostBody::GrantReplay { link, tie, replay } => {
             posted::replay(plain, context, id, (link, tie.as_ref()), replay)?;
         }
-        PostBody::Probe { path, entries } => probe::visit(plain, id, path.clone(), *entries, now)?,
+        PostBody::Probe { path, entries } => probe::visit(plain, id, (path, &[]), *entries, now)?,
+        PostBody::RankedProbe { path, stakes, entries } => probe::visit(plain, id, (path, stakes), *entries, now)?,
         PostBody::Break { front, cycle } => probe::break_at(plain, context, id, *front, cycle)?,
         PostBody::Detach(link) => posted::detach(plain, link)?,
     }
@@ -49,12 +50,14 @@ fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> 
 }
 
 /// Reports a refusal to the parent that waits for the post, or else in the log.
-fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampMs) {
+fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampMs) -> Result<(), EngineError> {
     if let PostBody::Spawn { tie, .. } | PostBody::GrantReplay { tie: Some(tie), .. } = &post.body {
         posted::report_refusal(view, post.to, tie.link, error, now);
-    } else {
-        view.notify_of(post.to, now, Notice::PostRefused { code: error.code().to_owned(), message: error.to_string() });
+        return Ok(());
     }
+    view.notify_of(post.to, now, Notice::PostRefused { code: error.code().to_owned(), message: error.to_string() });
+    let PostBody::Create(create) = &post.body else { return Ok(()) };
+    losses::note_create(view, post.to, inbox::decode(create).ok().as_ref(), error, now)
 }
 
 /// Applies as many posts as fit into one decision, and returns their number.
@@ -77,7 +80,7 @@ fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPlace, Arc<Po
             }
             Err(Halt::Refused(refused)) if !is_fault(&refused.error) => {
                 view.view.take_back();
-                refuse(&mut view.view, post, &refused.error, on.context.now);
+                refuse(&mut view.view, post, &refused.error, on.context.now)?;
                 return Ok(1);
             }
             Err(fault) => return Err(fault),

@@ -77,6 +77,9 @@ impl Ledger {
             _ => return anew("had other options"),
         }
         let Some(child) = self.own(view, id)? else { return anew("was removed") };
+        if child.is_erased() {
+            return anew("was erased");
+        }
         let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return anew("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
         if child.spec.kind != wanted.execution_kind || !is_same_payload(&payload, &wanted.input_payload) {

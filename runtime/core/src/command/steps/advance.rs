@@ -3,6 +3,7 @@
 use super::ledger::{self, Ledger};
 use super::{AdvanceJournal, adopt};
 use crate::command::flow::{FlowView, Halt, On, member_step};
+use crate::command::mailbox::yields;
 use crate::command::{CancelExecution, CommandSource, FenceTriple, Step, Subject};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -91,19 +92,23 @@ fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, ledger: &mut Ledger, sp
 }
 
 impl Unwinding {
-    /// Takes in the next older entry. Returns true if a later `forget` covers it.
+    /// Takes in the next older entry. Returns true if a later `forget` covers it, or a later step has reversed it.
     fn has_forgotten(&mut self, entry: &StepEntry) -> bool {
         let hash = |name: &String| fnv1a64(name.as_bytes());
         let is_cut = self.from.is_some_and(|from| entry.seq >= from);
         self.from = self.from.into_iter().chain(entry.from).min();
-        let room = FORGOTTEN_MAX.saturating_sub(self.names.len());
-        self.names.extend(entry.names.iter().flatten().take(room).map(hash));
         // A name is stored again only after a `forget`, so an earlier step of that name has its own.
         let (known, name) = (self.names.len(), entry.name.as_ref().map(hash));
         if entry.undoes.is_none() && entry.kind != EntryKind::GaveUp {
             self.names.retain(|forgotten| Some(*forgotten) != name);
         }
-        is_cut || self.names.len() < known
+        let is_forgotten = is_cut || self.names.len() < known;
+        // The names of a result are the steps that it has reversed. That counts only while the result does.
+        if entry.kind == EntryKind::Forget || !is_forgotten {
+            let room = FORGOTTEN_MAX.saturating_sub(self.names.len());
+            self.names.extend(entry.names.iter().flatten().take(room).map(hash));
+        }
+        is_forgotten
     }
 }
 
@@ -181,8 +186,14 @@ impl Step for AdvanceJournal {
         if !std::mem::take(&mut ledger.journal.has_timer) {
             return Ok(());
         }
+        let has_undos = ledger.journal.undos.is_some() || ledger.marks.next_due().is_some();
         match ledger.journal.spawns {
             Some(spawns) if ledger.journal.is_unwinding() => cancel_children(view, on, &mut ledger, spawns)?,
+            _ if ledger.execution.may_undo(&ledger.journal) && ledger.execution.must_yield() && !has_undos => {
+                ledger.journal.unwinding = None;
+                ledger.close(&mut view.view)?;
+                return Ok(yields::give_way(&mut view.view, on.context, self.execution_id)?);
+            }
             _ if ledger.execution.may_undo(&ledger.journal) => next_undo(&mut view.view, on, &mut ledger)?,
             _ => trim(&mut view.view, on, &mut ledger)?,
         }

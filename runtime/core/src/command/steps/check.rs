@@ -65,6 +65,7 @@ pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
 fn fields(new: &NewEntry) -> Result<(), EngineError> {
     const TIME: &str = "sleep_ms or wake_at";
     let (needs, may_have): (&[&str], &[&str]) = match new.kind {
+        EntryKind::Result if new.names.is_some() => (&["name", "names"], &["value", "took_ms"]),
         EntryKind::Result => (&["name"], &["value", "took_ms", "undo", "of"]),
         EntryKind::Error => (&["reason"], &["name", "category", "took_ms", TIME]),
         EntryKind::Sleep => (&["name", TIME], &[]),

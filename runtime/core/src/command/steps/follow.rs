@@ -2,6 +2,7 @@
 
 use super::ledger::{self, Ledger};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
+use crate::command::mailbox::yields;
 use crate::command::{fitted, promote_delayed};
 use crate::decision::Context;
 use crate::envelope::readable;
@@ -9,11 +10,12 @@ use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
+use crate::mailbox::DEADLOCK;
 use crate::record::{AT_ONCE, BlobKey, BlobKind, Execution, PostBody, Record, ResultRef, StoredCommand, Timer};
 use crate::search::last_error;
 use crate::state::{EligibilityState, PublicState};
 use crate::steps::{
-    Awaiting, ChildRole, EntryKind, Parent, Predecessor, Remains, STEPS_2_CAPABILITY, StepEntry, timer_name,
+    Awaiting, ChildRole, EntryKind, Linger, Parent, Predecessor, Remains, STEPS_2_CAPABILITY, StepEntry, timer_name,
 };
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -29,6 +31,7 @@ fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
             || new.is_message()
             || new.has_extension::<Predecessor>()
             || new.has_extension::<Awaiting>()
+            || new.has_extension::<Linger>()
     });
     concerned.map(|(old, new)| (old.as_ref().and_then(Record::as_execution).cloned(), Arc::clone(new))).collect()
 }
@@ -53,6 +56,7 @@ pub(in crate::command) fn settle_all(view: &mut View<'_>, context: &Context) -> 
     let (now, mut left) = (context.now, BTreeSet::new());
     for (old, new) in concerned(view) {
         old.map_or(Ok(()), |old| linger::begin(view, context, &old, &new))?;
+        linger::end_at_claim(view, &new)?;
         left.insert(new.id);
     }
     while let Some(id) = left.pop_first() {
@@ -143,6 +147,9 @@ pub(super) fn append_end(
     now: TimestampMs,
 ) -> Result<(), EngineError> {
     ledger.append(view, end.clone(), now);
+    if role == ChildRole::Attached && end.category.as_deref() == Some(DEADLOCK) {
+        yields::note_deadlock(view, &mut ledger.execution)?;
+    }
     let keeps = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed) && view.format() >= Format::FIVE;
     let Some((spawn, undo_id)) = end.of.zip(end.child_id).filter(|_| keeps) else { return Ok(()) };
     let spawn = ledger::read(view, ledger.execution.id, spawn)?.entry.clone();

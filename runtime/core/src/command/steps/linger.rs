@@ -1,8 +1,10 @@
-//! Lets the lease of a cancelled or expired execution linger, so that no undo overtakes a body that still runs.
+//! Lets the lease of a cancelled or timed-out attempt linger while its handler may still run.
+//!
+//! Meanwhile no undo, retry or next message starts, and its slot of a quota stays taken.
 //!
 //! The worker lets go by `give_back`. A timer does that for it once the lease would have lapsed.
 
-use crate::command::{CommandSource, GiveBack};
+use crate::command::{CommandSource, GiveBack, limits};
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::format::Format;
@@ -36,6 +38,7 @@ pub(super) fn keep(
     end(view, next)?;
     view.set_timer(Timer::new(until, &timer_name(next.id), StoredCommand::of(&GiveBack::new(next.id, fence))?));
     next.set_extension(&Linger { lease: (fence.lease_id, fence.lease_epoch), until })?;
+    limits::prolong_slot(view, next, until)?;
     view.put_execution(Arc::new(next.clone()));
     Ok(())
 }
@@ -47,7 +50,9 @@ pub(in crate::command) fn prolong_linger(
     until: TimestampMs,
 ) -> Result<(), EngineError> {
     let linger = next.extension::<Linger>()?.filter(|linger| linger.until < until);
-    let Some((linger, attempt_id)) = linger.zip(next.current_attempt_id()) else { return Ok(()) };
+    let Some((linger, attempt_id)) = linger.zip(next.attempt.as_ref().map(|attempt| attempt.attempt_id)) else {
+        return Ok(());
+    };
     let (lease_id, lease_epoch) = linger.lease;
     keep(view, next, LeaseFence { lease_id, lease_epoch, attempt_id }, until)
 }
@@ -78,6 +83,29 @@ pub(super) fn begin(
         || new.parent()?.is_some_and(|link| !link.is_reported && link.role != ChildRole::Detached);
     if is_awaited && context.lease_is_live(lease) && view.format() >= Format::FIVE {
         keep(view, &mut new.clone(), lease.fence(), context.lease_expires_at(lease))?;
+    }
+    Ok(())
+}
+
+/// Keeps the live lease of an attempt that has just run out of time, if it is a message or has a slot of a quota.
+pub(in crate::command) fn linger_after_timeout(
+    view: &mut View<'_>,
+    context: &Context,
+    old: &Execution,
+) -> Result<(), EngineError> {
+    let is_exclusive = (old.is_message() || old.gate().seated) && view.format() >= Format::SIX;
+    let lease = old.lease.as_ref().filter(|lease| !old.vector().is_reclaimable() && context.lease_is_live(lease));
+    let Some(lease) = lease.filter(|_| is_exclusive) else { return Ok(()) };
+    let mut next = Arc::unwrap_or_clone(view.execution(old.id)?);
+    keep(view, &mut next, lease.fence(), context.lease_expires_at(lease))
+}
+
+/// Ends a lingering lease once an operator has let the retry start regardless. A journal has one writer.
+pub(super) fn end_at_claim(view: &mut View<'_>, new: &Execution) -> Result<(), EngineError> {
+    if new.lease.is_some() && new.has_extension::<Linger>() {
+        let mut next = new.clone();
+        end(view, &mut next)?;
+        view.put_execution(Arc::new(next));
     }
     Ok(())
 }

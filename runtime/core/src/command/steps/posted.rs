@@ -10,16 +10,17 @@
 
 use super::ledger::{self, Ledger};
 use super::{adopt, follow, spawn};
+use crate::command::create_execution::Writer;
 use crate::command::replay_choice::Selection;
-use crate::command::{CreateExecution, ReplayExecution, mailbox, posts};
+use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, losses, mailbox, posts};
 use crate::decision::{Context, Rejection};
 use crate::envelope;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
-use crate::mailbox::digest;
-use crate::record::{Execution, PostBody, Replay};
+use crate::mailbox::{RepeatOf, digest};
+use crate::record::{BlobKey, BlobKind, Execution, LossCause, PostBody, RecordKey, Replay};
 use crate::state::PublicState;
-use crate::steps::{ChildRole, EntryKind, Parent, PostedSpawn, Remains, StepEntry, StoredStep, Tie};
+use crate::steps::{ChildRole, EntryKind, NOT_STARTED, Parent, PostedSpawn, Remains, StepEntry, StoredStep, Tie};
 use crate::time::TimestampMs;
 use crate::view::View;
 use serde_json::Value;
@@ -75,11 +76,7 @@ impl Ledger {
         now: TimestampMs,
     ) -> Result<(), EngineError> {
         let (create, id) = (posts::encode(wanted)?, wanted.execution_id);
-        let mut tie = self.tie_posted(view, entry, (id, tag), now)?;
-        // Actors may tell each other for ever.
-        if tag.role == ChildRole::Detached && wanted.mailbox()?.is_some_and(|mailbox| mailbox.actor) {
-            tie.link.depth = 0;
-        }
+        let tie = self.tie_posted(view, entry, (id, tag), now)?;
         view.post(id, now, PostBody::Spawn { create, tie, keeps_steps: self.execution.keeps_steps() });
         Ok(())
     }
@@ -139,9 +136,26 @@ pub(in crate::command) fn land(
                 adopt::resume(view, context, &child, tie.link.id, keeps_steps)?;
             }
         }
+        _ if wanted.idempotency_key.is_some() => create_keyed(view, context, wanted)?,
         _ => spawn::create_new(view, context, wanted)?,
     }
     Ok(tie.apply(view, id)?)
+}
+
+/// Creates a message with an idempotency key. A repeat is created too, so that its parent has a child that ends.
+fn create_keyed(view: &mut View<'_>, context: &Context, wanted: &CreateExecution) -> Result<(), Rejection> {
+    let CreateOutcome::Duplicate { execution_id: first } = wanted.create(view, context, Writer::Committed)? else {
+        return Ok(());
+    };
+    let repeat = CreateExecution { idempotency_key: None, ..wanted.clone() };
+    let mut repeat = repeat.preview(context.now)?;
+    repeat.set_extension(&RepeatOf(first))?;
+    let payload = BlobKey { execution: repeat.id.uuid(), kind: BlobKind::Payload };
+    if view.get(&RecordKey::Execution(repeat.id.uuid())).is_some() {
+        return Err(EngineError::invalid_input(format!("the id {} is taken", repeat.id)).into());
+    }
+    view.put_blob(payload, Some(wanted.input_payload.clone()));
+    Ok(mailbox::join(view, repeat, context.now).map(drop)?)
 }
 
 /// Posts a failed end for a child that could not be started.
@@ -156,7 +170,7 @@ pub(in crate::command) fn report_refusal(
         of: Some(link.seq),
         child_id: Some(id),
         outcome: Some(PublicState::Failed),
-        reason: Some(format!("the child could not be started: {error}")),
+        reason: Some(format!("{NOT_STARTED}{error}")),
         category: Some(error.code().to_owned()),
         ..StepEntry::new(EntryKind::Ended)
     });
@@ -176,6 +190,11 @@ pub(in crate::command) fn hear(
     let Some((mut parent, spawn, tag)) = spawn_of(view, link)?.filter(is_open) else { return Ok(()) };
     parent.retag(view, &spawn, |tag| tag.end = entry.outcome.map(|outcome| (outcome, remains)))?;
     follow::append_end(view, &mut parent, entry, tag.role, now)?;
+    if remains == Remains::Nothing {
+        let name = spawn.entry.name.as_deref().unwrap_or_default();
+        let reason = format!("{name:?}: {}", entry.reason.as_deref().unwrap_or_default());
+        losses::note(view, LossCause::Step, &parent.execution, &reason, now)?;
+    }
     parent.close(view)
 }
 

@@ -5,9 +5,11 @@
 //! All probes of one cycle choose the same message to break it.
 
 use super::ledger;
+use crate::command::mailbox::yields;
 use crate::command::{REASON_BYTES_MAX, fitted, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::mailbox::DEADLOCK;
@@ -99,15 +101,19 @@ fn open_children(view: &mut View<'_>, parent: &Execution, entries: &mut u32) -> 
 pub(in crate::command) fn visit(
     view: &mut View<'_>,
     id: ExecutionId,
-    mut path: Vec<Hop>,
+    (path, stakes): (&[Hop], &[i64]),
     mut entries: u32,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
+    let mut path = path.to_vec();
+    let mut stakes = stakes.to_vec();
+    // A probe from before format 6 has none.
+    stakes.resize(path.len(), 0);
     let Some(mut at) = view.find_execution(id) else { return Ok(()) };
     let Some(link) = awaited(&at)? else { return Ok(()) };
     loop {
         if let Some(first) = path.iter().position(|hop| hop.id == at.id) {
-            choose_victim(view, &mut path[first..], now);
+            choose_victim(view, &mut path[first..], &stakes[first..], now);
             return Ok(());
         }
         if path.len() >= DEPTH_MAX {
@@ -115,21 +121,36 @@ pub(in crate::command) fn visit(
         }
         let behind = front_before(view, &at)?;
         path.push(Hop { id: at.id, label: label(&at)?, behind, is_undo: at.id == id && link.role == ChildRole::Undo });
+        stakes.push(yields::stake(view, &at)?);
         let Some(front) = behind else { break };
         at = view.execution(front)?;
+        if at.has_open_children() {
+            yields::note_ask(view, &at, id)?;
+        }
     }
     let children = open_children(view, &at, &mut entries)?;
     for child in &children {
-        view.post(*child, now, PostBody::Probe { path: path.clone(), entries: entries / children.len() as u32 });
+        let (path, entries) = (path.clone(), entries / children.len() as u32);
+        let probe = if view.format() >= Format::SIX {
+            PostBody::RankedProbe { path, stakes: stakes.clone(), entries }
+        } else {
+            PostBody::Probe { path, entries }
+        };
+        view.post(*child, now, probe);
     }
     Ok(())
 }
 
-/// Posts the break of a cycle to its waiting message with the highest id. An undo comes last.
-fn choose_victim(view: &mut View<'_>, cycle: &mut [Hop], now: TimestampMs) {
-    let waiting = cycle.iter().enumerate();
-    let waiting = waiting.filter_map(|(at, hop)| Some((!hop.is_undo, hop.id.uuid(), hop.id, hop.behind?, at)));
-    if let Some((.., victim, front, at)) = waiting.max() {
+/// Posts the break of a cycle to the waiting message whose asker has the highest stake. An undo comes last.
+///
+/// The asker is the front that follows the waiting message before it. The cycle is broken once that front has ended.
+fn choose_victim(view: &mut View<'_>, cycle: &mut [Hop], stakes: &[i64], now: TimestampMs) {
+    let waiting: Vec<_> = cycle.iter().enumerate().filter_map(|(at, hop)| Some((at, hop, hop.behind?))).collect();
+    let before = waiting.iter().cycle().skip(waiting.len().saturating_sub(1));
+    let ranked = waiting.iter().zip(before).map(|((at, hop, front), (before, ..))| {
+        (!hop.is_undo, stakes[(before + 1) % stakes.len()], hop.id.uuid(), hop.id, *front, *at)
+    });
+    if let Some((.., victim, front, at)) = ranked.max() {
         cycle.rotate_left(at + 1);
         let labels: Vec<_> = cycle.iter().map(|hop| hop.label.as_str()).collect();
         view.post(victim, now, PostBody::Break { front, cycle: fitted(&labels.join(" → "), REASON_BYTES_MAX / 2) });

@@ -7,9 +7,9 @@ use crate::command::{CreateExecution, CreateOutcome, Sender};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::format::Format;
-use crate::ids::{ExecutionId, LaneId};
-use crate::mailbox::OnFailure;
-use crate::policy::POLICY_BYTES_MAX;
+use crate::ids::{ExecutionId, LaneId, QuotaPolicyId};
+use crate::mailbox::{OnFailure, patient_retries};
+use crate::policy::{POLICY_BYTES_MAX, RetryPolicy};
 use crate::record::{Execution, PRIORITY_MAX};
 use crate::steps::{
     BlocksMailbox, ChildRequest, ChildRole, DEPTH_MAX, Parent, Posted, PostedSpawn, STEPS_2_CAPABILITY, Span,
@@ -19,6 +19,7 @@ use crate::tags::MAX_TAGS;
 use crate::time::TimestampMs;
 use crate::view::View;
 use bytes::Bytes;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -44,15 +45,20 @@ fn policy(parent: &Execution, child: &ChildRequest, is_undo: bool) -> Result<Opt
     } else if !is_undo && !parent.budget_ids().is_empty() {
         members.entry("budget_ids").or_insert_with(|| parent.budget_ids().iter().map(ToString::to_string).collect());
     }
-    if let Some(id) = parent.quota_policy_id()
-        && !members.contains_key("quota_policy_id")
-    {
-        members.insert("quota_policy_id".to_owned(), id.to_string().into());
-        if let Some(key) = parent.quota_key()? {
+    if let Some(id) = parent.quota_policy_id() {
+        let named = members.entry("quota_policy_id").or_insert_with(|| id.to_string().into());
+        let is_same = QuotaPolicyId::deserialize(&*named).is_ok_and(|named| named == id);
+        if let Some(key) = parent.quota_key()?.filter(|_| is_same) {
             members.entry("quota_key").or_insert_with(|| key.name.as_ref().into());
         }
     }
     Ok(if members.len() == own { given } else { Some(Value::Object(members).to_string().into()) })
+}
+
+/// Returns the default retries of an ask. Where nobody waits for the asker, they are as patient as its own.
+fn retries_of_ask(view: &View<'_>, asker: &Execution) -> Result<RetryPolicy, EngineError> {
+    let is_told = asker.message()?.is_some_and(|message| message.on_failure == OnFailure::Pause);
+    Ok(if is_told && view.format() >= Format::SIX { patient_retries() } else { RetryPolicy::default() })
 }
 
 /// Returns the create of a child, and true if a post must carry it.
@@ -66,10 +72,14 @@ fn create(
     let execution_id = match &routing.mailbox {
         Some(mailbox) if mailbox.actor => {
             let default = if role == ChildRole::Attached { OnFailure::Skip } else { OnFailure::Pause };
-            return Ok((
-                CreateExecution::requested(child, Sender::Execution(parent), default, uuid, &partitions)?,
-                true,
-            ));
+            let mut create = CreateExecution::requested(child, Sender::Execution(parent), default, uuid, &partitions)?;
+            if create.idempotency_key.is_some() {
+                view.format().require(Format::SIX, "write_steps")?;
+            }
+            if role == ChildRole::Attached {
+                create.retry_by_default(&retries_of_ask(view, parent)?)?;
+            }
+            return Ok((create, true));
         }
         Some(mailbox) => mailbox.address(&parent.spec.namespace)?.place(uuid, &partitions),
         None if routing.spread => ExecutionId::spread(uuid, &partitions),
@@ -124,6 +134,7 @@ impl Tie {
     /// Stages the child with its tags.
     pub(super) fn apply(&self, view: &mut View<'_>, child_id: ExecutionId) -> Result<(), EngineError> {
         let mut child = Arc::unwrap_or_clone(view.execution(child_id)?);
+        child.check_not_erased()?;
         child.set_extension(&self.link)?;
         child.remove_extension::<BlocksMailbox>();
         if self.blocks_mailbox {
@@ -158,6 +169,10 @@ impl Ledger {
         };
         check_undo(view, &self.execution, entry.undo.as_deref())?;
         let (mut wanted, is_posted) = create(view, &self.execution, (child, uuid), role)?;
+        if wanted.idempotency_key.is_some() && entry.undo.is_some() {
+            let detail = "idempotency_key: other askers may rely on this ask, so it can have no undo; give only one";
+            return Err(EngineError::invalid_input(detail).into());
+        }
         // A message also gets the tag of its address.
         let has_room = wanted.tags.len() + usize::from(is_posted) < MAX_TAGS;
         if role == ChildRole::Undo && view.format() >= Format::FIVE && has_room {
@@ -202,9 +217,15 @@ impl Ledger {
         now: TimestampMs,
     ) -> Result<Tie, EngineError> {
         let (id, created_at) = (self.execution.id, self.execution.spec.created_at);
-        let depth = self.execution.parent()?.map_or(0, |link| link.depth) + u32::from(role != ChildRole::Undo);
+        let own_depth = self.execution.parent()?.map_or(0, |link| link.depth);
+        let depth = match role {
+            // Nothing waits for it, so a chain of such children may go on for ever.
+            ChildRole::Detached => 0,
+            ChildRole::Attached => own_depth + 1,
+            ChildRole::Undo => own_depth,
+        };
         if depth > DEPTH_MAX {
-            let detail = format!("children nest at most {DEPTH_MAX} deep; loop with a restart instead");
+            let detail = format!("children nest at most {DEPTH_MAX} deep; loop with a restart, or detach the child");
             return Err(EngineError::invalid_input(detail));
         }
         let seq = self.append(view, StepEntry { child_id: Some(child_id), ..entry }, now);

@@ -3,18 +3,19 @@
 use super::ledger::{self, Ledger};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
 use crate::command::fencing::{self, OnLapse, Override, Source};
-use crate::command::{Decide, fitted, leasing};
+use crate::command::{Decide, fitted, leasing, losses};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::partition::fnv1a64;
-use crate::record::{AttemptTimeout, Execution, RecordKey};
+use crate::record::{AttemptTimeout, Execution, LossCause, RecordKey};
 use crate::state::{DelayReason, Park};
 use crate::steps::{
-    CLOSED_MAX, EntryKind, Journal, LastWrite, NEVER, NewEntry, STEPS_2_CAPABILITY, STEPS_CAPABILITY, StepEntry,
-    StepPark, StepsWritten, WriteOutcome, WriteSteps, is_of_version_2, items,
+    CLOSED_MAX, EntryKind, Journal, LastWrite, NEVER, NewEntry, STEP_REFUSED, STEPS_2_CAPABILITY, STEPS_CAPABILITY,
+    StepEntry, StepPark, StepsWritten, WriteOutcome, WriteSteps, is_of_version_2, items,
 };
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -145,6 +146,9 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
     let NewEntry { kind, name, value, value_base64, took_ms, undo, of, reason, category, names, from, floor, .. } =
         new.clone();
     spawn::check_undo(view, &ledger.execution, undo.as_deref())?;
+    if kind == EntryKind::Result && names.is_some() {
+        view.format().require(Format::SIX, "write_steps")?;
+    }
     if is_of_version_2(kind, of) {
         ledger.require(STEPS_2_CAPABILITY)?;
     }
@@ -155,6 +159,10 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
         ledger.execution.lease_reclaim_count = 0;
     }
     if let Some(reason) = reason.as_deref().map(|reason| fitted(readable(reason), NOTICE_REASON_BYTES)) {
+        if category.as_deref() == Some(STEP_REFUSED) {
+            let reason = format!("{:?}: {reason}", name.as_deref().unwrap_or_default());
+            losses::note(view, LossCause::Step, &ledger.execution, &reason, now)?;
+        }
         let notice = Notice::StepFailed { name: name.clone(), reason, category: category.clone(), retry_at: wake_at };
         view.notify_of(ledger.execution.id, now, notice);
     }

@@ -1,11 +1,11 @@
 //! Children: what they inherit, and how their ends reach the parent.
 
-use super::fixture::{running, spawn};
+use super::fixture::{detached, running, spawn};
 use crate::fixture::{START, World, lane, refused};
-use leasehold_core::command::Operation;
 use leasehold_core::command::limits::Admitted;
+use leasehold_core::command::{CreateExecution, Operation};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{Lane, Record};
+use leasehold_core::record::{Lane, Record, RecordKey};
 use leasehold_core::state::LaneState;
 use leasehold_core::state::PublicState::{Delayed, Resumable, Waiting};
 use serde_json::json;
@@ -129,4 +129,32 @@ fn children_nest_a_hundred_deep() {
     world.give_up(id);
     world.turns(id);
     assert_eq!(world.kinds(id), "result spawn");
+}
+
+#[test]
+fn a_chain_of_detached_children_has_no_end() {
+    let (mut world, mut page) = running();
+    for _ in 0..150 {
+        let next = world.write(page, [detached("next")])[0];
+        world.succeed(page);
+        world.take(next);
+        page = next;
+    }
+    assert_eq!(world.write(page, [spawn("attached")]).len(), 1);
+}
+
+#[test]
+fn a_child_that_names_the_quota_of_its_parent_keeps_the_key() {
+    let [own, other] = [1, 2].map(|number| Uuid::from_u128(number).to_string());
+    let (mut world, id) = running();
+    let mut parent = (*world.execution(id)).clone();
+    let policy = json!({"quota_policy_id": own, "quota_key": "acme"}).to_string();
+    let keyed = CreateExecution { policy_json: Some(policy.into()), ..world.create_args() }.preview(world.now).unwrap();
+    (parent.spec, parent.extras) = (keyed.spec, keyed.extras);
+    world.records.insert(RecordKey::Execution(id.uuid()), Record::Execution(parent.into()));
+    for (quota, key) in [(own, Some("acme")), (other, None)] {
+        let child = json!({"kind": "page", "policy": {"quota_policy_id": quota}});
+        let child = world.write(id, [json!({"kind": "spawn", "name": quota, "child": child})])[0];
+        assert_eq!(world.execution(child).quota_key().unwrap().as_ref().map(|key| &*key.name), key);
+    }
 }

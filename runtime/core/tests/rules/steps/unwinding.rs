@@ -222,3 +222,19 @@ fn a_step_that_was_given_up_is_still_undone_and_needs_format_5() {
     world.give_up(id);
     assert_eq!(world.undo_all(id), "una");
 }
+
+#[test]
+fn a_step_that_a_later_one_has_reversed_is_not_undone_unless_that_one_is_forgotten() {
+    for is_forgotten in [false, true] {
+        let (mut world, id) = running();
+        let release = json!({"kind": "result", "name": "release", "names": ["reserve"]});
+        world.write(id, [undoable("charge"), undoable("reserve"), release]);
+        if is_forgotten {
+            world.write(id, [json!({"kind": "forget", "names": ["release"]})]);
+        }
+        world.give_up(id);
+        world.turns(id);
+        let first = world.open_undo(id).unwrap();
+        assert_eq!(&*world.execution(first).spec.kind, if is_forgotten { "unreserve" } else { "uncharge" });
+    }
+}

@@ -13,7 +13,7 @@ structs! {
 
 filled! {
     draw;
-    DeclareTasks = Self::new(draw.any()) => { namespace }
+    DeclareTasks = Self::new(draw.any()) => { namespace actors }
     TaskDeclaration = Self::new("", draw.any()) => { execution_kind description priority policy payload_schema }
     TasksDeclared = Self::default() => { written warnings }
     DeclineTask = Self::new(draw.any(), draw.any()) => { patience_ms }

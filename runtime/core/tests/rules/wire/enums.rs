@@ -22,7 +22,7 @@ operations! {
         AdjustKey TakeKeySlots
         DeclareTasks ExpireDeclaration AwaitHandler
         FinishMessages ReplayKeepingSteps SendMessages ReadMailbox EditActor RemoveActor StopMailbox StartMailbox
-        FireReminder LookAtMailbox
+        FireReminder LookAtMailbox RemoveReminder EndUnrun NoteLoss ForgetLoss Erase EraseReasons
         GiveBack SettleDelivery FreeSlot
         AppendSteps SendMessage ReplaySteps AdvanceJournal
         StoreSchedule ChangeSchedule FireSchedule TriggerRun BackfillRuns DeclareSet
@@ -55,6 +55,9 @@ enums! {
         GrantNotFound { execution_id },
     }
     BlockOutcome { Blocked { execution_id reason } }
+    ErasePart { Look, Begin, Records { 0 }, Finish }
+    EraseStage { Absent, Unsettled, Ready, Begun, Complete }
+    LossCause { Period, Step, Create }
     HoldOutcome { Held, AlreadyHeld }
     ReleaseOutcome { Released, NotHeld }
     ExpireOutcome { Expired, AlreadyTerminal, NotFoundCleaned, NotYetDue, NotArmed }

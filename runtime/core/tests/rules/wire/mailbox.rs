@@ -2,8 +2,8 @@
 
 use super::sample::{filled, structs};
 use leasehold_core::command::{
-    ActorRecords, EditActor, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, SendMessages, StartMailbox,
-    StopMailbox,
+    ActorRecords, EditActor, EndUnrun, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, RemoveReminder,
+    SendMessages, StartMailbox, StopMailbox,
 };
 use leasehold_core::mailbox::{
     ActorSnapshot, FinishMessages, FinishOutcome, FinishedMessage, Mailbox, MailboxAddress, MessageRejection,
@@ -13,13 +13,15 @@ use leasehold_core::mailbox::{
 structs! {
     SendMessages { address creates }
     ReadMailbox { address with_state }
-    ActorRecords { mailbox stored }
+    ActorRecords { mailbox stored changed_at }
     EditActor { address state schema if_version version force }
     RemoveActor { address if_version }
     StopMailbox { address reason }
     StartMailbox { address poison }
     FireReminder { address name create }
     LookAtMailbox { address }
+    RemoveReminder { address name }
+    EndUnrun { execution_id }
 }
 
 filled! {
@@ -31,7 +33,7 @@ filled! {
     FinishedMessage = Self::new(draw.any()) => { result rejected tells forget_all reminders }
     MessageRejection = Self::default() => { reason category }
     ReminderChange = Self::default() => { name message after_ms at within_ms every_ms }
-    MessagesFinished = serde_json::from_str(r#"{"outcome": "stale"}"#).unwrap() => { outcome stored }
+    MessagesFinished = serde_json::from_str(r#"{"outcome": "stale"}"#).unwrap() => { outcome stored warnings }
     FinishOutcome = if draw.any() { Self::Finished } else { Self::Stale } => {}
     PoisonChoice = if draw.any() { Self::Retry } else { Self::Skip } => {}
     ReplayKeepingSteps = Self::new(draw.any()) => { requested_by reason }

@@ -20,6 +20,11 @@ structs! {
         execution_id lane_id worker_id worker_instance_id capabilities capability_hash route_snapshot_json
         admission_summary grant_ttl_ms
     }
+    Erase { execution_id created_at part }
+    EraseReasons { execution_ids keys }
+    NoteLoss { lost }
+    ForgetLoss { key }
+    Lost { cause namespace kind execution_id reason at }
     GrantIssued { execution_id expires_at }
     ClaimExecution {
         execution_id worker_id worker_instance_id lane_id lease_id lease_ttl_ms attempt_id expected_attempt_index
@@ -122,7 +127,7 @@ structs! {
     TieLease { 0 }
     EndReservations { home id execution_id lease_epoch }
     StopLimit { home limit stops }
-    SetResetCalendar { home change cron time_zone }
+    SetResetCalendar { home change cron time_zone finish_started }
     CheckBudget { home id }
     Refusal { limit cause }
     TakeSlots { home id asks ranks key }

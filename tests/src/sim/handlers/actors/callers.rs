@@ -121,7 +121,7 @@ async fn operate(bank: Arc<Bank>, engine: EngineHandle) -> EngineResult<()> {
         bank.ledger.work(1500).await;
         let paused = bank.history().paused();
         for (key, poison) in paused {
-            if let Some(id) = poison.filter(|_| key != SKIPPING) {
+            if let Some(id) = poison.filter(|id| key != SKIPPING && !bank.history().asks_itself(*id)) {
                 engine.replay_keeping_steps(ReplayKeepingSteps::new(id)).await?;
             } else {
                 let mut resume = ResumeMailbox::new(Wallet::NAME, key.to_string());

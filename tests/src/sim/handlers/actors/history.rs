@@ -79,6 +79,8 @@ pub struct History {
     /// The argument of each execution, and its place among all creations.
     orders: BTreeMap<ExecutionId, (Order, usize)>,
     completed: BTreeSet<ExecutionId>,
+    /// The asks that have passed a message which yielded.
+    passed: BTreeSet<ExecutionId>,
     created: usize,
     intents: isize,
     pub trace: String,
@@ -97,6 +99,7 @@ impl History {
             unsettled,
             orders,
             completed,
+            passed: BTreeSet::new(),
             created: 0,
             intents: 0,
             trace,
@@ -176,6 +179,7 @@ impl History {
                     self.accounts[key].poison = Some(id);
                 }
             }
+            (Notice::Replayed { .. }, Some((key, one))) if one.has_yielded() => self.yields(key, id),
             (Notice::Replayed { .. }, Some((key, _))) => {
                 self.ledger.meet("message_replayed");
                 self.accounts[key].poison.take_if(|poison| *poison == id);
@@ -189,6 +193,18 @@ impl History {
         }
     }
 
+    /// Notes the messages that have passed one that yields. Only the asks of steps may.
+    fn yields(&mut self, key: usize, id: ExecutionId) {
+        self.ledger.meet("message_yielded");
+        let listed = self.accounts[key].mailbox.iter().flat_map(|mailbox| &mailbox.first);
+        for passing in listed.take_while(|listed| **listed != id) {
+            if self.executions[passing].parent().expect(OURS).is_none() {
+                self.ledger.violate(TURNS, &format!("{passing} has passed {id}, and is no step's ask"));
+            }
+            self.passed.insert(*passing);
+        }
+    }
+
     fn completes(&mut self, key: usize, message: &Execution) {
         let ((order, turn), account, ledger) = (self.orders[&message.id], &mut self.accounts[key], &self.ledger);
         let ensure = |holds: bool, promise, fault: &str| {
@@ -198,8 +214,11 @@ impl History {
         };
         ensure(self.completed.insert(message.id), FOLD, "has completed twice");
         account.folded.book(method(message), &order);
-        // A replay and a tell to the own wallet join at other places.
-        if message.replay_count == 0 && !(is_told(message) && order.from == order.to) {
+        // A replay and a tell to the own wallet join at other places, and an ask passes a message that yields.
+        if message.replay_count == 0
+            && !self.passed.contains(&message.id)
+            && !(is_told(message) && order.from == order.to)
+        {
             ensure(std::mem::replace(&mut account.last_turn, turn) < turn, TURNS, "was overtaken");
         }
         if account.running != Some(message.id) {
@@ -326,6 +345,12 @@ impl History {
             .zip(&self.accounts)
             .filter_map(|(key, one)| Some((key, one.mailbox.as_ref()?.pause.as_ref()?.poison)))
             .collect()
+    }
+
+    /// Returns true for a message that asks its own wallet. No replay can mend that.
+    pub fn asks_itself(&self, id: ExecutionId) -> bool {
+        self.orders.get(&id).is_some_and(|(order, _)| order.from == order.to)
+            && self.executions.get(&id).is_some_and(|message| message.is_rejected())
     }
 
     /// Counts the executions so far.

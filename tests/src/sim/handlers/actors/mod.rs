@@ -25,6 +25,7 @@ pub const ACTOR_CASES: &[&str] = &[
     "message_cancelled",
     "message_removed",
     "message_replayed",
+    "message_yielded",
     "poison",
     "reminder_fired",
     "reminder_replaced",

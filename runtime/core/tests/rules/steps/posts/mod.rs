@@ -3,7 +3,10 @@
 mod children;
 mod deadlocks;
 mod once;
+mod tries;
 mod undos;
+mod wallets;
+mod yields;
 
 use crate::fixture::{World, offered};
 use leasehold_core::command::{Claim, ClaimOutcome, ReceivePosts};

@@ -1,0 +1,48 @@
+//! Finds accepted work that did not run although nobody waits for it. Each loss is listed for a day.
+
+use super::words::{counted, finding, rough};
+use super::{OP, Scope};
+use leasehold_backend::PAGE_MAX;
+use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
+use leasehold_core::format::Format;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{KeptKind, Loss, LossCause};
+use leasehold_core::search::headline;
+use leasehold_core::time::TimestampMs;
+
+pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
+    let engine = scope.engine;
+    let mut page = FindingPage::default();
+    if engine.env.format.in_force() < Format::SIX {
+        return Ok(page);
+    }
+    let losses = engine.scan_named::<Loss>(OP, Partition::SYSTEM, KeptKind::Loss.into(), None, PAGE_MAX).await?;
+    if losses.len() == PAGE_MAX {
+        page.unchecked.push("There are too many kinds of lost work to check all.".to_owned());
+    }
+    // An unreadable create belongs to no namespace.
+    let is_own = |loss: &Loss| loss.last.namespace.as_ref().map_or(scope.namespace.is_none(), |own| scope.covers(own));
+    page.items.extend(losses.iter().filter(|loss| is_own(loss)).map(|loss| describe(loss, engine.env.time.now())));
+    Ok(page)
+}
+
+fn describe(Loss { last, count, .. }: &Loss, now: TimestampMs) -> Finding {
+    let kind = if last.kind.is_empty() { "an unknown kind" } else { &last.kind };
+    let (code, summary) = match last.cause {
+        LossCause::Period => ("period_lost", format!("{kind} has lost {}.", counted(*count, "period", "periods"))),
+        LossCause::Step => {
+            ("step_refused", format!("{} of {kind} refused.", counted(*count, "child or step", "children or steps")))
+        }
+        LossCause::Create => {
+            let submits = counted(*count, "committed submit", "committed submits");
+            ("create_refused", format!("{submits} of {kind} refused."))
+        }
+    };
+    let detail = format!("The last was {} ago: {}", rough(now.since(last.at)), headline(&last.reason));
+    let mut found = finding(code, Severity::Warning, summary, detail, &["explain", &last.execution_id.plain()]);
+    found.count = *count;
+    found.execution_id = Some(last.execution_id);
+    found.kind = Some(last.kind.clone()).filter(|kind| !kind.is_empty());
+    found.namespace.clone_from(&last.namespace);
+    found
+}

@@ -1,0 +1,60 @@
+//! Defines the record of accepted work that did not run although nobody waits for it. The findings list these.
+
+use super::{Extensions, KeptKind, Named, RecordKey};
+use crate::ids::{ExecutionId, Namespace};
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+/// The way in which work was lost.
+// Stores keep the index of a variant, so a new one goes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
+pub enum LossCause {
+    /// The message of a periodic reminder has failed, or no worker has its method.
+    Period,
+    /// A child or a step could not be stored or started.
+    Step,
+    /// A create that was committed with a transaction or a message was refused afterwards.
+    Create,
+}
+
+/// One loss.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
+pub struct Lost {
+    /// The cause.
+    pub cause: LossCause,
+    /// The namespace, unless the work is unreadable.
+    pub namespace: Option<Namespace>,
+    /// The kind of the execution, or nothing if the work is unreadable.
+    pub kind: String,
+    /// The execution that shows it.
+    pub execution_id: ExecutionId,
+    /// The error.
+    pub reason: String,
+    /// Its time.
+    pub at: TimestampMs,
+}
+
+/// The recent losses of one cause, namespace and kind. It lives in the system partition.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Loss {
+    /// The latest of them.
+    pub last: Lost,
+    /// Their number. A note that is delivered again after a later one counts twice.
+    pub count: u64,
+    /// Its tagged fields. It stays the last field.
+    pub extensions: Extensions,
+}
+
+impl Lost {
+    pub(crate) fn key(&self) -> RecordKey {
+        let namespace = self.namespace.as_ref().map_or("", Namespace::as_str);
+        KeptKind::Loss.key(&[&[self.cause as u8], namespace.as_bytes(), &[0], self.kind.as_bytes()])
+    }
+}
+
+impl Named for Loss {
+    fn key(&self) -> RecordKey {
+        self.last.key()
+    }
+}
