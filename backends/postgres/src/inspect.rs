@@ -20,8 +20,6 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-pub use triggers::restore_triggers;
-
 /// The oldest server that will do, as `server_version_num` counts.
 const SERVER_VERSION_MIN: i32 = 140_000;
 
@@ -133,6 +131,11 @@ pub enum Contents {
 }
 
 impl Contents {
+    /// Returns the version of a store that this program knows.
+    pub(crate) const fn version(&self) -> Option<u32> {
+        if let Self::Store { version, .. } = self { Some(*version) } else { None }
+    }
+
     /// Why the engine must not run on it with these partition counts, if it
     /// must not.
     pub fn obstacle(&self, schema: &str, config: &PartitionConfig) -> Option<Obstacle> {
@@ -162,7 +165,7 @@ pub struct Report {
     pub server: Server,
     /// The contents of the schema.
     pub contents: Contents,
-    /// The triggers that are missing, disabled or outdated. [`restore_triggers`] mends them.
+    /// The triggers that are missing, disabled or outdated. [`restore_triggers`](crate::restore_triggers) mends them.
     pub broken_triggers: Vec<&'static str>,
     /// The remaining work, if the store has an older format.
     pub upgrade: Option<Remaining>,
@@ -235,7 +238,7 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
         }
         _ => None,
     };
-    let broken_triggers = triggers::broken(store, &mut transaction, &contents).await?;
+    let broken_triggers = triggers::broken(store, &mut transaction, contents.version()).await?;
     transaction.commit().await?;
     let schema = store.texts().schema().to_owned();
     let known_version = MIGRATIONS.len() as u32;

@@ -60,6 +60,7 @@ mod pool;
 mod prepare;
 mod read;
 mod refusal;
+mod restore;
 mod row;
 mod schema;
 mod session;
@@ -75,6 +76,7 @@ mod wire;
 mod write;
 
 pub use options::PostgresOptions;
+pub use restore::restore_triggers;
 pub use stats::{RecordedCommit, Stats};
 pub use timeouts::Timeouts;
 

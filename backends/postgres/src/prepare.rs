@@ -40,7 +40,7 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
     binds.text(store.texts().schema());
     transaction.run(store.texts().get(ALONE), binds).await?;
     let (server, contents) = inspect::look(store, &mut transaction, config).await?;
-    let broken = triggers::broken(store, &mut transaction, &contents).await?;
+    let broken = triggers::broken(store, &mut transaction, contents.version()).await?;
     if let Some(obstacle) = triggers::obstacle(store.texts().schema(), &broken) {
         return Err(obstacle.into());
     }

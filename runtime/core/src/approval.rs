@@ -1,7 +1,5 @@
 //! Shows suspensions that wait for people, most urgent first.
 
-mod holders;
-
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{BoundWaitpoint, Execution, Signal, Suspension, SuspensionReason, TimeoutBehavior};
 use crate::search::Place;
@@ -12,7 +10,6 @@ use utoipa::ToSchema;
 
 pub use crate::access::votes::{personal_key, voted_already};
 pub use crate::suspension::note::SUBJECT_BYTES_MAX;
-pub(crate) use holders::note_earlier_holders;
 
 /// The most votes that an approval shows.
 pub const VOTES_MAX: usize = 100;

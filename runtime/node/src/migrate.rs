@@ -138,7 +138,7 @@ async fn migrate(args: &MigrateArgs) -> Result<Plan, MigrateError> {
         if let Target::Postgres(options) = &target
             && !plan.triggers.is_empty()
         {
-            postgres::restore_triggers(options.clone(), &counts).await?;
+            leasehold_postgres::restore_triggers(options.clone(), &counts).await?;
         }
         let store = target.open().await?;
         let older = plan.upgrade.as_ref().map_or(&[][..], |upgrade| &upgrade.nodes);

@@ -2,7 +2,7 @@
 //!
 //! The reads of one mailbox are no snapshot. So a finding counts only if it repeats, and the mailbox has not changed.
 
-use super::list::{Place, page};
+use super::pages::{Place, page};
 use crate::engine::EngineHandle;
 use leasehold_backend::{Backend, StoreError, StoreResult};
 use leasehold_contract::{CheckMailboxes, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled, ListActors};

@@ -1,7 +1,7 @@
 //! Deletes many keys of one name, or removes a reminder from them. Each key changes in a commit of its own.
 
-use super::list::{self, Place};
 use super::order::submit_all;
+use super::pages::{self, Place};
 use super::states::{self, MAILBOXES_MAX};
 use crate::engine::EngineHandle;
 use leasehold_contract::{
@@ -77,7 +77,7 @@ pub(crate) async fn forget_reminder(engine: &EngineHandle, args: ForgetReminder)
         vec![engine.router.submit(ReadMailbox { address, with_state: false }).await?.mailbox]
     } else {
         let list = chosen(&args.name, args.namespace.as_ref(), args.prefix.as_deref(), args.all, args.cursor)?;
-        let (found, next) = list::page(engine, OP, &list).await?;
+        let (found, next) = pages::page(engine, OP, &list).await?;
         report.next = next.as_ref().map(Place::cursor);
         found.into_iter().map(|(_, mailbox)| mailbox).collect()
     };

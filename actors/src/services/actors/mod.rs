@@ -4,6 +4,7 @@ pub(crate) mod check;
 mod keys;
 mod list;
 pub(crate) mod order;
+mod pages;
 mod records;
 mod schema;
 mod send;

@@ -1,6 +1,6 @@
 //! Joins a page of mailboxes with their states. A state may have a megabyte, so few are read at once.
 
-use super::list::{self, Place};
+use super::pages::{self, Place};
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, ListActors};
 use leasehold_core::mailbox::{ActorState, Mailbox};
@@ -24,7 +24,7 @@ pub(super) async fn walk(
     args: &ListActors,
     mut visit: impl FnMut(&Mailbox, Option<&ActorState>) -> ControlFlow<()> + Send,
 ) -> EngineResult<Option<String>> {
-    let (found, next) = list::page(engine, op, args).await?;
+    let (found, next) = pages::page(engine, op, args).await?;
     let mut bytes = 0;
     for part in
         found.chunk_by(|one, other| one.0 == other.0).flat_map(|part| part.chunks(READ_STATES)).collect::<Vec<_>>()

@@ -88,7 +88,8 @@ impl Decide for Admit {
                 if create.is_some_and(|create| store_failed(view, context, create, &error).is_err()) {
                     view.take_back();
                 }
-                losses::note_create(view, self.execution_id, create, &error, context.now)?;
+                let names = create.map(|create| (&create.namespace, &*create.execution_kind));
+                losses::note_create(view, self.execution_id, names, &error, context.now)?;
                 let fact = Fact::CreateRefused { code: error.code().to_owned(), message: error.to_string() };
                 view.tell(self.execution_id, context.now, fact);
                 AdmitOutcome::Refused { error }

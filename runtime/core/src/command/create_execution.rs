@@ -1,6 +1,7 @@
 //! `create_execution`: create an execution, or return the existing one with the same idempotency key or id.
 
 use super::duplicates::{KeepsKey, holder_of, remember};
+use super::earlier_holders::note_earlier_holders;
 use super::{Decide, Duplicates, mailbox, steps, text};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
@@ -343,7 +344,7 @@ impl CreateExecution {
         );
         // A key that has outlived its execution may name the new one.
         let earlier = stored.and_then(|stored| holder_of(view, &stored)).filter(|found| found.id != self.execution_id);
-        crate::approval::note_earlier_holders(view, earlier.as_deref(), self.execution_id)?;
+        note_earlier_holders(view, earlier.as_deref(), self.execution_id)?;
         if let Some(holder) = earlier.filter(|holder| holder.vector().is_terminal() || duplicates.waits()) {
             steps::succession::start_after(view, holder.id, self.execution_id)?;
             steps::settle_all(view, context)?;

@@ -27,6 +27,7 @@ mod delay;
 mod deliver_approval_signal;
 mod deliver_signal;
 mod duplicates;
+mod earlier_holders;
 mod erase;
 mod expire_execution;
 mod expire_suspension;
@@ -39,6 +40,7 @@ mod give_back;
 mod grant_grace;
 mod grants;
 mod hold_execution;
+mod keep_losses;
 mod keyring;
 mod lane_shares;
 mod lanes;
@@ -53,6 +55,7 @@ mod operation;
 mod posts;
 mod progress;
 mod promote_delayed;
+mod quorum;
 mod rebase;
 mod release_hold;
 mod renew_lease;
@@ -142,8 +145,6 @@ pub use lane_shares::{GiveRound, OrderShares};
 pub use lanes::{ApplyLaneOrder, LaneOrdered, SetLaneState, SettleLaneOrder};
 pub use leasing::ClaimedExecution;
 #[doc(hidden)]
-pub use losses::{ForgetLoss, NoteLoss};
-#[doc(hidden)]
 pub use mailbox::{
     ActorRecords, EditActor, EndUnrun, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, RemoveReminder,
     SendMessages, Sender, StartMailbox, StopMailbox,
@@ -188,6 +189,8 @@ pub use workers::{
     EnlistWorker, HeartbeatOutcome, HeartbeatWorker, MarkDeadOutcome, MarkWorkerDead, RegisterOutcome, RegisterWorker,
     SweepWorkers, WORKER_KINDS_MAX, WORKER_TTL_MS,
 };
+#[doc(hidden)]
+pub use {keep_losses::ForgetLoss, losses::NoteLoss};
 
 use crate::catalogue::{DeclareTasks, TaskDeclined, TasksDeclared};
 use crate::decision::{ChangeSet, Context};

@@ -18,7 +18,7 @@ use crate::record::{
     SuspensionReason, SuspensionTimeout, TimeoutBehavior, WaitKey, WaitRecord, Waitpoint, WaitpointState, Waits,
 };
 use crate::suspension::note::Note;
-use crate::suspension::{Progress, ResumeCondition, WaitpointBinding, quorum, validate};
+use crate::suspension::{Progress, ResumeCondition, WaitpointBinding, validate};
 use crate::time::TimestampMs;
 use crate::token::Bound;
 use crate::view::View;
@@ -122,7 +122,7 @@ impl Suspend {
         text::optional(text::document, "continuation_metadata_pointer", note.pointer)?;
         text::optional(text::reason, "subject", note.subject)?;
         if note.until_rejected {
-            quorum::check(&self.waitpoints, &self.resume_condition)?;
+            super::quorum::check(&self.waitpoints, &self.resume_condition)?;
         }
         text::optional(text::label, "idempotency_key", self.idempotency_key.as_deref())
     }

@@ -197,7 +197,7 @@ impl Progress {
     }
 
     /// Adds a signal to those that counted.
-    pub(super) fn note(&mut self, condition: &ResumeCondition, signal: &Heard<'_>) {
+    pub(crate) fn note(&mut self, condition: &ResumeCondition, signal: &Heard<'_>) {
         let key_at = condition.keys().take_while(|key| *key != signal.waitpoint_key).count() as u32;
         self.satisfiers.push(Satisfier { signal_id: signal.signal_id, key_at });
     }

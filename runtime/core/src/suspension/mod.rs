@@ -10,7 +10,6 @@ mod condition;
 mod evaluate;
 #[doc(hidden)]
 pub mod note;
-pub(crate) mod quorum;
 mod validate;
 
 pub use condition::{CompositeBody, CountKind, MAX_COMPOSITE_DEPTH, ResumeCondition, SignalMatcher};

@@ -1,31 +1,16 @@
 //! Reads and writes the state of an actor, and keeps the members that only newer code knows.
 
-use super::defaults::{Drawn, members};
+use super::defaults::Drawn;
 use super::definition::DurableActor;
+use super::members::{Members, decode, encode, members};
 use crate::codec::Codec;
 use bytes::Bytes;
 use leasehold_core::mailbox::{ActorSnapshot, STATE_BYTES_MAX};
 use leasehold_core::steps::JsonText;
 use leasehold_fleet::panic_message;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-pub(super) type Members = BTreeMap<String, Box<RawValue>>;
-
-/// Decodes JSON. The error names the field.
-pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(json).map_err(|plain| {
-        let traced = serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_slice(json));
-        traced.err().map_or_else(|| plain.to_string(), |traced| traced.to_string())
-    })
-}
-
-pub(super) fn encode(subject: &str, value: &impl Serialize) -> Result<Vec<u8>, String> {
-    crate::json::to_vec(value).map_err(|error| format!("the {subject} is no JSON: {error}"))
-}
 
 /// Applies the engine's limit before sending. A server may hang up on a large body instead of refusing it.
 pub(super) fn fit(

@@ -2,14 +2,9 @@
 //!
 //! A step may pass such a value on long before the state is stored. So the journal has it from the first step on.
 
-use super::codec::{Members, decode, encode};
+use super::members::{Members, encode, members};
 use leasehold_core::mailbox::ActorSnapshot;
 use serde_json::Value;
-
-/// Returns the members of an object, and none of any other JSON.
-pub(super) fn members(json: &[u8]) -> Members {
-    decode(json).unwrap_or_default()
-}
 
 /// The drawn defaults of one run.
 pub(super) struct Drawn {

@@ -1,9 +1,10 @@
 //! Turns the functions of methods into one type that a worker can call.
 
-use super::codec::{Baseline, decode};
+use super::codec::Baseline;
 use super::defaults::Drawn;
 use super::definition::{DurableActor, Method};
 use super::me::{Changes, Me, Turn, unstorable};
+use super::members::decode;
 use crate::codec::Codec;
 use crate::steps::Steps;
 use crate::worker::{HandlerError, IntoOutcome, TaskOptions, category};

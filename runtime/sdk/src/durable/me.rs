@@ -1,8 +1,9 @@
 //! Defines the argument through which a method changes its actor.
 
-use super::codec::{Baseline, encode, fit};
+use super::codec::{Baseline, fit};
 use super::definition::{Address, DurableActor, Method};
 use super::guard::Guard;
+use super::members::encode;
 use crate::steps::Child;
 use crate::worker::{Call, FromCall, HandlerError, IntoOutcome, category};
 use leasehold_core::ids::ExecutionId;

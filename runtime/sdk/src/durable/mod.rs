@@ -91,6 +91,7 @@ mod definition;
 mod function;
 mod guard;
 mod me;
+mod members;
 mod serve;
 
 pub use definition::{Address, AnyActor, DurableActor, Method};

@@ -89,8 +89,7 @@ pub use choice::{Branch, When, Won};
 pub use failed::StepFailed;
 pub use handle::Steps;
 pub use name::{Step, StepName};
-pub use options::{OnBug, StepDefaults};
-pub use reaction::OnError;
+pub use options::{OnBug, OnError, StepDefaults};
 pub use run::Run;
 pub(crate) use {
     cache::Cache,

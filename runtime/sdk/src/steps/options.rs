@@ -1,9 +1,20 @@
 //! Defines the defaults of steps, and the reaction to a bug between steps.
 
-use super::reaction::OnError;
 use crate::worker::HandlerError;
 use leasehold_core::policy::{Backoff, RetryPolicy};
 use std::time::Duration;
+
+/// The reaction to the error of a body; see [`Run::on_error`](super::Run::on_error).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OnError {
+    /// Leaves the error as it is.
+    Keep,
+    /// Delays the execution for this time, and then calls the body again. That stores no error and uses no retry.
+    Delay(Duration),
+    /// Makes the error final.
+    Permanent,
+}
 
 /// The options of steps that set none. For each option a step overrides its task, and a task its worker.
 #[derive(Clone, Debug, Default)]

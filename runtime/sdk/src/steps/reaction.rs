@@ -1,22 +1,10 @@
 //! Lets one function decide what the errors of bodies mean, and notices a delay that can never end.
 
+use super::options::OnError;
 use super::site::{Shared, Site};
 use super::state::State;
 use crate::worker::HandlerError;
 use leasehold_core::backoff::FailureClass;
-use std::time::Duration;
-
-/// The reaction to the error of a body; see [`Run::on_error`](super::Run::on_error).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum OnError {
-    /// Leaves the error as it is.
-    Keep,
-    /// Delays the execution for this time, and then calls the body again. That stores no error and uses no retry.
-    Delay(Duration),
-    /// Makes the error final.
-    Permanent,
-}
 
 impl Site {
     /// Returns the error that a reaction makes of that of a body.

@@ -71,6 +71,19 @@ pub(in crate::command) fn keep_slots(
             view.put_execution(Arc::new(next));
         }
     }
+    follow_lingering_leases(view)
+}
+
+/// Keeps each kept slot for as long as its lease lingers.
+fn follow_lingering_leases(view: &mut View<'_>) -> Result<(), EngineError> {
+    let staged = view.staged().filter_map(|change| change.new.as_ref()?.as_execution());
+    let kept: Vec<_> = staged.filter(|new| new.has_extension::<Lingering>()).cloned().collect();
+    for execution in kept {
+        let Some(until) = execution.lingers_until()? else { continue };
+        let mut next = Arc::unwrap_or_clone(execution);
+        prolong_slot(view, &mut next, until)?;
+        view.put_execution(Arc::new(next));
+    }
     Ok(())
 }
 

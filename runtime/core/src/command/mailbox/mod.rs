@@ -11,6 +11,7 @@ mod create;
 mod ending;
 mod enrol;
 mod finish;
+mod give_way;
 mod operate;
 mod queue;
 mod reminders;
@@ -31,5 +32,6 @@ pub use unrun::EndUnrun;
 
 pub(super) use ending::fail_unrun;
 pub(super) use enrol::{check_room, enrol};
+pub(super) use give_way::give_way;
 pub(super) use replay::{after_adoption, after_replay, check_replay};
 pub(super) use turns::{follow, is_poison, join, open};

@@ -57,7 +57,9 @@ fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampM
     }
     view.notify_of(post.to, now, Notice::PostRefused { code: error.code().to_owned(), message: error.to_string() });
     let PostBody::Create(create) = &post.body else { return Ok(()) };
-    losses::note_create(view, post.to, inbox::decode(create).ok().as_ref(), error, now)
+    let create = inbox::decode(create).ok();
+    let names = create.as_ref().map(|create| (&create.namespace, &*create.execution_kind));
+    losses::note_create(view, post.to, names, error, now)
 }
 
 /// Applies as many posts as fit into one decision, and returns their number.

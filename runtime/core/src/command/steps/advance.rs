@@ -3,7 +3,7 @@
 use super::ledger::{self, Ledger};
 use super::{AdvanceJournal, adopt};
 use crate::command::flow::{FlowView, Halt, On, member_step};
-use crate::command::mailbox::yields;
+use crate::command::mailbox::give_way;
 use crate::command::{CancelExecution, CommandSource, FenceTriple, Step, Subject};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -192,7 +192,7 @@ impl Step for AdvanceJournal {
             _ if ledger.execution.may_undo(&ledger.journal) && ledger.execution.must_yield() && !has_undos => {
                 ledger.journal.unwinding = None;
                 ledger.close(&mut view.view)?;
-                return Ok(yields::give_way(&mut view.view, on.context, self.execution_id)?);
+                return Ok(give_way(&mut view.view, on.context, self.execution_id)?);
             }
             _ if ledger.execution.may_undo(&ledger.journal) => next_undo(&mut view.view, on, &mut ledger)?,
             _ => trim(&mut view.view, on, &mut ledger)?,

@@ -4,7 +4,7 @@
 //!
 //! The worker lets go by `give_back`. A timer does that for it once the lease would have lapsed.
 
-use crate::command::{CommandSource, GiveBack, limits};
+use crate::command::{CommandSource, GiveBack};
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::format::Format;
@@ -38,7 +38,6 @@ pub(super) fn keep(
     end(view, next)?;
     view.set_timer(Timer::new(until, &timer_name(next.id), StoredCommand::of(&GiveBack::new(next.id, fence))?));
     next.set_extension(&Linger { lease: (fence.lease_id, fence.lease_epoch), until })?;
-    limits::prolong_slot(view, next, until)?;
     view.put_execution(Arc::new(next.clone()));
     Ok(())
 }

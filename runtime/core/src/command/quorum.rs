@@ -3,18 +3,18 @@
 //! The first vote at each waitpoint counts. A rejection is stored as a satisfier whose waitpoint is not among the
 //! counted ones, so the record needs no further field.
 
-use super::condition::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
-use super::evaluate::{Heard, SignalEffect};
-use super::validate::WaitpointBinding;
-use crate::approval::voted_already;
+use crate::access::votes::voted_already;
 use crate::error::EngineError;
 use crate::record::Suspension;
+use crate::suspension::{
+    CompositeBody, CountKind, Heard, ResumeCondition, SignalEffect, SignalMatcher, WaitpointBinding,
+};
 
 /// The name of a vote against.
 const REJECTED: &str = "rejected";
 
 /// Refuses the option `until_rejected` for a condition that is no quorum.
-pub(crate) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(), EngineError> {
+pub(super) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(), EngineError> {
     let is_quorum = matches!(
         condition,
         ResumeCondition::Composite(CompositeBody::Count {

@@ -33,7 +33,7 @@ impl Execution {
 }
 
 /// Stores on a new execution which earlier holders of its key are open. Does nothing before format 6.
-pub(crate) fn note_earlier_holders(
+pub(super) fn note_earlier_holders(
     view: &mut View<'_>,
     holder: Option<&Execution>,
     successor_id: ExecutionId,

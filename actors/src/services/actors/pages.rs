@@ -1,0 +1,143 @@
+//! Pages through the mailboxes of all partitions.
+//!
+//! The mailboxes of one namespace and name are a *group*, whose records are adjacent and sorted by key. A scan leaps
+//! over the rest of an unwanted group. So a filter stays fast beside a million others, and no cursor has a foreign key.
+
+use crate::engine::EngineHandle;
+use crate::services::limits::pages::page_limit;
+use futures::future::try_join_all;
+use leasehold_contract::{EngineError, EngineResult, ListActors, MailboxAddress};
+use leasehold_core::format::Format;
+use leasehold_core::mailbox::{Mailbox, StuckMailbox};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{KeptKind, Kinded, Record};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The most partitions that are read at once.
+const READERS: u16 = 16;
+/// The most scans of one partition for one page.
+const SCANS_MAX: usize = 16;
+/// The fewest records of a scan, so that small groups do not cost a scan each.
+const SCAN_MIN: usize = 32;
+/// Sorts after all keys, because no text has this byte.
+const LAST: u8 = 0xff;
+
+/// A place between two records.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    partition: u16,
+    group: Uuid,
+    after: Vec<u8>,
+}
+
+impl Place {
+    pub fn after(partition: u16, address: &MailboxAddress) -> Self {
+        let group = MailboxAddress::group_of(&address.namespace, &address.name);
+        Self { partition, group, after: address.key.as_bytes().to_vec() }
+    }
+
+    /// Returns the place before the first key of a group that can have a prefix.
+    fn before(partition: u16, group: Uuid, prefix: &str) -> Self {
+        let after = prefix.as_bytes().split_last().map(|(last, rest)| [rest, &[last.saturating_sub(1), LAST]].concat());
+        Self { partition, group, after: after.unwrap_or_default() }
+    }
+
+    fn parse(cursor: &str) -> Option<Self> {
+        let mut parts = cursor.split('.');
+        let (partition, group) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        Some(Self { partition, group, after: parts.map(|byte| byte.parse().ok()).collect::<Option<_>>()? })
+    }
+
+    pub fn cursor(&self) -> String {
+        let head = [self.partition.to_string(), self.group.simple().to_string()];
+        head.into_iter().chain(self.after.iter().map(u8::to_string)).collect::<Vec<_>>().join(".")
+    }
+}
+
+fn address_in(record: &Record) -> Option<&MailboxAddress> {
+    Mailbox::within(record).map(|one| &one.address).or_else(|| StuckMailbox::within(record).map(|one| &one.address))
+}
+
+/// Returns the place to leap to if a mailbox is not wanted.
+fn leap(args: &ListActors, partition: u16, address: &MailboxAddress) -> Option<Place> {
+    let prefix = args.prefix.as_deref().unwrap_or_default();
+    let is_in_group = args.namespace.as_ref().is_none_or(|namespace| *namespace == address.namespace)
+        && args.name.as_ref().is_none_or(|name| *name == address.name);
+    if is_in_group && address.key.starts_with(prefix) {
+        return None;
+    }
+    let own = Place::after(partition, address);
+    let first = Some(Place::before(partition, own.group, prefix)).filter(|first| is_in_group && own < *first);
+    Some(first.unwrap_or_else(|| Place { after: vec![LAST], ..own }))
+}
+
+/// Returns up to `room` wanted mailboxes of one partition, and the place from which more may follow.
+async fn scan(
+    engine: &EngineHandle,
+    op: &'static str,
+    args: &ListActors,
+    mut place: Place,
+    room: usize,
+) -> EngineResult<(Vec<Arc<Mailbox>>, Option<Place>)> {
+    let kind = if args.stuck { KeptKind::StuckMailbox } else { KeptKind::Mailbox };
+    let (home, mut range, asked) = (Partition::flow(place.partition), kind.into(), room.max(SCAN_MIN));
+    if let (Some(namespace), Some(name)) = (&args.namespace, &args.name) {
+        let group = MailboxAddress::group_of(namespace, name);
+        range = kind.under(group);
+        place = place.max(Place::before(home.index, group, args.prefix.as_deref().unwrap_or_default()));
+    }
+    let (mut found, mut has_more) = (Vec::new(), true);
+    'scans: for _ in 0..SCANS_MAX {
+        let after = kind.key(&[place.group.as_bytes(), &place.after]);
+        let page =
+            engine.env.backend.scan_kept(home, range, Some(&after), asked).await.map_err(engine.store_failed(op))?;
+        for record in &page {
+            let Some(address) = address_in(record) else { continue };
+            let past = leap(args, home.index, address);
+            found.extend(past.is_none().then(|| record.clone()));
+            place = past.unwrap_or_else(|| Place::after(home.index, address));
+            if found.len() == room {
+                break 'scans;
+            }
+        }
+        if page.len() < asked {
+            has_more = false;
+            break;
+        }
+    }
+    if args.stuck {
+        let keys: Vec<_> = found.iter().filter_map(address_in).map(|one| one.record_key(KeptKind::Mailbox)).collect();
+        found = engine.read(op, home, &keys).await?.into_iter().flatten().collect();
+    }
+    let mailboxes = found.iter().filter_map(Record::named::<Mailbox>);
+    Ok((mailboxes.filter(|one| !args.stuck || one.stuck_since.is_some()).collect(), has_more.then_some(place)))
+}
+
+/// Returns a page in the order of the store, each mailbox with its partition, and the place of the next page.
+pub(super) async fn page(
+    engine: &EngineHandle,
+    op: &'static str,
+    args: &ListActors,
+) -> EngineResult<(Vec<(u16, Arc<Mailbox>)>, Option<Place>)> {
+    engine.env.format.in_force().require(Format::FIVE, op)?;
+    let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
+    let start = args.cursor.as_deref().map_or_else(|| Some(Place::default()), Place::parse);
+    let start = start.ok_or_else(|| EngineError::invalid_input("cursor: not the `next` of an earlier page"))?;
+    let (mut items, mut first, mut readers) = (Vec::new(), start.partition, 1);
+    while first < partitions {
+        let (end, room) = (first.saturating_add(readers).min(partitions), limit - items.len());
+        let places = (first..end).map(|partition| start.clone().max(Place { partition, ..Place::default() }));
+        let scans = try_join_all(places.map(|place| scan(engine, op, args, place, room))).await?;
+        for (partition, (found, rest)) in (first..end).zip(scans) {
+            items.extend(found.into_iter().map(|mailbox| (partition, mailbox)));
+            if let Some(next) = items.get(limit - 1).map(|(_, last)| Place::after(partition, &last.address)).or(rest) {
+                items.truncate(limit);
+                return Ok((items, Some(next)));
+            }
+        }
+        // A page that few partitions fill reads little beyond its end.
+        (first, readers) = (end, (readers * 2).min(READERS));
+    }
+    Ok((items, None))
+}

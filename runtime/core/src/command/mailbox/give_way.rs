@@ -1,0 +1,75 @@
+//! Reopens a front that [yields](super::yields), behind the asks that wait for it.
+
+use super::open;
+use crate::command::ReplayExecution;
+use crate::command::replay_choice::Selection;
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::mailbox::{Mailbox, Message, YIELDED, Yields};
+use crate::record::Execution;
+use crate::steps::{EntryKind, StoredStep};
+use crate::view::{Need, View};
+use std::sync::Arc;
+
+/// The most new entries that a yield searches for the results of bodies. A longer journal is taken to have one.
+const ENTRIES_MAX: u64 = 1024;
+
+/// Returns true if a body has stored a result after this entry, and no undo has reversed it.
+fn keeps_result(view: &mut View<'_>, front: &Execution, after: u64) -> Result<bool, EngineError> {
+    let length = front.journal()?.map_or(0, |journal| journal.length);
+    if length.saturating_sub(after) > ENTRIES_MAX || !front.kept_steps()?.is_empty() {
+        return Ok(true);
+    }
+    let keys = || (after + 1..=length).map(|seq| StoredStep::key_of(front.id, seq));
+    view.expect(keys().map(Need::Record));
+    // The result of a choice or a wait has no duration.
+    let is_kept = |stored: Arc<StoredStep>| {
+        stored.kind() == EntryKind::Result && stored.entry.took_ms.is_some() && stored.entry.undo.is_none()
+    };
+    Ok(keys().filter_map(|key| view.named::<StoredStep>(&key)).any(is_kept))
+}
+
+/// Moves those of some asks that still wait ahead of all other messages, in the order of their senders.
+///
+/// Returns false if none waits.
+fn let_pass(view: &mut View<'_>, mailbox: &mut Mailbox, asks: &[ExecutionId]) -> Result<bool, EngineError> {
+    view.expect(asks.iter().copied().map(Need::execution));
+    let mut waiting = Vec::new();
+    for id in asks {
+        let Some(ask) = view.find_execution(*id).filter(|ask| ask.is_behind_in_mailbox()) else { continue };
+        let Some(page) = ask.message()?.and_then(|message| message.page) else { continue };
+        waiting.push((ask.spec.created_at, ask.parent()?.map(|link| link.seq), ask.id, page));
+    }
+    waiting.sort_unstable();
+    for (place, (.., id, page)) in waiting.iter().enumerate() {
+        mailbox.remove(view, *id, *page)?;
+        mailbox.insert(place, *id);
+    }
+    Ok(!waiting.is_empty())
+}
+
+/// Puts a front that has unwound behind the asks that wait for it, and reopens it.
+pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: ExecutionId) -> Result<(), Rejection> {
+    let mut next = Arc::unwrap_or_clone(view.execution(id)?);
+    let Some(mut message) = next.message()? else { return Ok(()) };
+    let yields = next.yields();
+    let mut mailbox = open(view, &message.address);
+    let is_bound = message.is_actor && (yields.keeps_result || keeps_result(view, &next, yields.length)?);
+    message.version = is_bound.then(|| mailbox.version(view));
+    let futile = if let_pass(view, &mut mailbox, &yields.asks)? { 0 } else { yields.futile + 1 };
+    mailbox.is_free = false;
+    mailbox.close(view, context.now)?;
+
+    let length = next.journal()?.map_or(0, |journal| journal.length);
+    let count = yields.count.saturating_add(1);
+    next.set_extension(&Yields { length, count, futile, keeps_result: is_bound, ..Yields::default() })?;
+    next.set_extension::<Message>(&message)?;
+    let reason = Some(YIELDED.to_owned());
+    let replay = ReplayExecution { execution_id: id, requested_by: Some("engine".to_owned()), reason };
+    replay.reopen(view, context, &next, Selection::Included)?;
+    // Unlike an operator's replay, it still has its deadline.
+    let reopened = Execution { deadline_at: next.deadline_at, ..(*view.execution(id)?).clone() };
+    view.put_execution(Arc::new(reopened));
+    Ok(())
+}

@@ -1,0 +1,25 @@
+//! Reads and writes the JSON of states and arguments.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+pub(super) type Members = BTreeMap<String, Box<RawValue>>;
+
+/// Decodes JSON. The error names the field.
+pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(json).map_err(|plain| {
+        let traced = serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_slice(json));
+        traced.err().map_or_else(|| plain.to_string(), |traced| traced.to_string())
+    })
+}
+
+pub(super) fn encode(subject: &str, value: &impl Serialize) -> Result<Vec<u8>, String> {
+    crate::json::to_vec(value).map_err(|error| format!("the {subject} is no JSON: {error}"))
+}
+
+/// Returns the members of an object, and none of any other JSON.
+pub(super) fn members(json: &[u8]) -> Members {
+    decode(json).unwrap_or_default()
+}
