@@ -3,8 +3,8 @@
 use crate::fixture::{Fixture, cancellation, completion, settle, spawn};
 use futures::TryStreamExt;
 use leasehold_contract::{
-    AppendFrame, ClaimPolicy, CreateExecution, CreateQuotaPolicy, Executions, FollowExecution, FollowItem, Frame,
-    GiveBack, Leases, PollTasks, Quotas, ReadQuotaPolicyLimits, Streams, Task, Work,
+    AppendFrame, ClaimPolicy, Controls, CreateExecution, CreateQuotaPolicy, Executions, FollowExecution, FollowItem,
+    Frame, GiveBack, Leases, PollTasks, Quotas, ReadQuotaPolicyLimits, Streams, Task, Work,
 };
 use leasehold_core::command::SettleDelivery;
 use leasehold_core::handle::{BackendTag, HandleKind};

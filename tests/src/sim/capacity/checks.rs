@@ -14,10 +14,16 @@ fn ensure(holds: bool, found: String) -> Verdict {
     if holds { Ok(()) } else { Err(found) }
 }
 
+/// Returns the time of one timeout and its login for each node. Only a call that was too large shows the size that fits.
+fn time_of_probes(plan: &Plan, timeouts: usize) -> Duration {
+    (plan.costs.timeout + plan.costs.login) * timeouts.min(plan.nodes) as u32
+}
+
 /// A task ends within 20 trips of the one before, beyond the time of its handler and the wait for its submit.
 ///
 /// The time of an outage does not count, nor does a node's lease after it. A claim that the outage has cut off
 /// may be stored without a holder. Its task then also waits for the lapse, which takes up to two leases.
+/// Before the first end, each node may lose one timeout to a call that was too large.
 pub fn progress(plan: &Plan, history: &History) -> Verdict {
     let submit_every = plan.callers.map(|callers| callers.submit_every).unwrap_or_default();
     let bound = 20 * plan.loaded_trip() + plan.work + submit_every + GATHER;
@@ -26,7 +32,8 @@ pub fn progress(plan: &Plan, history: &History) -> Verdict {
         let lapse = Duration::from_millis(if history.reclaimed_ends.contains(&end) { 2 * TTL_MS } else { 0 });
         let excused =
             plan.outage.map(|outage| end.min(outage.end() + NODE_LEASE + lapse).saturating_sub(last.max(outage.from)));
-        if end > last + excused.unwrap_or_default() + bound {
+        let probing = if last.is_zero() { time_of_probes(plan, history.traffic.timeouts) } else { Duration::ZERO };
+        if end > last + excused.unwrap_or(probing) + bound {
             return Err(format!("no task ends from {last:?} to {end:?}, and the bound is {bound:?}"));
         }
         last = end;
@@ -53,8 +60,10 @@ pub fn goodput_returns(plan: &Plan, history: &History) -> Verdict {
     let Some((callers, outage)) = plan.callers.zip(plan.outage) else { return Ok(()) };
     let window = outage.over_by()..outage.over_by() + WINDOW;
     let is_back = |count: usize, every| count as f64 >= 0.8 * WINDOW.div_duration_f64(every);
-    let ends = history.ends.iter().filter(|end| window.contains(*end)).count();
-    ensure(is_back(ends, callers.submit_every), format!("{ends} tasks end in {window:?}"))?;
+    // The tasks of one poll end together, and polls are several trips apart. The window must not cut such a burst off.
+    let ending = window.start..window.end + 4 * plan.costs.trip;
+    let ends = history.ends.iter().filter(|end| ending.contains(*end)).count();
+    ensure(is_back(ends, callers.submit_every), format!("{ends} tasks end in {ending:?}"))?;
     let reads = history.reads.iter().filter(|read| read.answer.is_ok() && window.contains(&read.ended)).count();
     let holds = callers.read_load > 1.0 || is_back(reads, plan.read_every(&callers));
     ensure(holds, format!("{reads} reads succeed in {window:?}"))
@@ -84,14 +93,13 @@ pub fn surplus_is_refused(plan: &Plan, history: &History) -> Verdict {
 
 /// Twice the slots give at least 0.8 of the goodput.
 ///
-/// One timeout and its login for each node do not count, because only a call that was too large shows the size that fits.
+/// One further timeout for each node does not count.
 pub fn more_is_not_less(plan: &Plan, more: &History, fewer: &History) -> Verdict {
     let time = |history: &History| history.ends.last().filter(|_| history.open.is_empty()).copied();
     let (Some(with_more), Some(with_fewer)) = (time(more), time(fewer)) else {
         return Err(format!("{} tasks are left, and {} with half the slots", more.open.len(), fewer.open.len()));
     };
-    let probes = more.traffic.timeouts.saturating_sub(fewer.traffic.timeouts).min(plan.nodes);
-    let excused = (plan.costs.timeout + plan.costs.login) * probes as u32;
+    let excused = time_of_probes(plan, more.traffic.timeouts.saturating_sub(fewer.traffic.timeouts));
     let found = format!("the backlog takes {with_more:?}, and {with_fewer:?} with half the slots");
     ensure(4 * with_more.saturating_sub(excused) <= 5 * with_fewer, found)
 }
