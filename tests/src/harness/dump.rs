@@ -14,7 +14,7 @@ impl Harness {
     ///
     /// # Panics
     ///
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub async fn holders_of(&self, text: &str) -> Option<BTreeSet<String>> {
         const READ: &str = "the store can be read";
         match &self.store {
