@@ -119,3 +119,22 @@ test("an import encrypts states and keeps their public fields, and an export rea
   }
   expect(exported.sort((one, other) => one.key.localeCompare(other.key))).toMatchObject(items);
 });
+
+test("an import does not show that the encrypted states of two namespaces are equal", async () => {
+  const e = await engine({
+    codec: new Codec({ layers: [encryption({ keys: { a: "00".repeat(32) }, current: "a" })] }),
+  });
+  const items = ["one", "two"].map((namespace) => ({
+    namespace,
+    name: "room",
+    key: "a",
+    schema: 1,
+    state: { turn: 1 },
+  }));
+  await e.client.call("import_actors", { items });
+  const stored = async (namespace: string) => {
+    const response = await fetch(`${e.url}/v1/actors/room/state?key=a&namespace=${namespace}`);
+    return ((await response.json()) as { state: unknown }).state;
+  };
+  expect(await stored("one")).not.toEqual(await stored("two"));
+});

@@ -1,5 +1,5 @@
 // Code that looks right: it works, or gets a warning with the remedy.
-import { child, Client, Codec, Delay, encryption, Permanent, type Steps, task, Wait, Worker } from "leasehold";
+import { bytes, child, Client, Codec, Delay, encryption, Permanent, type Steps, task, Wait, Worker } from "leasehold";
 import { expect, onTestFinished, test } from "vitest";
 import { engine, recorder, signal, until, worker } from "./rig.js";
 
@@ -139,14 +139,14 @@ test("a join that drops results or leaves upstreams running warns once", () => {
   for (let round = 0; round < 2; round++) {
     const flow = client.flow("quotes");
     const all = ["a", "b", "c"].map((name) => flow.add(name, "quote"));
-    flow.add("vague", "pick", null, { after: all, quorum: 2 });
-    flow.add("chord", "sum", null, { takes: all });
+    flow.add(`vague-${round}`, "pick", null, { after: all, quorum: 2 });
+    flow.add(`chord-${round}`, "sum", null, { takes: all });
     flow.add("explicit", "pick", null, { takes: all, quorum: 1, cancelRest: false });
     flow.add("whole", "sum", null, { after: all, quorum: 3 });
     flow.add("named", "sum", null, { takes: all, results: true });
     flow.add("single", "sum", null, { takes: all[0] });
   }
-  expect(lines).toEqual([expect.stringMatching(/"vague".*cancelRest/), expect.stringMatching(/"chord".*results/)]);
+  expect(lines).toEqual([expect.stringMatching(/"pick".*cancelRest/), expect.stringMatching(/"sum".*results/)]);
 });
 
 test("the retries of a task get a warning where a step ignores them", async () => {
@@ -173,6 +173,37 @@ test("putQuota creates a quota, and replaces its limits", async () => {
   expect(await limits()).toMatchObject([{ name: "api", max_concurrent: 6 }]);
   await client.putQuota("api", { rate: { limit: 2, per: { seconds: 1 } } });
   expect(await limits()).toMatchObject([{ max_concurrent: 0, max_requests_per_window: 2, window_seconds: 1 }]);
+});
+
+test("putQuota warns of a 0 that lifts a limit, but not of a limit that is left out", async () => {
+  const { lines, logger } = recorder();
+  const client = new Client({ url: (await engine()).url, logger });
+  for (const concurrency of [6, 2]) await client.putQuota("api", { concurrency });
+  expect(lines).toEqual([]);
+  await client.putQuota("api", { concurrency: 0 });
+  expect(lines).toEqual([expect.stringMatching(/^max_concurrent/)]);
+});
+
+test.for([
+  { wasEncrypted: false, spread: false, payload: Uint8Array.of(0xff) },
+  { wasEncrypted: false, spread: true, payload: 5 },
+  { wasEncrypted: true, spread: false, payload: 5 },
+])("an adopted child with a plain payload gets a warning: %o", async ({ wasEncrypted, spread, payload }) => {
+  const codec = new Codec({ layers: [encryption({ keys: { a: "00".repeat(32) }, current: "a" })] });
+  const { url } = await engine();
+  const shop = (codec?: Codec) =>
+    worker({ url, codec }).on("order", (_, steps) => steps.call("pay", "pay", payload, { spread }));
+  const before = shop(wasEncrypted ? codec : undefined).on("pay", () => Promise.reject(new Permanent("no stock")));
+  await before.start();
+  const run = await new Client({ url, codec }).submit("order");
+  expect(await run.wait()).toBe("failed");
+  await before.stop();
+  const after = shop(codec).on(task("pay", { input: bytes }), () => 100);
+  await after.start();
+  await until(() => run.replay());
+  expect(await run.result()).toBe(100);
+  const warnings = after.lines.filter((line) => /"pay".*from before the encryption/.test(line));
+  expect(warnings).toHaveLength(wasEncrypted ? 0 : 1);
 });
 
 test("with finishStarted, a workflow that has spent its budget goes on after a sleep", async () => {

@@ -234,7 +234,8 @@ export class Client {
   /** Creates a quota policy, or gives an existing one these limits. A limit that is left out is lifted. */
   async putQuota(id: string, options: QuotaOptions): Promise<void> {
     try {
-      await this.call("update_quota_policy", quotaTerms(id, options));
+      const { warnings } = await this.call("update_quota_policy", quotaTerms(id, options));
+      for (const warning of warnings ?? []) if (!isOfOmittedLimit(warning, options)) this[link].logger.warn(warning);
     } catch (error) {
       if (!isRefused(error, "quota_policy_not_found")) throw error;
       await this.createQuota(id, options);
@@ -274,6 +275,12 @@ function quotaTerms(id: string, { concurrency, rate, ...rest }: QuotaOptions) {
     max_requests_per_window: rate?.limit ?? 0,
     window_seconds: rate && toMs(rate.per, "rate.per") / 1000,
   };
+}
+
+/** Returns true for the warning of a 0 that the caller has not written. The server begins it with the limit. */
+function isOfOmittedLimit(warning: string, { concurrency, rate }: QuotaOptions): boolean {
+  if (warning.startsWith("max_concurrent")) return concurrency === undefined;
+  return warning.startsWith("max_requests_per_window") && rate === undefined;
 }
 
 function found<T extends { outcome: string }>(name: string, answer: T): T {

@@ -51,7 +51,7 @@ export class Flow {
     options: MemberOptions<NoInfer<Sent>> = {},
   ): Member<Out> {
     const { after = [], takes = [], quorum, cancelRest, always, results, ...policy } = options;
-    this.#warnOfJoin(name, options);
+    this.#warnOfJoin(toTask(task).kind, options);
     const on_satisfied = cancelRest ? "cancel_remaining" : "let_run";
     this.request.members.push({
       name,
@@ -67,8 +67,9 @@ export class Flow {
     return { name, output: toTask(task).output };
   }
 
-  #warnOfJoin(name: string, { after = [], takes = [], quorum, cancelRest, results }: MemberOptions): void {
-    const subject = `The member ${JSON.stringify(name)} of the flow ${this.request.kind}`;
+  /** Warns once for each kind, because the names of members often hold ids. */
+  #warnOfJoin(kind: string, { after = [], takes = [], quorum, cancelRest, results }: MemberOptions): void {
+    const subject = `A member ${JSON.stringify(kind)} of the flow ${this.request.kind}`;
     const upstreams = new Set([after, takes].flat().map((member) => member.name));
     if (quorum !== undefined && quorum < upstreams.size && cancelRest === undefined) {
       this.#link.warnOnce(`${subject} lets the upstreams beyond its quorum run on; set cancelRest to true or false.`);

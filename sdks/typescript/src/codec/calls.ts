@@ -21,7 +21,9 @@ export async function encodeRequest<T = Holder>(codec: Codec, operation: string,
     if (holder.mode === "summary") continue;
     // An imported state has its own address. Its salt must not depend on its place in the request.
     const isImport = operation === "import_actors";
-    const origin = isImport ? [holder.name, holder.key] : [at, execution_id, handle, sequence, idempotency_key, key];
+    const origin = isImport
+      ? [holder.namespace, holder.name, holder.key]
+      : [at, execution_id, handle, sequence, idempotency_key, key];
     // A repeat has the same salt, so that the engine recognises it. Any other value has another.
     const salt =
       role === "payload"

@@ -12,6 +12,7 @@ import { nextTurn } from "../core/time.js";
 import { clearTimeout, performance, setTimeout } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
 import { failure, LEAVE, type Outcome, postpone } from "../worker/outcome.js";
+import { checkAdoption, findAdoption } from "./adoption.js";
 import { type Cache, nextPage, readEntries } from "./cache.js";
 import { forgetFailures, logRemains, observe } from "./ending.js";
 import type { Entry, Journal } from "./journal.js";
@@ -70,6 +71,7 @@ class Driver {
   /** Lets the next run of this execution have the journal. */
   handOver?: () => void;
   #news?: News;
+  #hasCheckedAdoption = false;
 
   constructor(
     private readonly lease: Lease,
@@ -147,6 +149,8 @@ class Driver {
       return outcome;
     }
     restoreValues(answer.items, write.entries);
+    const adopted = this.#adoptionToCheck(answer.items, write);
+    if (adopted) await checkAdoption(lease, adopted);
     if (answer.outcome === "parked") {
       state.park();
       state.learn(answer.items);
@@ -164,6 +168,14 @@ class Driver {
       return this.#leave(error);
     }
     return undefined;
+  }
+
+  /** Returns at most one adoption in a run, because each check costs a read. */
+  #adoptionToCheck(items: Entry[], write: Write): Entry | undefined {
+    if (this.#hasCheckedAdoption || this.lease.codec.layers.length === 0) return undefined;
+    const adopted = findAdoption(items, write.entries);
+    this.#hasCheckedAdoption = adopted !== undefined;
+    return adopted;
   }
 
   /** Learns what a read has found. No lease fences a read, and a step after `written` is that of a successor. */

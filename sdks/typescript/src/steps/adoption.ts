@@ -1,0 +1,26 @@
+// Warns of an adopted child from before the encryption, whose payload the server cannot compare.
+import { hasMark } from "../codec/envelope.js";
+import { fromBase64 } from "../core/codec.js";
+import type { Lease } from "../worker/lease.js";
+import type { Entry } from "./journal.js";
+import type { NewEntry } from "./state.js";
+
+/** Returns a spawn in the answer to a write that goes on with its earlier child. */
+export function findAdoption(items: Entry[], written: NewEntry[]): Entry | undefined {
+  const wanted = new Set(written.filter(({ kind, of }) => kind === "spawn" && of).map(({ name }) => name));
+  return items.findLast(({ kind, name, reason }) => kind === "spawn" && !reason && wanted.has(name));
+}
+
+export async function checkAdoption({ host, task }: Lease, { name, child_id }: Entry): Promise<void> {
+  // A worker's key need not read payloads.
+  const child = await host.connection
+    .call("read_execution_context", { execution_id: child_id! })
+    .catch(() => undefined);
+  if (!child?.input_payload) return;
+  const payload = fromBase64(child.input_payload);
+  if (hasMark(payload) || new TextDecoder().decode(payload) === "null") return;
+  host.warnOnce(
+    `${task.execution_kind} goes on with the earlier child of the step ${JSON.stringify(name)}, which keeps its ` +
+      "payload from before the encryption. Rename the step if that has changed.",
+  );
+}
