@@ -173,3 +173,28 @@ fn a_refused_entry_becomes_a_failed_execution_with_its_payload_and_a_finding() {
     world.run(RunDeferred::new(decode_request(timer.command.bytes()).unwrap(), Some(timer))).unwrap();
     assert!(world.records.values().all(|record| record.named::<Loss>().is_none()));
 }
+
+#[test]
+fn a_key_that_is_cut_inside_an_emoji_and_an_empty_quota_lose_no_entry() {
+    for bad in [r#"{"quota_policy_id":""}"#, r#"{"fair_key":"a\ud83d"}"#, r#"{"quota_key":"a\ud83d"}"#] {
+        let mut world = World::new();
+        // This encoder checks a policy, so a valid one of the same length holds the place.
+        let good = format!("{:1$}", "{}", bad.len());
+        let args = CreateExecution { policy_json: Some(good.clone().into()), ..world.create_args() };
+        let mut bytes = inbox::encode(&args).unwrap();
+        let at = bytes.windows(good.len()).position(|window| window == good.as_bytes()).unwrap();
+        bytes[at..at + bad.len()].copy_from_slice(bad.as_bytes());
+        refusal(&mut world, Admit::new(1, args.execution_id, &bytes));
+        assert_eq!(world.public_state(args.execution_id), PublicState::Failed, "{bad}");
+        assert_eq!(world.payload(args.execution_id), Some(args.input_payload));
+    }
+}
+
+#[test]
+fn an_entry_that_does_not_parse_is_noted_as_a_loss() {
+    let mut world = World::new();
+    let id = world.create_args().execution_id;
+    refusal(&mut world, Admit::new(1, id, &[]));
+    let sent = decode_request(world.last.sends[0].bytes()).unwrap();
+    assert!(matches!(sent, Command::NoteLoss(note) if note.lost.execution_id == id));
+}

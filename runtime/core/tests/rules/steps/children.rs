@@ -158,3 +158,22 @@ fn a_child_that_names_the_quota_of_its_parent_keeps_the_key() {
         assert_eq!(world.execution(child).quota_key().unwrap().as_ref().map(|key| &*key.name), key);
     }
 }
+
+#[test]
+fn a_detached_child_and_an_undo_that_name_the_same_quota_keep_the_key() {
+    let mut world = World::new();
+    let quota = Uuid::from_u128(2);
+    let policy = json!({"quota_policy_id": quota, "quota_key": "acme"});
+    let id = world.create_with(|args| args.policy_json = Some(policy.to_string().into()));
+    let command = world.take_args(id).into_command();
+    world.run(Admitted { execution_id: id, ticket: Some(1), command }).unwrap();
+    let mut page = detached("next");
+    page["child"]["policy"] = json!({"quota_policy_id": quota});
+    let mut charge = super::fixture::undoable("charge");
+    charge["undo"]["policy"] = json!({"quota_policy_id": quota});
+    let page = world.write(id, [page, charge])[0];
+    world.give_up(id);
+    for child in [page, world.open_undo(id).unwrap()] {
+        assert_eq!(world.execution(child).quota_key().unwrap().map(|key| key.name), Some("acme".into()));
+    }
+}

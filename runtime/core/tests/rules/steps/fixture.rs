@@ -2,8 +2,9 @@
 
 use crate::fixture::{TTL_MS, World, instance, offered, worker};
 use crate::situation::fail_args;
+use leasehold_core::catalogue::{DeclineTask, Handlers};
 use leasehold_core::command::{
-    AppendSteps, Claim, ClaimOutcome, GiveBack, ReplayExecution, Replayed, RunDeferred, Settle,
+    AppendSteps, AwaitHandler, Claim, ClaimOutcome, GiveBack, ReplayExecution, Replayed, RunDeferred, Settle,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::explain::{Facts, explain};
@@ -142,6 +143,14 @@ impl World {
         let mut args = fail_args(id, self.fence(id));
         args.retry_policy_json = Some(r#"{"max_retries":0}"#.to_owned());
         self.run(args).unwrap();
+    }
+
+    /// Acts as a worker that lacks the handler of a declared kind. `is_served` is true if another live worker has it.
+    pub fn decline(&mut self, id: ExecutionId, is_served: bool) {
+        let mut handlers = Handlers::default();
+        handlers.is_declared = true;
+        handlers.is_served = is_served;
+        self.run(AwaitHandler { call: DeclineTask::new(id, self.last_fence(id)), handlers }).unwrap();
     }
 
     pub fn rerun(&mut self, execution_id: ExecutionId) -> Result<Replayed, EngineError> {

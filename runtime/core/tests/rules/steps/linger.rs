@@ -3,6 +3,7 @@
 use super::fixture::{result, running, running_with, spawn, undoable};
 use crate::fixture::{TTL_MS, World, refused};
 use leasehold_core::command::RunDeferred;
+use leasehold_core::explain::{Facts, explain};
 use leasehold_core::format::Format;
 use leasehold_core::record::{Record, Timer};
 use leasehold_core::wire::decode_request;
@@ -99,4 +100,31 @@ fn a_lingering_lease_stores_only_bodies_and_ends_with_a_replay() {
     world.try_write(id, json!({"linger_ms": 1})).unwrap();
     world.rerun(id).unwrap();
     assert!(!world.let_go(id) && timers(&world).is_empty());
+}
+
+#[test]
+fn explain_warns_of_a_cancel_that_met_a_running_handler_with_or_without_steps() {
+    for (has_steps, is_parked) in [(false, false), (true, false), (true, true)] {
+        let (mut world, id) = running();
+        if has_steps {
+            world.write(id, [result("charge")]);
+        }
+        if is_parked {
+            world.park_for(id, 1);
+        }
+        world.cancel(id);
+        let warnings = explain(&world.execution(id), &Facts::default()).warnings;
+        assert_eq!(warnings.iter().any(|warning| warning.cause == "cancel_met_handler"), !is_parked, "{warnings:?}");
+    }
+}
+
+#[test]
+fn explain_warns_of_a_cancel_that_met_a_handler_after_a_park() {
+    let (mut world, id) = running();
+    world.park_for(id, 1);
+    world.message(id, None).unwrap();
+    world.take(id);
+    world.cancel(id);
+    let warnings = explain(&world.execution(id), &Facts::default()).warnings;
+    assert!(warnings.iter().any(|warning| warning.cause == "cancel_met_handler"), "{warnings:?}");
 }

@@ -9,6 +9,7 @@ mod linger;
 mod messages;
 mod park;
 mod posts;
+mod rate_limits;
 mod replay;
 mod restart;
 mod retention;

@@ -5,6 +5,7 @@ mod deadlocks;
 mod once;
 mod tries;
 mod undos;
+mod unhandled;
 mod wallets;
 mod yields;
 

@@ -79,3 +79,11 @@ fn a_refused_spawn_ends_as_failed_between_two_that_land() {
     assert_eq!((world.head(id).open_children, world.execution(children[1]).parent()), (2, Ok(None)));
     assert_ne!(world.landed(id, super::adopting(ask("ann"), 2)), children[1]);
 }
+
+#[test]
+fn a_spawn_that_its_partition_refuses_is_noted_as_a_loss() {
+    let (mut world, _, children) = asked(1);
+    world.create_with(|args| args.execution_id = children[0]);
+    world.land_all();
+    assert!(world.noted_loss().is_some_and(|reason| reason.contains("is taken")));
+}

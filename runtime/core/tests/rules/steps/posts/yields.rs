@@ -1,12 +1,14 @@
 //! A message that nobody waits for gives way in a deadlock, and runs again.
 
 use super::{ask, call};
-use crate::fixture::World;
-use crate::steps::fixture::running;
+use crate::fixture::{World, code};
+use crate::steps::fixture::{result, running, spawn};
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::PoisonChoice;
+use leasehold_core::record::bulk::BulkAction;
 use leasehold_core::state::PublicState::{Completed, Failed, Waiting, WaitingChildren};
+use leasehold_core::steps::WRITE_ENTRIES_MAX;
 use serde_json::{Value, json};
 
 /// Two running `pay` at ann and then at bob, with a further tell behind each. `ann` is a client's ask if so marked.
@@ -154,4 +156,71 @@ fn the_parent_of_a_message_that_yields_hears_only_its_last_end() {
     world.finish_call(id, None);
     world.land_all();
     assert_eq!(world.last_entry(parent)["outcome"], "completed");
+}
+
+#[test]
+fn a_bulk_job_replays_the_deadlock_of_a_tell_and_not_that_of_an_ask() {
+    for (on_failure, answer) in [("pause", "ok"), ("skip", "invalid_input")] {
+        let mut world = World::new();
+        let id = world.send_call("ann", "pay", on_failure);
+        world.take_call(id);
+        world.reject(id, "deadlock");
+        assert_eq!(code(&world.try_act_on(BulkAction::Replay, id)), answer);
+        assert_eq!(world.public_state(id), if answer == "ok" { Waiting } else { Failed });
+    }
+}
+
+/// Lets so many further wallets ask bob, one after the other. Returns their asks.
+fn crowd(world: &mut World, count: usize) -> Vec<ExecutionId> {
+    let asks = (0..count).map(|number| {
+        world.pass(1);
+        let asker = world.send_call(&number.to_string(), "pay", "pause");
+        world.take_call(asker);
+        world.landed(asker, ask("bob"))
+    });
+    asks.collect()
+}
+
+#[test]
+fn the_newest_32_asks_pass_and_an_older_one_passes_at_the_next_yield() {
+    for later in [31, 32] {
+        let (mut world, [ann, bob], backlog) = opposite(false);
+        // Asks are noted only while the front has an open child.
+        world.write(bob, [spawn("mail")]);
+        let oldest = world.landed(ann, ask("bob"));
+        world.landed(bob, ask("ann"));
+        let asks = crowd(&mut world, later);
+        world.reject(bob, "deadlock");
+        world.land_all();
+        if later == 31 {
+            assert_eq!(world.queue_of("bob"), [vec![oldest], asks, vec![bob, backlog[1]]].concat());
+            continue;
+        }
+        assert_eq!(world.queue_of("bob"), [asks.clone(), vec![bob, backlog[1], oldest]].concat());
+        for id in asks {
+            world.finish_call(id, None);
+        }
+        world.take_call(bob);
+        world.landed(bob, ask("ann"));
+        world.reject(bob, "deadlock");
+        world.land_all();
+        assert_eq!(world.queue_of("bob"), [oldest, bob, backlog[1]]);
+    }
+}
+
+#[test]
+fn a_journal_of_more_than_1024_entries_counts_as_keeping_a_result() {
+    for (length, is_paused) in [(1024, false), (1025, true)] {
+        let (mut world, [ann, bob], _) = opposite(false);
+        // The ask and its end are two further entries.
+        let choices: Vec<_> = (2..length).map(|number| result(&number.to_string())).collect();
+        for part in choices.chunks(WRITE_ENTRIES_MAX) {
+            world.write(bob, part.iter().cloned());
+        }
+        let [waiting, _] = deadlock(&mut world, [ann, bob], bob);
+        world.finish_call(waiting, Some("{}"));
+        world.fire_due();
+        assert_eq!(world.mailbox_of("bob").poison(), is_paused.then_some(bob), "{length}");
+        assert_eq!(world.public_state(bob), if is_paused { Failed } else { Waiting });
+    }
 }
