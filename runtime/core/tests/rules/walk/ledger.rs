@@ -46,7 +46,11 @@ impl Ledger {
                         let fence =
                             LeaseFence { lease_id: *lease_id, lease_epoch: *lease_epoch, attempt_id: *attempt_id };
                         self.observe_lease(event.execution_id, what, fence);
-                        assert_capable(what, before, worker_instance_id);
+                        if let Ok(Reply::Admit(AdmitOutcome::Refused { .. })) = decision.outcome {
+                            assert_failed_unrun(decision);
+                        } else {
+                            assert_capable(what, before, worker_instance_id);
+                        }
                     }
                     Fact::Completed { .. } => {
                         *self.ends.entry(event.execution_id).or_default() += 1;
@@ -130,6 +134,13 @@ impl Ledger {
             assert_eq!(self.ends.get(&execution.id), Some(&(execution.replay_count as usize + 1)));
         }
     }
+}
+
+/// The attempt of a refused create ends in the decision that opens it, so no worker ever holds it.
+fn assert_failed_unrun(decision: &Decision) {
+    let stored = decision.changes.changes.iter().find_map(|change| change.new.as_ref()?.as_execution()).unwrap();
+    assert_eq!(stored.vector().public_state().as_str(), "failed");
+    assert!(stored.lease.is_none());
 }
 
 /// Nobody but an operator holds what it lacks a capability for.

@@ -218,8 +218,9 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
             "leasehold:{pN}:head, hash, owner, epoch, nonce, seq and time of a partition: 69 keys",
         );
         assert_found(&keys, "ok", "leasehold:{pN}:event, stream, events of one commit: 0 keys, 0 entries");
+        assert_found(&keys, "ok", "leasehold:{pN}:blanked, sorted set, events of one commit, after an erasure: 0 keys");
         assert_found(&keys, "warning", "2 keys are none of these");
-        assert_eq!((keys.len(), dump(&server)), (19, before));
+        assert_eq!((keys.len(), dump(&server)), (20, before));
 
         let replicated = store.with("STORE__REDIS__DURABILITY", "replicated");
         assert_found(&replicated.diagnosis("server", &[]).await, "failure", "waits for 1 replicas");
