@@ -96,7 +96,6 @@ impl EraseArgs {
         if search.search().filter()? == leasehold_core::search::Filter::default() {
             return Err(invalid("ID", "give executions, or a filter that is not empty, such as --tag app.customer=42"));
         }
-        search.state.get_or_insert_with(|| "ended".to_owned());
         // Work that ends while the operator reads the preview stays out.
         let now = server.now().await?.plus(1);
         search.until = Some(Rfc3339(search.until.map_or(now, |until| until.0.min(now))));

@@ -227,7 +227,7 @@ impl Step for RemoveReminder {
         };
         // A front whose method is gone would block the key with or without its reminder.
         let front = reminder.message.and_then(|id| view.find_execution(id)).filter(|open| !open.is_behind_in_mailbox());
-        if let Some(front) = front.filter(|front| matches!(front.unhandled(), Ok(Some(_)))) {
+        if let Some(front) = front.filter(|front| front.attempt.is_none() || matches!(front.unhandled(), Ok(Some(_)))) {
             cancel(view, on.context, front.id, &self.name)?;
         }
         mailbox.forget(view, on.context, Some(&self.name))?;

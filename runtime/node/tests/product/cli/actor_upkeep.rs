@@ -132,6 +132,7 @@ async fn a_purge_erases_the_messages_of_one_key_and_a_filter_those_that_match() 
     let open = server.submit(&["work"]).await;
     server.run(&["erase", &ids[1], &open, "--yes"]).await.says(1, "executions that keep their values: 1");
     assert_eq!(marked().await, [false, false, true]);
+    server.run(&["erase", "--kind=work", "--yes"]).await.says(1, "executions that keep their values: 1");
     let rest = server.json(&["erase", "--kind=person.sign_up", "--yes"]).await;
     assert_eq!((json!([rest["erased"], rest["already_erased"]]), marked().await), (json!([1, 2]), vec![false; 3]));
 }
