@@ -129,6 +129,11 @@ impl Execution {
         self.failed_as() == Some(DEADLOCK)
     }
 
+    /// Returns true if it could not yield, or if its yield has outdated the steps of one of its asks.
+    pub(crate) fn is_stopped_by_cycle(&self) -> bool {
+        self.is_deadlocked() || (self.failed_as() == Some(STATE_CHANGED) && self.yields().count > 0)
+    }
+
     fn failed_as(&self) -> Option<&str> {
         let attempt = self.attempt.as_ref().filter(|_| self.vector().terminal_outcome() == TerminalOutcome::Failed);
         attempt?.failure_category.as_deref()

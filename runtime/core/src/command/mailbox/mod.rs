@@ -12,6 +12,7 @@ mod ending;
 mod enrol;
 mod finish;
 mod give_way;
+mod kept;
 mod operate;
 mod queue;
 mod reminders;

@@ -19,7 +19,7 @@ pub(in crate::command) fn check_replay(
 ) -> Result<(), EngineError> {
     let Some(Message { address, is_actor, on_failure, .. }) = ended.message()? else { return Ok(()) };
     // Nobody got that deadlock as an answer.
-    let is_dropped = ended.is_deadlocked() && on_failure == OnFailure::Pause;
+    let is_dropped = ended.is_stopped_by_cycle() && on_failure == OnFailure::Pause;
     let detail = if is_actor && !ended.is_lost() {
         format!("has completed, and would change {address} a second time; send a new message instead")
     } else if ended.is_rejected() && !is_dropped && selection == Selection::Included {

@@ -1,5 +1,6 @@
 //! Lets messages join and leave, frees each front in its turn, and notices one that is stuck.
 
+use super::kept::keeps_result;
 use crate::command::{losses, standing};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -110,8 +111,7 @@ fn backs_off_outside(ask: &Execution) -> Result<bool, EngineError> {
 /// Returns true if a front has ended with work undone that it was meant to do.
 fn has_failed(ended: &Execution) -> bool {
     match ended.vector().public_state() {
-        // A deadlock gets here only if the message could not yield.
-        PublicState::Failed => !ended.is_rejected() || ended.is_deadlocked(),
+        PublicState::Failed => !ended.is_rejected() || ended.is_stopped_by_cycle(),
         // A deadline says that a message is of no use after it. Only one that was tried may have left something behind.
         PublicState::Expired => ended.attempt.is_some() && !is_untried(ended),
         _ => false,
@@ -159,7 +159,9 @@ impl Mailbox {
             reminder.message.is_some() || reminder.due_at.is_some()
         });
         if message.is_actor && ended.is_lost() && ended.has_journal() && message.version.is_none() {
-            message.version = Some(self.version(view));
+            // An ask inside a cycle runs again after its asker's yield, so the rule of a yield applies to it too.
+            let is_bound = !ended.is_deadlocked() || keeps_result(view, ended, 0)?;
+            message.version = is_bound.then(|| self.version(view));
         }
         let mut next = ended.clone();
         next.set_extension(&message)?;

@@ -1,6 +1,6 @@
 //! A message that nobody waits for gives way in a deadlock, and runs again.
 
-use super::{ask, call};
+use super::{adopting, ask, call};
 use crate::fixture::{World, code};
 use crate::steps::fixture::{result, running, spawn};
 use leasehold_core::format::Format;
@@ -105,6 +105,37 @@ fn a_kept_result_pauses_the_mailbox_only_if_the_state_has_changed() {
         if is_paused {
             assert!(world.execution(bob).failure_reason.as_ref().unwrap().contains("--keep-steps"));
             assert!(world.resume("bob", PoisonChoice::Retry).unwrap_err().to_string().contains("--keep-steps"));
+        }
+    }
+}
+
+#[test]
+fn an_ask_inside_the_cycle_runs_again_on_a_changed_state_unless_it_keeps_a_result() {
+    for keeps_result in [false, true] {
+        let mut world = World::new();
+        let told = world.send_call("ann", "pay", "pause");
+        world.take_call(told);
+        let middle = world.landed(told, ask("bob"));
+        world.take_call(middle);
+        if keeps_result {
+            world.write(middle, [body(None)]);
+        }
+        world.landed(middle, ask("bob"));
+        for id in [middle, told] {
+            world.reject(id, "deadlock");
+            world.land_all();
+        }
+        let other = world.send_call("bob", "note", "pause");
+        world.finish_call(other, Some("{}"));
+        world.take_call(told);
+        world.write(told, [json!({"kind": "forget", "names": ["bob"]})]);
+        assert_eq!(world.landed(told, adopting(ask("bob"), 1)), middle);
+        assert_eq!(world.public_state(middle), if keeps_result { Failed } else { Waiting });
+        if keeps_result {
+            assert_eq!(world.last_entry(told)["category"], "state_changed");
+            world.reject(told, "state_changed");
+            world.land_all();
+            assert_eq!(world.mailbox_of("ann").poison(), Some(told));
         }
     }
 }
