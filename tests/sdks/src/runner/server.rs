@@ -94,8 +94,12 @@ impl Server {
         self.child.kill().await.map_err(|error| format!("the server cannot be killed: {error}"))
     }
 
+    /// Reads a route. As every client does, it repeats a read whose owner has not answered in time, but only once.
     pub async fn get(&self, path: &str) -> Verdict<Value> {
-        self.send(path, Request::get(path)).await
+        match self.send(path, Request::get(path)).await {
+            Err(fault) if fault.contains(r#""code":"outcome_unknown""#) => self.send(path, Request::get(path)).await,
+            answer => answer,
+        }
     }
 
     pub async fn post(&self, path: &str, body: &Value) -> Verdict<Value> {
