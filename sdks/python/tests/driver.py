@@ -146,6 +146,8 @@ async def serve(call):
             items = [item async for item in run.follow()] if IS_ASYNC else list(run.follow())
             attempts = itertools.groupby([item for item in items if item.type == "frame"], lambda item: item.attempt)
             return [[frame.text for frame in frames] for _, frames in attempts]
+        case "text":
+            return leasehold.Transcript([item async for item in run.follow()] if IS_ASYNC else run.follow()).text
         case "send":
             await done(run.send(call["topic"], call["value"], idempotency_key=call.get("key")))
         case "approve" | "reject" as vote:

@@ -114,7 +114,8 @@ class Interpreter:
     def fail(self, line, effect, count):
         for word, error in ("refuses", Permanent), ("fails", Transient), ("throws", RuntimeError):
             if count <= line.get(word, 0):
-                raise error(f"{effect}#{count} {word}")
+                pause = {"retry_after": line["retry_after_ms"] / 1000} if "retry_after_ms" in line else {}
+                raise error(f"{effect}#{count} {word}", **pause)
 
     async def body(self, line, steps, step):
         effect = line.get("effect", line["run"])

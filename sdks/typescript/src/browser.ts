@@ -12,6 +12,7 @@ import {
 import { messageOf, Refused, Unreachable } from "./core/errors.js";
 
 export type { FollowItem };
+export { Transcript } from "./client/transcript.js";
 export { LeaseholdError, Refused, Unreachable } from "./core/errors.js";
 
 /** A read token, or the answer of `readToken` with its `token` and, for an actor, its `path`. */

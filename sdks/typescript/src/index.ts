@@ -26,6 +26,7 @@ export type { Flow, FlowRun, Member, MemberOptions } from "./client/flow.js";
 export type { FollowItem, FollowOptions } from "./client/follow.js";
 export { type Schedule, schedule, type ScheduleOptions } from "./client/schedule.js";
 export { type CreateOptions, fairLanes } from "./client/submit.js";
+export { Transcript } from "./client/transcript.js";
 export { encryption } from "./codec/encryption.js";
 export { Codec, type CodecOptions, type Layer } from "./codec/envelope.js";
 export { folderStore, s3Store, type Store } from "./codec/stores.js";
@@ -43,6 +44,7 @@ export {
   StepFailed,
   StillRunning,
   Transient,
+  type TransientOptions,
   Unreachable,
 } from "./core/errors.js";
 export type { Logger } from "./core/log.js";

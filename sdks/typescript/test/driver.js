@@ -33,9 +33,9 @@ class Return {
   }
 }
 
-function judge({ refuses = 0, fails = 0, throws = 0 }, effect, count) {
+function judge({ refuses = 0, fails = 0, throws = 0, retry_after_ms }, effect, count) {
   if (count <= refuses) throw new Permanent(`${effect}#${count} refuses`);
-  if (count <= fails) throw new Transient(`${effect}#${count} fails`);
+  if (count <= fails) throw new Transient(`${effect}#${count} fails`, { retryAfter: ms(retry_after_ms) });
   if (count <= throws) throw new RangeError(`${effect}#${count} throws`);
 }
 
@@ -312,6 +312,11 @@ const CALLS = {
     for await (const item of run.follow())
       if (item.type === "frame") (attempts[item.attempt_index] ??= []).push(item.text);
     return attempts.filter(Boolean);
+  },
+  async text(_call, _client, run) {
+    const transcript = new leasehold.Transcript();
+    for await (const item of run.follow()) transcript.add(item);
+    return transcript.text;
   },
   send: ({ topic, value, key }, _client, run) => run.send(topic, value, { idempotencyKey: key }),
   approve: ({ step, by }, _client, run) => run.approve(step, { by }),

@@ -34,6 +34,7 @@ from .steps.blocking import SyncSpawned, SyncSteps
 from .steps.choice import Branch, Won
 from .steps.tries import Step, StepOptions
 from .task import Backoff, Child, Debounce, Failure, Options, StepDefaults, SubmitOptions, Task, TaskOptions
+from .transcript import Transcript
 from .wait import Resumed, Signal, Wait, WaitOptions, Waitpoint
 from .worker import Worker
 
@@ -91,6 +92,7 @@ __all__ = [
     "SyncSteps",
     "Task",
     "TaskOptions",
+    "Transcript",
     "Transient",
     "Unreachable",
     "Upstreams",

@@ -93,12 +93,12 @@ class Context(_Facts):
             frame = {"payload": base64.b64encode(raw).decode(), "encoding": "base64"}
         if ttl is not None:
             frame |= {"mode": "best_effort", "ttl_ms": ms(ttl, "ttl")}
-        await self._lease.append(frame | present(frame_type=type), len(raw))
+        await self._lease.frames.append(frame | present(frame_type=type), len(raw))
 
     async def summarize(self, patch: Mapping[str, Any]) -> None:
         """Merges a patch into the summary of the stream."""
         raw = encode(patch).data
-        await self._lease.append({"payload": raw.decode(), "kind": "event", "mode": "summary"}, len(raw))
+        await self._lease.frames.append({"payload": raw.decode(), "kind": "event", "mode": "summary"}, len(raw))
 
     async def progress(self, percent: float | None = None, message: str | None = None) -> None:
         """Stores the progress, which `Execution.status` shows."""

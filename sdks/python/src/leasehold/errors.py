@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import _older
-
-if TYPE_CHECKING:
-    from ._values import When
+from ._values import Duration, When, wait_ms
 
 REJECTED = "rejected:"
 """Begins the stored category of a failure that lets the next message of its mailbox run."""
@@ -77,10 +75,16 @@ class StillRunning(LeaseholdError, TimeoutError):
 
 
 class Transient(Exception):
-    """Fails a try under a `category` for `retry_on`. Any other exception does so under the name of its class."""
+    """Fails a try under a `category` for `retry_on`. Any other exception does so under the name of its class.
 
-    def __init__(self, reason: str = "", *, category: str | None = None) -> None:
+    In the body of a step, `retry_after` is the least pause before the next try, such as a provider's `Retry-After`.
+    """
+
+    _retry_after_ms = 0
+
+    def __init__(self, reason: str = "", *, category: str | None = None, retry_after: Duration | None = None) -> None:
         super().__init__(reason)
+        self._retry_after_ms = wait_ms(retry_after or 0, "retry_after")
         self.category = category or ("handler_error" if type(self) is Transient else type(self).__name__)
 
 

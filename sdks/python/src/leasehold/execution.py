@@ -50,7 +50,7 @@ class StreamItem:
 
     @property
     def retried_step(self) -> str | None:
-        """The name of a message's step that begins anew, so that its earlier frames are void."""
+        """The step whose earlier frames this mark withdraws. A `Transcript` applies it."""
         return self.fields.get("correlation_id") if self.fields.get("frame_type") == "step_retry" else None
 
 

@@ -2,7 +2,6 @@
 import { fitted, sizeOf } from "../core/codec.js";
 import { Permanent, refuseUnknown } from "../core/errors.js";
 import { builtin } from "../core/node.js";
-import { currentBody } from "../steps/site.js";
 import type { Steps } from "../steps/steps.js";
 import { Wait } from "../steps/wait.js";
 import { type Context, reserve } from "../worker/context.js";
@@ -92,9 +91,6 @@ export class Calls {
   /** Stores the response of `ask`, which also returns its tokens. A stored call is not counted again. */
   async model<T>(ask: () => Promise<[T, number]>): Promise<T> {
     const stored = await this.run("model", async () => {
-      const body = currentBody();
-      // Outside a mailbox too, the readers must learn that a try's text is void.
-      if (this.#steps && body?.step) body.output ??= { step: body.step.name, owesMark: false };
       return { prompt: this.prompt, response: await this.#counted(ask) };
     });
     if (stored.prompt !== this.prompt) {

@@ -8,7 +8,7 @@ import { performance } from "../core/timers.js";
 /** A frame, a marker or the end. `text` is that of a text frame, and otherwise empty. */
 export type FollowItem = Wire["Followed"] & {
   text: string;
-  /** The name of a message's step that begins anew, so that its earlier frames are void. */
+  /** The step whose earlier frames this mark withdraws. A `Transcript` applies it. */
   retriedStep?: string;
 };
 

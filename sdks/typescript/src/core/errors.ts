@@ -1,5 +1,6 @@
 // The errors that callers catch, and those that handlers throw.
 import type { Execution } from "../client/execution.js";
+import { type Duration, ifNegative, toMs } from "./time.js";
 
 /** The base of all errors of a call. */
 export class LeaseholdError extends Error {
@@ -83,6 +84,12 @@ export interface FailureOptions extends ErrorOptions {
   category?: string;
 }
 
+/** The options of `Transient`. */
+export interface TransientOptions extends FailureOptions {
+  /** In the body of a step, the least pause before the next try, such as a provider's `Retry-After`. */
+  retryAfter?: Duration;
+}
+
 /** Fails an attempt or a step under a category of your choice. It may be retried, as any other error. */
 export class Transient extends Error {
   static {
@@ -92,9 +99,12 @@ export class Transient extends Error {
   override name = "Transient";
   /** The name that `retryOn` matches. The default is `handler_error`. */
   readonly category: string;
+  /** The milliseconds of `retryAfter`. */
+  readonly retryAfterMs?: number;
 
-  constructor(message: string, options?: FailureOptions) {
+  constructor(message: string, options?: TransientOptions) {
     super(message, options);
+    this.retryAfterMs = toMs(ifNegative(options?.retryAfter, 0), "retryAfter");
     this.category = options?.category ?? "handler_error";
   }
 }

@@ -2,7 +2,7 @@
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, encode, type Schema, sizeOf, toBase64 } from "./codec.js";
-import { type Delay, type Permanent, refuseUnknown } from "./errors.js";
+import { type Delay, type Permanent, refuseUnknown, type Transient } from "./errors.js";
 import type { Logger } from "./log.js";
 import { limitId } from "./names.js";
 import { type Duration, ifNegative, toMs } from "./time.js";
@@ -31,13 +31,13 @@ export interface StepDefaults extends Omit<Retries, "retryOn"> {
   /** The time limit of one try, where 0 means none. A try that exceeds it fails with the category `step_timeout`. */
   timeout?: Duration;
   /**
-   * Gets each error that a body throws, except a `Delay` or a `Permanent`. It may return one of these in its place, as
-   * a `Delay` for HTTP 429. If it returns nothing, the error is retried as usual.
+   * Gets each error that a body throws, except a `Delay` or a `Permanent`. It may return one of these or a
+   * `Transient` in its place, as for HTTP 429. If it returns nothing, the error is retried as usual.
    */
   onError?: (error: unknown) => Mapped | Promise<Mapped>;
 }
 
-type Mapped = Delay | Permanent | undefined | void;
+type Mapped = Delay | Permanent | Transient | undefined | void;
 
 /** How a worker runs steps. A task's settings win over the worker's. */
 export interface StepSettings {

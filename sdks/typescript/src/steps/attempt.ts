@@ -56,9 +56,17 @@ export class Attempt {
       const error = state.lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
       queued = this.#fail(this.policy.onError ? await this.#mapped(error) : error);
     }
-    state.lease.hasTried = true;
+    if (!queued || queued.errors !== undefined) this.#withdraw();
     if (!state.overdue.has(body)) state.endBody(body);
     return queued ?? this.site.end(LEAVE);
+  }
+
+  /** Takes back the frames of this try, because another will follow. */
+  #withdraw(): void {
+    const { output } = this.next.body;
+    if (!output) return;
+    this.site.state.lease.frames.withdraw(output);
+    output.isVoid = true;
   }
 
   async #run(work: Work): Promise<Queued | undefined> {
@@ -77,7 +85,7 @@ export class Attempt {
     }
     if (lease.reason || lease.host.isStopping) return undefined;
     const options = () => ({ attributes: { name } });
-    if (lease.task.actor) body.output = { step: name, owesMark: lease.task.attempt_index > 0 && !lease.hasTried };
+    body.output = { label: state.journal.label(name), owesMark: !!lease.task.actor && lease.task.attempt_index > 0 };
     body.step = this.next.step;
     const call = () => inBody(body, () => work(this.next));
     const start = () =>
@@ -113,7 +121,7 @@ export class Attempt {
     if (isDecided || state.lease.reason || state.isMisused) return error;
     try {
       const mapped = await this.policy.onError!(error);
-      return mapped instanceof Delay || mapped instanceof Permanent ? mapped : error;
+      return mapped instanceof Delay || mapped instanceof Permanent || mapped instanceof Transient ? mapped : error;
     } catch (thrown) {
       return thrown;
     }
@@ -146,15 +154,14 @@ export class Attempt {
     if (!checkRetryOn(log, outcome, categories)) return { type: "final", failure: outcome };
     const sleepMs = pauseAfter(this.policy, this.next.step.retryCount);
     if (sleepMs === undefined) return { type: "exhausted", failure: outcome };
-    return { type: "retry", failure: outcome, sleepMs };
+    const leastMs = (error instanceof Transient && error.retryAfterMs) || 0;
+    return { type: "retry", failure: outcome, sleepMs: Math.max(sleepMs, leastMs) };
   }
 
   /** Queues the error with its backoff. */
   #retry({ reason, category }: Failure, sleepMs: number): Queued {
     const { state, name } = this.site;
-    const { output } = this.next.body;
     const entry = this.#timed({ kind: "error", name, reason, category, sleep_ms: sleepMs });
-    if (output?.hasFrames || output?.owesMark) state.lease.frames.markRetry(name);
     this.#avoidPark(sleepMs, entry.took_ms!);
     state.push(entry);
     return { errors: this.next.step.retryCount + 1 };

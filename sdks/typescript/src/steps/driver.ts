@@ -35,6 +35,7 @@ export async function drive(
   const driver = new Driver(lease, cache);
   let state: State, stop: Stop;
   lease.waitsForRoom = true;
+  if (lease.task.attempt_index > 0) lease.frames.voidLabels = journal.voidLabels();
   do {
     state = new State(lease, journal, settings);
     lease.beginRun(state);

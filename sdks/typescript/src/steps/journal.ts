@@ -1,6 +1,6 @@
 // Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing.
 import type { Wire } from "../api/types.js";
-import { type Encoded, fromBase64 } from "../core/codec.js";
+import { type Encoded, fitted, fromBase64 } from "../core/codec.js";
 
 /** An entry as it is read. Its `value` is the text of JSON. */
 export type Entry = Wire["StepEntry"];
@@ -34,8 +34,16 @@ export const comparePlaces = (a: Place, b: Place): number =>
 /** Begins the name under which a suspension's outcome is stored before the handler reaches its wait. */
 export const SAVED_WAIT = "leasehold.wait/";
 
+/** Begins the names of the calls that an agent has made inside a tool. Only a later try of that tool reads them. */
+export const INNER = "leasehold.inner/";
+
 /** Names the entry that keeps the unstable defaults of an actor's state for the later runs of a message. */
 export const DEFAULTS = "leasehold.defaults";
+
+const NAME_BYTES_MAX = 256;
+
+/** The most forgotten steps whose frames are withdrawn at once. More marks would push text out of the stream. */
+const VOID_MAX = 1000;
 
 /** The memory of an entry beside its value, roughly. */
 const ENTRY_BYTES = 192;
@@ -75,6 +83,7 @@ export class Journal {
   #restart = 0;
   /** The `seq` of each name's last forgotten result. */
   readonly #forgotten = new Map<string, number>();
+  readonly #bodiesForgotten = new Set<string>();
   /** The names of open children, by the `seq` of their spawn. */
   readonly #spawns = new Map<number, string>();
   /** The timers that have not ended, and a time before which none does. */
@@ -112,6 +121,17 @@ export class Journal {
   /** Returns the `seq` that a step's key includes. */
   generation(name: string): number {
     return this.#forgotten.get(name) ?? this.#restart;
+  }
+
+  /** Returns the `correlation_id` of a step's frames. After a restart, a name stands for another step. */
+  label(name: string): string {
+    return this.#restart === 0 ? name : fitted(`${this.#restart}:${name}`, NAME_BYTES_MAX);
+  }
+
+  /** Returns the labels of the bodies that were forgotten, and have not run again. */
+  voidLabels(): Set<string> {
+    const names = [...this.#bodiesForgotten].filter((name) => !this.steps.has(name));
+    return new Set(names.slice(0, VOID_MAX).map((name) => this.label(name)));
   }
 
   /** Returns the end of a sleep or a backoff that is not over. */
@@ -242,6 +262,7 @@ export class Journal {
   /** Makes a step run again. A result gives up its key and its message. */
   #forget(name: string): void {
     const step = this.#remove(name);
+    if (step?.kind === "failed" || (step?.kind === "result" && !step.of)) this.#bodiesForgotten.add(name);
     if (step?.kind === "child") this.adoptable.set(name, step.seq);
     if (step?.kind === "close") this.closedTopics.delete(step.topic);
     if (step?.kind !== "result") return;
@@ -283,7 +304,8 @@ export class Journal {
   /** Keeps only the untaken messages. */
   #beginAnew(entry: Entry): void {
     for (const map of [this.steps, this.#forgotten, this.#spawns, this.#timers]) map.clear();
-    for (const map of [this.givenUp, this.adoptable, this.closedTopics, this.#undoing]) map.clear();
+    for (const map of [this.givenUp, this.adoptable, this.closedTopics, this.#undoing, this.#bodiesForgotten])
+      map.clear();
     this.forgotAt = entry.at;
     this.isBegun = true;
     this.misuses = 0;

@@ -5,6 +5,7 @@ import { type Encoded, fitted } from "../core/codec.js";
 import type { StepSettings } from "../core/task.js";
 import { type Deferred, deferred, optional } from "../core/time.js";
 import { performance } from "../core/timers.js";
+import type { Output } from "../worker/frames.js";
 import type { Lease } from "../worker/lease.js";
 import type { Outcome } from "../worker/outcome.js";
 import { Rejections } from "../worker/rejections.js";
@@ -68,8 +69,7 @@ export interface Body {
   /** True if it has returned before it was asked to stop. Its frames may still be on their way. */
   hasFinished?: boolean;
   abandon?: () => void;
-  /** Set in a mailbox, where a mark tells the readers of its frames that a step begins anew. */
-  output?: { step: string; owesMark: boolean; hasFrames?: boolean };
+  output?: Output;
 }
 
 export function signalOf({ signal, isShielded, state: { lease } }: Body): AbortSignal {

@@ -1,7 +1,8 @@
-// Buffers the output of a run while one append is under way.
+// Buffers the output of a run, labels the frames of a body with its step, and withdraws those that do not count.
 import type { Wire } from "../api/types.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
-import { type Deferred, deferred, nextTurn } from "../core/time.js";
+import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import { currentBody } from "../steps/site.js";
 import type { Lease } from "./lease.js";
 
@@ -9,8 +10,38 @@ const FRAME_BYTES_MAX = 64 << 10;
 const APPEND_BYTES_MAX = 128 << 10;
 const APPEND_FRAMES_MAX = 256;
 
+/** The least time from one append to the next, if that has only words. */
+const WORDS_PAUSE_MS = 80;
+
+/** The most characters of a frame of words. They fit with any encoding. */
+export const WORDS_MAX = 4096;
+
+/** The frames of one try of a step. */
+export interface Output {
+  readonly label: string;
+  /** True in a later attempt of a message, whose readers may rely on marks alone. */
+  owesMark: boolean;
+  hasFrames?: boolean;
+  /** True once another try takes its place. A body that outlasts its timeout must not mix its frames into those. */
+  isVoid?: boolean;
+}
+
+interface Buffered {
+  frame: Wire["Frame"];
+  /** The bytes of its payload. */
+  size: number;
+  mayWait?: boolean;
+  room?: Deferred<void>;
+}
+
 export class Frames {
-  #buffer: { frame: Wire["Frame"]; size: number; room?: Deferred<void> }[] = [];
+  /** The forgotten steps, which may never run again. The first append of an attempt withdraws them. */
+  voidLabels = new Set<string>();
+  #buffer: Buffered[] = [];
+  #flushes = 0;
+  #wordsAt = 0;
+  /** Ends the pause in which words are gathered. */
+  #hurry?: Deferred<void>;
   #sending?: Promise<void>;
   #sequence = 0;
   #failure?: Error;
@@ -20,28 +51,54 @@ export class Frames {
   /** Resolves once the frame has room in the buffer. */
   add(data: unknown, mode?: Wire["StreamMode"]): Promise<void> {
     const content = typeof data === "string" ? data.toWellFormed() : (encode(data, "the frame", this.lease.log) ?? "");
-    const size = this.#size(content);
+    const size = sizeOf(content);
     if (mode === "summary" && this.lease.codec.layers.length > 0) {
       this.lease.host.warnOnce("A summary stays readable, because the server merges it.");
     }
-    checkSize("the frame", size, FRAME_BYTES_MAX);
-    if (this.lease.isLost || this.#isCutOff) return Promise.reject(this.lease.signal.reason as Error);
-    if (this.#failure) return Promise.reject(this.#failure);
+    checkSize("the frame", this.#stored(size), FRAME_BYTES_MAX);
     const frame: Wire["Frame"] =
       typeof content === "string"
         ? { payload: content, mode }
         : { payload: toBase64(content), encoding: "base64", mode };
-    const output = currentBody()?.output;
-    if (output?.owesMark) this.markRetry(output.step);
+    return this.#refusal() ?? this.#add({ frame, size }, currentBody()?.output);
+  }
+
+  /** Adds text to the waiting words of its step, or begins a frame. */
+  addWords(text: string, output: Output | undefined, mayWait: boolean): Promise<void> {
+    const refusal = this.#refusal();
+    if (refusal) return refusal;
+    const payload = text.toWellFormed();
+    const size = sizeOf(payload);
+    const last = this.#buffer.findLast(({ frame }) => frame.correlation_id === output?.label);
+    const joins = mayWait && last?.mayWait && last.frame.payload.length + text.length <= WORDS_MAX;
+    if (!joins || output?.isVoid) return this.#add({ frame: { payload }, size, mayWait }, output);
+    last.frame.payload += payload;
+    last.size += size;
+    return Promise.resolve();
+  }
+
+  #refusal(): Promise<never> | undefined {
+    if (this.lease.isLost || this.#isCutOff) return Promise.reject(this.lease.signal.reason as Error);
+    return this.#failure && Promise.reject(this.#failure);
+  }
+
+  #add(buffered: Buffered, output: Output | undefined): Promise<void> {
+    if (output?.isVoid) return Promise.resolve();
     if (output) {
-      frame.correlation_id = output.step;
-      output.owesMark = false;
+      if (output.owesMark) this.mark(output);
+      buffered.frame.correlation_id = output.label;
       output.hasFrames = true;
+      this.voidLabels.delete(output.label);
     }
-    const room = this.#buffer.length >= APPEND_FRAMES_MAX ? deferred() : undefined;
-    this.#buffer.push({ frame, size, room });
+    if (this.#buffer.length >= APPEND_FRAMES_MAX) buffered.room = deferred();
+    this.#push(buffered);
+    return buffered.room?.promise ?? Promise.resolve();
+  }
+
+  #push(buffered: Buffered): void {
+    this.#buffer.push(buffered);
+    if (!buffered.mayWait || buffered.room) this.#hurry?.resolve();
     this.#sending ??= this.#send();
-    return room?.promise ?? Promise.resolve();
   }
 
   get #isCutOff(): boolean {
@@ -53,17 +110,27 @@ export class Frames {
     for (const { room } of this.#buffer) room?.resolve();
   }
 
-  #size(content: string | Uint8Array): number {
-    return this.lease.codec.size(sizeOf(content), { inline: true });
+  #stored(size: number): number {
+    return this.lease.codec.size(size, { inline: true });
   }
 
-  markRetry(step: string): void {
-    const payload = JSON.stringify({ step });
-    this.#buffer.push({
-      frame: { frame_type: "step_retry", correlation_id: step, payload },
-      size: this.#size(payload),
-    });
-    this.#sending ??= this.#send();
+  /** Takes back the frames that a try has written so far. */
+  withdraw(output: Output): void {
+    if (output.hasFrames && !output.isVoid) this.mark(output);
+  }
+
+  /** Takes back all earlier frames of a step, in any attempt. */
+  mark(output: Output): void {
+    output.hasFrames = false;
+    output.owesMark = false;
+    this.voidLabels.delete(output.label);
+    if (!this.lease.reason) this.#push(this.#markOf(output.label));
+  }
+
+  /** Outside a mailbox a mark is empty, for readers that join all payloads. */
+  #markOf(label: string): Buffered {
+    const payload = this.lease.task.actor ? JSON.stringify({ step: label }) : "";
+    return { frame: { frame_type: "step_retry", correlation_id: label, payload }, size: sizeOf(payload) };
   }
 
   /** Returns true if this is the error of an append. It is then forgotten, so that it fails no further step. */
@@ -75,7 +142,10 @@ export class Frames {
 
   /** Waits until the frames so far are durable. It throws a failed append once, and later frames may follow. */
   async flush(): Promise<void> {
+    this.#flushes++;
+    this.#hurry?.resolve();
     await this.#sending;
+    this.#flushes--;
     const failure = this.#failure;
     this.#failure = undefined;
     if (failure) throw failure;
@@ -91,20 +161,40 @@ export class Frames {
   async #send(): Promise<void> {
     await nextTurn();
     while (this.#buffer.length > 0) {
-      let bytes = 0;
-      const end = this.#buffer.findIndex(
-        ({ size }, at) => at === APPEND_FRAMES_MAX || (bytes += size) > APPEND_BYTES_MAX,
-      );
-      const taken = this.#buffer.splice(0, end < 0 ? Infinity : end);
+      await this.#gatherWords();
+      const taken = this.#take();
       for (const { room } of taken) room?.resolve();
       const append = { handle: this.lease.task.handle, sequence: ++this.#sequence };
       try {
-        await this.lease.call("append_frame", { ...append, frames: taken.map(({ frame }) => frame) });
+        const answer = await this.lease.call("append_frame", { ...append, frames: taken.map(({ frame }) => frame) });
+        if (answer.frame_count === taken.length) {
+          this.#buffer.unshift(...[...this.voidLabels].map((label) => this.#markOf(label)));
+        }
+        this.voidLabels.clear();
       } catch (error) {
         this.#failure = error as Error;
         for (const { room } of this.#buffer.splice(0)) room?.reject(error);
       }
     }
     this.#sending = undefined;
+  }
+
+  async #gatherWords(): Promise<void> {
+    const leftMs = this.#wordsAt - performance.now();
+    if (leftMs > 0 && this.#flushes === 0 && this.#buffer.every(({ mayWait }) => mayWait)) {
+      this.#hurry = deferred();
+      await within(leftMs, this.#hurry.promise);
+    }
+    this.#wordsAt = performance.now() + WORDS_PAUSE_MS;
+  }
+
+  /** Takes as many frames as one append holds. Their labels count too. */
+  #take(): Buffered[] {
+    let bytes = 0;
+    const end = this.#buffer.findIndex(({ frame, size }, at) => {
+      bytes += this.#stored(size) + sizeOf((frame.frame_type ?? "") + (frame.correlation_id ?? ""));
+      return at === APPEND_FRAMES_MAX || bytes > APPEND_BYTES_MAX;
+    });
+    return this.#buffer.splice(0, end < 0 ? Infinity : end);
   }
 }

@@ -88,8 +88,6 @@ export class Lease {
   mayLinger = false;
   /** The moment since which a run with steps has had no body and no wait. */
   quietSince = Infinity;
-  /** True once a body has ended. Until then, each may be one in which an earlier attempt was lost. */
-  hasTried = false;
   parking?: Parking;
   /** True while a call is under way that may end the lease on purpose. */
   isParking = false;

@@ -183,6 +183,8 @@ class Attempts:
         defaults = (PATIENT_STEPS if lease.mailbox.get("on_failure") == "pause" else {}) | self.step_defaults
         if not lease.terms and (timeout := handler.options.get("timeout")):
             lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
+        if lease.task["attempt_index"] > 0:
+            lease.frames.void_labels = journal.void_labels()
         try:
             while ending is None or isinstance(ending, Rerun):
                 run = Run(lease, journal, self.settings, defaults | handler.task.step_defaults)
@@ -210,7 +212,7 @@ class Attempts:
                 finally:
                     lease.end_handler(has_bodies=bool(run and run.bodies))
                     if not lease.reason:
-                        await lease.flush()
+                        await lease.frames.flush()
         except BaseException as error:
             if lease.reason or (run and run.is_over):
                 if isinstance(error, Exception):

@@ -9,28 +9,24 @@ import logging
 import math
 import random
 import time
-from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
-from contextvars import Context, ContextVar
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from .._once import Once
 from .._transport import advised_pause, is_outage
-from .._values import Json, dumps
+from .._values import Json
 from ..codec.envelope import Codec
 from ..errors import LeaseholdError, Refused
 from ..steps.awaits import thread_of
 from . import coding
 from .batch import Batcher
+from .frames import Frames
 from .keeper_process import LEASE_LOST
 
 Reason = Literal["cancelled", "timeout", "lease_lost", "parked", "shutdown"]
-
-FRAMES_MAX = 256
-FRAME_BYTES_MAX = 64 << 10
-APPEND_BYTES_MAX = 128 << 10
 
 ADVICE_MAX = 2
 """The longest pause on the server's advice. A report must arrive within the grace that follows an outage."""
@@ -59,18 +55,6 @@ class Shield:
 shield: ContextVar[Shield | None] = ContextVar("shield", default=None)
 
 
-@dataclass(slots=True)
-class Output:
-    """The frames of one try of a step in a mailbox. A mark tells their readers that the step begins anew."""
-
-    step: str
-    owes_mark: bool
-    has_frames: bool = False
-
-
-output: ContextVar[Output | None] = ContextVar("output", default=None)
-
-
 def _is_full_store(error: LeaseholdError) -> bool:
     return isinstance(error, Refused) and (error.envelope.get("facts") or {}).get("subject") == "store"
 
@@ -90,8 +74,6 @@ class Lease:
         """The limits of the execution. An older server sends none."""
         self.mailbox: Json = task.get("actor") or {}
         """Set for the message of an actor, and for an ordered task."""
-        self.may_repeat_body = task["attempt_index"] > 0
-        """True until a body has ended, if an earlier attempt may have been lost in one."""
         self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
         steps_version = (task.get("steps") or {}).get("version") or 1
         self.has_steps_2 = steps_version >= 2
@@ -126,9 +108,7 @@ class Lease:
         self.awaits_room: Callable[[], bool] = lambda: False
         """Returns true while calls wait for a full store, which must fail no step."""
         self._claimed = time.monotonic()
-        self._frames: deque[tuple[Json, int]] = deque()
-        self._appends = 0
-        self._appending: asyncio.Task[None] | None = None
+        self.frames = Frames(self)
 
     @property
     def payload(self) -> bytes:
@@ -283,48 +263,3 @@ class Lease:
             if self._batcher.is_closed:
                 raise LeaseLost
             pause = min(pause * 2, 1)
-
-    async def append(self, frame: Json, size: int) -> None:
-        """Buffers a frame while one append is under way. Raises the refusal of an earlier one."""
-        if (stored := self.codec._inline_size(size)) > FRAME_BYTES_MAX:
-            raise ValueError(f"the frame has {stored} bytes, at most {FRAME_BYTES_MAX}; emit it in parts")
-        while len(self._frames) >= FRAMES_MAX or (self._appending and self._appending.done()):
-            with self.hold():
-                await self.flush()
-        if self.reason and self.is_shielded:
-            return  # The stream has closed.
-        self.check()
-        if own := output.get():
-            if own.owes_mark:
-                self.mark_retry(own.step)
-            frame["correlation_id"], own.owes_mark, own.has_frames = own.step, False, True
-        self._buffer(frame, size)
-
-    def mark_retry(self, step: str) -> None:
-        payload = dumps({"step": step})
-        self._buffer({"frame_type": "step_retry", "correlation_id": step, "payload": payload.decode()}, len(payload))
-
-    def _buffer(self, frame: Json, size: int) -> None:
-        self._frames.append((frame, self.codec._inline_size(size)))
-        self._appending = self._appending or asyncio.create_task(self._append_all(), context=Context())
-
-    async def flush(self) -> None:
-        """Waits until the frames that are buffered now are durable."""
-        if appending := self._appending:
-            await asyncio.wait([appending])
-            if self._appending is appending:
-                self._appending = None
-            if not appending.cancelled():
-                appending.result()
-
-    async def _append_all(self) -> None:
-        try:
-            while self._frames:
-                frames, room = [], APPEND_BYTES_MAX
-                while self._frames and (room := room - self._frames[0][1]) >= 0:
-                    frames.append(self._frames.popleft()[0])
-                self._appends += 1
-                await self.call("append_frame", {"frames": frames, "sequence": self._appends})
-            self._appending = None
-        finally:
-            self._frames.clear()

@@ -14,7 +14,7 @@ from pydantic_core import to_json
 
 from .. import _current
 from .._values import fitted
-from .._worker.lease import FRAME_BYTES_MAX, Output, output
+from .._worker.frames import FRAME_BYTES_MAX, Output, output
 from ..context import Context, SyncContext
 from ..errors import Permanent
 from ..steps.api import Steps

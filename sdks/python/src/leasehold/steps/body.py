@@ -17,9 +17,12 @@ Outcome = Entry | Ending
 
 
 class Body:
-    """A body with a time limit, or a shielded one. Only that has `on_late`, for an outcome that nothing awaits."""
+    """A body with a time limit, or a shielded one. Only that has `on_late`.
 
-    def __init__(self, run: Run, name: str, on_late: Callable[[Outcome], None] | None) -> None:
+    It gets the outcome that nothing awaits, or none if the body is cut off.
+    """
+
+    def __init__(self, run: Run, name: str, on_late: Callable[[Outcome | None], None] | None) -> None:
         self._run, self._name, self._on_late = run, name, on_late
         self._shield = Shield(is_on=on_late is not None)
 
@@ -67,8 +70,8 @@ class Body:
         if self.is_late:
             self._timer.cancel()
             self._run.late.remove(self._end)
-            if self._on_late and self._task.done() and not self._task.cancelled():
-                self._on_late(self._task.result())
+            if self._on_late:
+                self._on_late(self._task.result() if self._task.done() and not self._task.cancelled() else None)
             self._cut_off()
             self._run.wake(self._name)
             self._run.changed.set()

@@ -12,7 +12,8 @@ from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import StepFailed
 from ..task import In, Options, Out, Request, Task, as_task, child_options
 from .choice import child_result
-from .entries import NAME_BYTES_MAX, VALUE_BYTES_MAX, Entry, Misuse, Need, other_kind
+from .entries import VALUE_BYTES_MAX, Entry, Misuse, Need, other_kind
+from .journal import NAME_BYTES_MAX
 from .run import Run
 
 Name = str | tuple[object, ...]

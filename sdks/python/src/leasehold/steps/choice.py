@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 from .._values import Json, Misfit, When, decode, encode, instant, wait_ms
 from .._worker.outcome import later
 from ..errors import StepFailed
-from .entries import HOLDS_KEY, NAME_BYTES_MAX, Entry, Misuse, Need, Source, other_kind
-from .journal import Journal, Place
+from .entries import HOLDS_KEY, Entry, Misuse, Need, Source, other_kind
+from .journal import NAME_BYTES_MAX, Journal, Place
 from .run import Run
 
 

@@ -179,7 +179,7 @@ class _Driver:
         run, lease = self._run, self._lease
         if may_park or park:
             run.is_frozen = True
-            await lease.flush()
+            await lease.frames.flush()
             lease.is_ending = True
         try:
             answer = await self._send(entries, park)

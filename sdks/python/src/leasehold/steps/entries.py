@@ -11,7 +11,6 @@ from .._worker.outcome import REASON_BYTES_MAX, Report
 from ..errors import StepFailed
 from .journal import Record
 
-NAME_BYTES_MAX = 256
 VALUE_BYTES_MAX = 8 << 20
 
 EARLIER_WAIT = "leasehold.wait/"

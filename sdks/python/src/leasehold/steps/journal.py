@@ -12,8 +12,13 @@ from typing import Literal, NamedTuple
 
 from .._values import Json
 
+NAME_BYTES_MAX = 256
+
 ENTRY_BYTES = 400
 """The memory of an entry beside its value, roughly."""
+
+VOID_MAX = 1000
+"""The most forgotten steps whose frames are withdrawn at once. More marks would push text out of the stream."""
 
 TIMED_OUT = "step_timeout"
 
@@ -85,6 +90,7 @@ class Journal:
         """The results whose undos have started, with the generations of their keys."""
         self._restart = restart
         self._forgotten: dict[str, int] = {}
+        self._bodies_forgotten: set[str] = set()
         self._spawns: dict[int, str] = {}
         self._timers: list[tuple[int, int, str]] = []
 
@@ -109,6 +115,15 @@ class Journal:
     def generation(self, name: str) -> int:
         """Returns the `seq` that a step's key includes."""
         return self._forgotten.get(name, self._restart)
+
+    def label(self, name: str) -> str:
+        """Returns the `correlation_id` of a step's frames. After a restart, a name stands for another step."""
+        return f"{self._restart}:{name}".encode()[:NAME_BYTES_MAX].decode(errors="ignore") if self._restart else name
+
+    def void_labels(self) -> set[str]:
+        """Returns the labels of the bodies that were forgotten, and have not run again."""
+        names = sorted(name for name in self._bodies_forgotten if name not in self.records)
+        return set(map(self.label, names[:VOID_MAX]))
 
     def ended_by(self, name: str) -> int | None:
         return record.ended_by if (record := self.records.get(name)) else None
@@ -181,7 +196,8 @@ class Journal:
                 for forgotten in entry.get("names") or ():
                     self._forget(forgotten)
                 if (lifted := entry.get("of")) is not None:
-                    self.given_up = {name: one for name, one in self.given_up.items() if one.seq != lifted}
+                    name = next((name for name, one in self.given_up.items() if one.seq == lifted), "")
+                    self.given_up.pop(name, None)
                 if (since := entry.get("from")) is not None:
                     self._forget_from(since)
                     self.rewound_at = entry["at"]
@@ -221,6 +237,8 @@ class Journal:
         if not (record := self.records.pop(name, None)):
             return
         self._spawns.pop(record.seq, None)
+        if record.kind in ("result", "failed") and record.of is None:
+            self._bodies_forgotten.add(name)
         if record.kind == "child":
             self.former_children[name] = record.seq
         elif record.kind == "result":

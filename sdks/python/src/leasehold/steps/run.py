@@ -15,8 +15,8 @@ from .._worker.outcome import GIVE_BACK, failed
 from .._worker.threads import in_thread, users_line
 from ..errors import REJECTED, StepFailed
 from .branches import Branches, current_body
-from .entries import CALM, NAME_BYTES_MAX, Ending, Entry, Misuse, Need, error_entry
-from .journal import Journal, Record
+from .entries import CALM, Ending, Entry, Misuse, Need, error_entry
+from .journal import NAME_BYTES_MAX, Journal, Record
 from .order import Order
 from .outcomes import Outcomes
 

@@ -100,7 +100,7 @@ class Suspension:
         if tell and len(request["waitpoints"]) == 1:
             # A lone waitpoint is told first, so nobody waits for an answer that nobody was asked for.
             request["waitpoints"], tell = [await self._tell_first(request["waitpoints"][0]["fresh"])], None
-        await lease.flush()
+        await lease.frames.flush()
         lease.is_ending = True
         try:
             suspended = (await self._send(request)).get("Suspended")

@@ -14,8 +14,9 @@ from typing import Any
 from .. import _current, _tracing
 from .._options import retried_as
 from .._values import Duration, Encoded, Misfit, decode, encode, ms
-from .._worker.lease import Lease, Output, is_for_content, output
-from .._worker.outcome import GIVE_BACK, decisive, failed_under, later
+from .._worker.frames import Output, output
+from .._worker.lease import Lease, is_for_content
+from .._worker.outcome import GIVE_BACK, decisive, failed_under, later, leaves
 from .._worker.threads import invoke, users_line
 from ..codec.envelope import Codec
 from ..errors import Delay, LeaseholdError, Permanent, Transient
@@ -181,7 +182,9 @@ class Tries:
         if run.is_stopping():
             await run.halt(GIVE_BACK)
         limit = ms(self._options.get("timeout", 0), "timeout") / 1000 or None
-        self._body = Body(run, step.name, self._store_late if self._is_shielded else None)
+        self._body = Body(run, step.name, self._end_late if self._is_shielded else None)
+        owes_mark = bool(run.lease.mailbox) and run.lease.task["attempt_index"] > 0
+        self._output = Output(run.journal.label(step.name), owes_mark)
         run.bodies[self._body] = asyncio.current_task()
         try:
             work = self._call(step, body)
@@ -192,12 +195,20 @@ class Tries:
             raise asyncio.CancelledError
         outcome = outcome or self._error(step, Transient(f"it has taken over {limit:g} s", category=TIMED_OUT))
         if not isinstance(outcome, Entry):
+            self._withdraw()
             await run.halt(outcome)
         self._store(outcome)
+        if not self._body.is_late:
+            self._withdraw()
+
+    def _withdraw(self) -> None:
+        """Takes back the frames of the last try, if another will follow."""
+        if self._output and not (self.is_decided or self.is_abandoned):
+            self._run.lease.frames.withdraw(self._output)
+            self._output.is_void = True
 
     async def _call(self, step: Step, body: Try) -> Outcome:
         run, task, token = self._run, asyncio.current_task(), current_body.set(self._body)
-        self._output = Output(step.name, run.lease.may_repeat_body) if run.lease.mailbox else None
         outer, shown = output.set(self._output), _current.step.set(step)
         if run.activation:
             run.activation.mark()
@@ -218,7 +229,6 @@ class Tries:
             current_body.reset(token)
             output.reset(outer)
             _current.step.reset(shown)
-            run.lease.may_repeat_body = False
             if run.activation and not run.is_over:
                 run.activation.end_body(run, step.name, self._line)
 
@@ -248,7 +258,7 @@ class Tries:
 
         lease.on_lapse.add(keep)
         try:
-            await lease.flush()
+            await lease.frames.flush()
             if keep not in lease.on_lapse:
                 raise asyncio.CancelledError
         finally:
@@ -270,6 +280,11 @@ class Tries:
         need = Need("any", name, [("error", name)], run.loop.time() + hold_max(run.lease) if is_short else 0)
         record = run.journal.records.get(name)
         self._queued = record.seq if record else None, need
+
+    def _end_late(self, outcome: Outcome | None) -> None:
+        if outcome:
+            self._store_late(outcome)
+        self._withdraw()
 
     def _store_late(self, outcome: Outcome) -> None:
         """Stores the outcome of a shielded body that has outlasted its caller or its time limit."""
@@ -322,10 +337,13 @@ class Tries:
             run.lease.warn_once(category, "%s does not retry step %r, whose retry_on lacks %r", step.name, category)
             may_retry = False
         if may_retry and step.retry_count < options.get("retries", STEP_RETRIES):
-            entry.members["sleep_ms"] = _pause_ms(options.get("backoff", Backoff()), step.retry_count)
-            if self._output and (self._output.has_frames or self._output.owes_mark):
-                run.lease.mark_retry(step.name)
+            pause_ms = _pause_ms(options.get("backoff", Backoff()), step.retry_count)
+            entry.members["sleep_ms"] = max(pause_ms, *map(_least_pause_ms, leaves(error)))
         return entry
+
+
+def _least_pause_ms(error: BaseException) -> int:
+    return error._retry_after_ms if isinstance(error, Transient) else 0
 
 
 def _pause_ms(backoff: Backoff | Duration, retry_count: int) -> int:

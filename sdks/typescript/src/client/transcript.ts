@@ -1,0 +1,63 @@
+// Folds the items of a followed execution into its text. `tests/sdks/vectors/transcripts.json` has the cases.
+import type { Wire } from "../api/types.js";
+import { fromBase64, utf8 } from "../core/codec.js";
+
+type Item = Wire["Followed"];
+
+/** The frames of one step, or adjacent frames outside steps, whose `step` is empty. */
+interface Part {
+  step: string;
+  attempt: number;
+  text: string;
+  decoder: InstanceType<typeof TextDecoder>;
+}
+
+/**
+ * The text of an execution, without that of failed tries and lost attempts.
+ *
+ * Add every item of `follow`, or the parsed `data` of every message of an `EventSource`, from the first on.
+ */
+export class Transcript {
+  #parts: Part[] = [];
+  #attempt?: number;
+  #hasFailed = false;
+
+  /** Applies the next item. */
+  add(item: Item): void {
+    if (item.type === "frame") this.#addFrame(item);
+    else if (item.type === "closed") this.#hasFailed = item.reason !== "attempt_success";
+    // The last attempt has written nothing.
+    else if (item.type === "ended" && this.#hasFailed && item.public_state === "completed") this.#withdraw("");
+  }
+
+  /** The text so far. Invalid UTF-8 is replaced, and the start of a character waits for its rest. */
+  get text(): string {
+    return this.#parts.map((part) => part.text).join("");
+  }
+
+  #addFrame(frame: Extract<Item, { type: "frame" }>): void {
+    const step = frame.correlation_id ?? "";
+    const attempt = frame.attempt_index;
+    if (attempt !== this.#attempt) this.#withdraw("");
+    this.#attempt = attempt;
+    const isMark = frame.frame_type === "step_retry";
+    const earlier = this.#openPart(step);
+    if (isMark || (earlier && earlier.attempt !== attempt)) this.#withdraw(step);
+    if (isMark || frame.mode === "summary") return;
+    let part = this.#openPart(step);
+    if (!part) {
+      part = { step, attempt, text: "", decoder: new TextDecoder("utf-8", { ignoreBOM: true }) };
+      this.#parts.push(part);
+    }
+    const { payload, encoding } = frame;
+    part.text += part.decoder.decode(encoding === "base64" ? fromBase64(payload) : utf8(payload), { stream: true });
+  }
+
+  #openPart(step: string): Part | undefined {
+    return (step ? this.#parts : this.#parts.slice(-1)).findLast((part) => part.step === step);
+  }
+
+  #withdraw(step: string): void {
+    this.#parts = this.#parts.filter((part) => part.step !== step);
+  }
+}

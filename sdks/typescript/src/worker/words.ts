@@ -1,0 +1,35 @@
+// Writes the text of one call of a model, in few frames.
+import { currentBody } from "../steps/site.js";
+import { WORDS_MAX } from "./frames.js";
+import type { Lease } from "./lease.js";
+
+const PIECE = new RegExp(`.{1,${WORDS_MAX}}`, "gsu");
+
+/**
+ * The first word leaves at once, and later ones share frames.
+ *
+ * Make it at the start of the body. It withdraws the text of a lost attempt, even if this call has none.
+ */
+export class Words {
+  readonly #output = currentBody()?.output;
+  #hasBegun = false;
+
+  constructor(private readonly lease: Lease) {
+    const output = this.#output;
+    if (output && lease.task.attempt_index > 0 && !output.hasFrames && !output.isVoid) lease.frames.mark(output);
+  }
+
+  async write(text: string): Promise<void> {
+    for (const [piece] of text.matchAll(PIECE)) {
+      const added = this.lease.frames.addWords(piece, this.#output, this.#hasBegun);
+      this.#hasBegun = true;
+      await added;
+    }
+  }
+
+  /** Takes back all that this try of the step has written. */
+  withdraw(): void {
+    this.#hasBegun = false;
+    if (this.#output) this.lease.frames.withdraw(this.#output);
+  }
+}
