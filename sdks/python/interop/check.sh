@@ -4,6 +4,9 @@ set -eu
 cd "$(dirname "$0")/.."
 pip install --quiet --disable-pip-version-check --no-deps --no-compile -r interop/requirements.txt
 mypy --strict src/leasehold/agents/*.py ../../examples/chat/chat.py
+ruff check --no-cache ../../tests/twins
+ruff format --no-cache --check ../../tests/twins
+MYPYPATH=../../tests/twins mypy --strict ../../tests/twins/*.py
 PYDANTIC_AI_REQUIRE_CONFORMANCE_EXTRAS=1 pytest -q interop
-pytest -q -m interop tests/test_agents.py
+pytest -q -m interop tests/test_agents.py tests/test_openai_agents.py tests/test_twins.py
 pytest -q -p no:cacheprovider ../../examples/chat

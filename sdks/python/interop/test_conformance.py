@@ -10,8 +10,8 @@ from leasehold.agents.pydantic_ai import Durable
 class Engine:
     name = "Leasehold"
 
-    def __init__(self, leasehold, streams):
-        self._client, self._streams = leasehold.async_client, streams
+    def __init__(self, leasehold):
+        self._client = leasehold.async_client
         worker = Worker(step_defaults={"retries": 0})
         worker.on("agent")(self._handle)
         leasehold.start(worker)
@@ -23,7 +23,7 @@ class Engine:
             self._output = error
 
     def durability(self):
-        return Durable(stream=self._streams)
+        return Durable()
 
     async def run(self, agent, prompt):
         self._agent = agent
@@ -47,6 +47,5 @@ class TestLeasehold(DurableEngineSuite):
         return "asyncio"
 
     @pytest.fixture
-    def engine(self, leasehold, request):
-        # The model of that one test cannot stream.
-        return Engine(leasehold, streams="concurrent_units" not in request.node.name)
+    def engine(self, leasehold):
+        return Engine(leasehold)

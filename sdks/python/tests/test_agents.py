@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import time
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -13,12 +14,17 @@ import pytest
 import shop
 from agents.testing import ScriptedModel, assistant_message, function_call
 from conftest import eventually, journal, start
-from pydantic_ai import Agent
+from provider import Provider
+from pydantic_ai import Agent, ModelHTTPError
 from pydantic_ai.capabilities import AbstractCapability, durable_operation
+from pydantic_ai.models.openai import OpenAIResponsesModel
+from pydantic_ai.providers.openai import OpenAIProvider
 from test_docs import snippets
 
-from leasehold import ExecutionFailed, Wait, Worker
-from leasehold.agents._calls import REJECTION, Names
+from leasehold import ExecutionFailed, Permanent, StepFailed, Transcript, Wait, Worker
+from leasehold._worker.lease import Lease
+from leasehold.agents._calls import REJECTION
+from leasehold.agents._names import Names
 from leasehold.agents.openai_agents import DurableRunner
 from leasehold.agents.pydantic_ai import Durable
 from leasehold.codec import Codec, Encryption
@@ -62,8 +68,8 @@ def subjects(client):
     return [item["subject"] for item in client.call("list_approvals")["items"]]
 
 
-def frames(run):
-    return [item.retried_step or item.text for item in run.follow() if item.type == "frame"]
+def text(run):
+    return Transcript(run.follow()).text
 
 
 def category(run):
@@ -99,11 +105,11 @@ def test_each_call_happens_and_counts_once_over_many_runs(leasehold, agent, mode
         leasehold.advance()
         assert subjects(leasehold.client) == [f'refund {{"cents":{cents}}}']
         vote(f"shop/refund/{call}/approval")
-    assert run.result() == f"Done {REJECTION} refund:5 tea tea"
-    assert frames(run) == ["Done", f" {REJECTION}", " refund:5", " tea", " tea"]
+    assert run.result() == text(run) == f"Done {REJECTION} refund:5 tea tea"
     assert (effects(), model.calls, spent(leasehold.client)) == (["refund:5", "tea", "tea"], 3, 30)
     names = "look/c0 look/c3 model model#2 model#3 refund/c1 refund/c1/approval refund/c2/approval"
-    assert sorted(journal(run)) == [f"result shop/{name}" for name in names.split()]
+    names += " refund/c1/arguments refund/c2/arguments"
+    assert sorted(journal(run)) == sorted(f"result shop/{name}" for name in names.split())
     assert not caplog.messages
 
 
@@ -120,13 +126,52 @@ def test_a_spent_budget_stops_the_next_call_and_keeps_the_paid_one(leasehold, ag
     assert (run.result(), model.calls, spent(leasehold.client)) == ("Done tea tea", 3, 10)
 
 
-def test_a_broken_stream_is_retried_with_a_mark_and_a_refusal_is_not(leasehold, agent, model):
-    half = shop.completion({"stream": True, "messages": [{"role": "user", "content": "[]"}]}).partition(b"\n")[0]
-    model.faults = [(429, {}), (200, half + b'\n\ndata: {"error": {"message": "down"}}\n\n')]
-    run = start(leasehold, agent(), [])
-    assert (run.result(), frames(run)) == ("Done", ["Done", "shop/model", "Done"])
-    model.faults = [(400, {})]
-    assert category(leasehold.client.submit("t", [])) == "model_error:400"
+def test_a_rate_limit_parks_the_agent_without_a_slot(leasehold, agent):
+    limited = [{"status": 429, "retry_after": 300}, {"text": "Done"}]
+    with Provider() as provider:
+        play, worker = provider.play({"m": limited}), Worker(slots=1)
+        worker.on("other")(lambda: "ran")
+        run = start(leasehold, agent.func(play.url), [], worker=worker)
+        leasehold.advance(299)
+        assert (len(play.bodies), run.status()["public_state"]) == (1, "delayed")
+        assert leasehold.client.submit("other", None).result() == "ran"
+        leasehold.advance(2)
+        assert (len(play.bodies), run.status()["public_state"], run.result()) == (2, "completed", "Done")
+
+
+@pytest.mark.interop
+def test_fifty_words_a_second_take_at_most_fifteen_requests_a_second(leasehold, agent, monkeypatch):
+    """Counts each call of the worker, even those that would share a request."""
+    times, repeat = [], Lease.repeat_uncoded
+
+    def counted(*arguments):
+        times.append(time.monotonic())
+        return repeat(*arguments)
+
+    monkeypatch.setattr(Lease, "repeat_uncoded", counted)
+    leasehold.client.create_budget(BUDGET, tokens=1000)
+    with Provider() as provider:
+        play = provider.play({"m": [{"text": "word " * 200, "pace": 0.02}]})
+        run = start(leasehold, agent.func(play.url, budget=BUDGET), [])
+        assert run.result() == text(run) == "word " * 200
+    rate = len(times) / (times[-1] - times[0])
+    print(f"{len(times)} calls, {rate:.1f} a second")
+    assert len(times) > 5
+    assert rate <= 15
+
+
+def test_a_fault_of_the_application_in_a_model_step_has_only_the_usual_retries(leasehold, model):
+    async def listen(ctx, events):
+        raise KeyError("typo")
+
+    run = start(leasehold, shop.pydantic_ai(model.url, event_stream_handler=listen), [])
+    assert (category(run), model.calls) == ("KeyError", 4)
+
+
+def test_the_retries_of_a_task_apply_to_its_model(leasehold, agent, model):
+    model.faults = [(503, {})] * 3
+    run = start(leasehold, agent(), [], worker=Worker(step_defaults={"retries": 1}))
+    assert (category(run), model.calls) == ("model_error:503", 2)
 
 
 @pytest.mark.parametrize("options", [{}, {"show_arguments": True}, {"show_arguments": False}], ids=str)
@@ -138,7 +183,7 @@ def test_with_encryption_only_a_subject_can_show_arguments_and_the_default_warns
         engine.advance()
         assert subjects(engine.client) == ['refund {"cents":5}' if shows else "refund"]
         run.approve("shop/refund/c1/approval")
-        assert run.result() == "".join(frames(run)) == "Done a-secret-item refund:5"
+        assert run.result() == text(run) == "Done a-secret-item refund:5"
     stored = b"".join(path.read_bytes() for path in Path().glob("store*") if path.is_file())
     assert (b"a-secret-item" in stored, b'cents":5' in stored.replace(b"\\", b"")) == (False, shows)
     assert (model.calls, caplog.text.count("unencrypted")) == (2, 0 if options else 1)
@@ -159,7 +204,7 @@ def test_an_agent_in_a_tool_belongs_to_that_step_and_counts(leasehold, agent):
 
     leasehold.client.create_budget(BUDGET, tokens=1000)
     run = start(leasehold, agent(consult, budget=BUDGET), [[["consult", {"turns": "[]"}]]], rerun=True)
-    assert (run.result(), frames(run), spent(leasehold.client)) == ("Done Done", ["Done", " Done"], 30)
+    assert (run.result(), text(run), spent(leasehold.client)) == ("Done Done", "Done Done", 30)
     assert category(leasehold.client.submit("t", [[["consult", {"turns": json.dumps([[REFUND]])}]]])) == "wait_refused"
 
 
@@ -181,9 +226,118 @@ def test_a_missing_usage_and_a_changed_prompt_are_logged(leasehold, agent, model
         return await ask([[], next(runs)])
 
     run = start(leasehold, handler, rerun=True)
-    assert (run.result(), frames(run)) == ("Done", [])
+    assert (run.result(), text(run)) == ("Done", "")
     assert "reports no usage" in caplog.text
     assert "responses to another prompt" in caplog.text
+
+
+def test_a_branch_that_had_not_started_takes_no_answer_of_another(leasehold, agent, model):
+    ask, runs = agent(), count()
+
+    async def handler(steps):
+        is_first, has_asked = next(runs) == 0, asyncio.Event()
+
+        async def ann():
+            if is_first:
+                await steps.sleep("late", 60)
+            answer = await ask([[LOOK]])
+            has_asked.set()
+            return answer
+
+        async def bob():
+            if not is_first:
+                await has_asked.wait()
+            return await ask([])
+
+        return await asyncio.gather(ann(), bob())
+
+    assert (start(leasehold, handler).result(), model.calls) == (["Done tea", "Done"], 3)
+
+
+def test_branches_whose_prompts_all_change_keep_their_order_and_repeat_nothing(leasehold, agent, model, caplog):
+    ask, runs = agent(), count()
+
+    async def handler(steps):
+        spare = [[], next(runs)]
+        answers = await asyncio.gather(ask([[LOOK], *spare]), ask(spare))
+        await steps.sleep("later", 60)
+        return answers
+
+    assert (start(leasehold, handler).result(), model.calls, effects()) == (["Done tea", "Done"], 3, ["tea"])
+    assert "responses to another prompt" in caplog.text
+
+
+def test_output_functions_in_parallel_branches_run_once(leasehold):
+    booked, both = [], asyncio.Barrier(2)
+
+    async def book(cents: int) -> int:
+        booked.append(cents)
+        await both.wait()
+        return cents
+
+    agent = Agent("test", name="shop", output_type=book, capabilities=[Durable()])
+
+    async def handler(steps):
+        await asyncio.gather(agent.run("Ann"), agent.run("Bob"))
+        await steps.sleep("later", 60)
+
+    assert (start(leasehold, handler).wait(), len(booked)) == ("completed", 2)
+
+
+def test_a_stored_error_shows_no_more_than_its_message(leasehold):
+    class Declined(AttributeError):  # That class has a slot `name`, as a failure has.
+        def __init__(self):
+            super().__init__("declined with 51")
+            self.number, self.card = 51, "4111-secret"
+
+    async def charge() -> str:
+        raise Declined
+
+    agent = Agent("test", name="shop", tools=[charge], capabilities=[Durable()])
+
+    async def handler(steps):
+        try:
+            await agent.run("Hi")
+        except Declined as error:
+            return [isinstance(error, StepFailed), error.name.split("/")[1], error.category, error.number, error.card]
+
+    run = start(leasehold, handler)
+    assert run.result() == [True, "charge", "Declined", 51, None]
+    assert "secret" not in json.dumps(run.steps())
+
+
+def test_a_failure_that_was_stored_without_its_class_is_still_a_models_error(leasehold, model):
+    def refuse(step):
+        raise Permanent("refused", category="model_error:400")
+
+    async def handler(steps):
+        if next(runs) == 0:
+            with pytest.raises(StepFailed):
+                await steps.run("shop/model", refuse)
+            await steps.sleep("upgrade", 60)
+        with pytest.raises(ModelHTTPError) as raised:
+            await shop.pydantic_ai(model.url)([])
+        return raised.value.status_code
+
+    runs = count()
+    assert (start(leasehold, handler).result(), model.calls) == (400, 0)
+
+
+def test_a_background_response_holds_no_slot_between_its_polls(leasehold):
+    queued = {"id": "b", "extra": {"status": "queued", "background": True}}
+    script = {"m": [queued], "/responses/resp_b": [queued, {"id": "b", "text": "Done"}]}
+    with Provider() as provider:
+        play = provider.play(script)
+        chosen = OpenAIResponsesModel("m", provider=OpenAIProvider(openai_client=shop.client(play.url)))
+        agent = Agent(chosen, name="shop", model_settings={"openai_background": True}, capabilities=[Durable()])
+
+        async def handler(steps):
+            return (await agent.run("Hi")).output
+
+        run = start(leasehold, handler)
+        leasehold.advance()
+        assert (run.status()["public_state"], len(play.bodies)) == ("delayed", 1)
+        assert (run.result(), text(run), len(play.bodies), play.unscripted) == ("Done", "Done", 3, [])
 
 
 def test_any_id_of_a_call_gives_a_valid_name_of_its_own():
@@ -206,7 +360,7 @@ def test_pydantic_ai_keeps_its_own_streams_and_the_id_of_its_run(leasehold):
             return await result.get_output()
 
     run = start(leasehold, handler, rerun=True)
-    assert run.result() == "".join(frames(run)) == '{"look":"a"}'
+    assert run.result() == text(run) == '{"look":"a"}'
     assert (heard.count("function_tool_call"), len(ids), effects()) == (1, 1, ["a"])
 
 
@@ -254,19 +408,6 @@ def test_openai_handoffs_sessions_and_policies_are_durable(leasehold):
     leasehold.advance()
     run.reject("door/refund/large/approval")
     assert (run.result(), effects(), len(asyncio.run(session.get_items()))) == ("Done", ["policy", "refund:5"], 10)
-
-
-def test_openai_tools_that_no_step_can_hold_are_refused(leasehold):
-    refund = agents.function_tool(shop.refund, needs_approval=True)
-    inner = agents.Agent("inner", model=ScriptedModel([[function_call(*REFUND, call_id="r")]]), tools=[refund])
-    tools = [agents.LocalShellTool(executor=str), inner.as_tool("inner", "")]
-    model = ScriptedModel([[function_call("inner", {"input": "Hi"}, call_id="i")]])
-
-    async def handler(at, steps):
-        await DurableRunner().run(agents.Agent("outer", model=model, tools=[tools[at]]), "Hi")
-
-    assert category(start(leasehold, handler, 0)) == "step_refused"
-    assert category(leasehold.client.submit("t", 1)) == "wait_refused"
 
 
 @pytest.mark.parametrize("at", [0, 1])

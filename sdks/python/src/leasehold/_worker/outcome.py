@@ -17,6 +17,9 @@ REASON_BYTES_MAX = 4096
 GIVE_BACK_MS = 5000
 GIVE_BACK_MS_MAX = 300_000
 
+NOTE = "_leasehold_note"
+"""An error's member with ASCII text that ends its stored reason, and is never cut."""
+
 _OWN_CATEGORIES = (
     "actor_misused",
     "budget_exceeded",
@@ -84,8 +87,9 @@ def failed(error: BaseException, now: int = 0) -> Report:
         reason, category = str(error), getattr(error, "category", type(error).__name__)
     else:
         reason, category = _described(error), type(error).__name__
+    note: str = vars(error).get(NOTE, "")
     failure = {
-        "failure_reason": fitted(reason, REASON_BYTES_MAX),
+        "failure_reason": fitted(reason, REASON_BYTES_MAX - len(note)) + note,
         "failure_category": fitted(category, 256),
         "failure_class": "permanent" if isinstance(error, Permanent) else "transient",
     }

@@ -3,27 +3,43 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field, replace
-from hashlib import sha256
-from typing import Any, TypedDict
+from typing import Any, Self, TypedDict
 from uuid import UUID
 
-from pydantic_core import to_json
-
 from .. import _current
-from .._values import fitted
-from .._worker.frames import FRAME_BYTES_MAX, Output, output
+from .._values import Json
+from .._worker.frames import Output, Words
 from ..context import Context, SyncContext
-from ..errors import Permanent
+from ..errors import Permanent, StepFailed, Transient
 from ..steps.api import Steps
-from ..steps.tries import Step
+from ..steps.tries import Step, StepOptions
+from ..task import STEP_RETRIES
 from ..wait import Wait
+from ._context import Watch, is_stored
+from ._errors import is_of_engine, judged, note_class, restored, tokens_of
+from ._names import Names, digest_of
+from ._runs import Runs
+from ._streams import Doubtful, streams
+from ._typed import UNSTORABLE, loaded, lossless
 
 REJECTION = "A person has not approved this call."
-LABEL_BYTES_MAX = 120
 SUBJECT_BYTES_MAX = 4096
+
+MODEL_RETRIES = 15
+"""With the default backoff they last ten minutes."""
+
+INNER_PAUSES_MS = (1000, 30_000, 300_000)
+"""The least pauses of a step whose inner agent cannot reach its model. That step has only three retries."""
+
+_CHANGES = "leasehold.context"
+
+Body = Callable[[], Awaitable[object]]
+Write = Callable[[str], Awaitable[None]]
+Ask = Callable[[Write | None], Awaitable[tuple[object, int, str]]]
+"""Calls a model, with a stream if it gets a function for the words. Returns the response, its tokens and its text."""
 
 
 class AgentOptions(TypedDict, total=False):
@@ -38,7 +54,7 @@ class AgentOptions(TypedDict, total=False):
     show_arguments: bool
     """Shows a tool's arguments in the subject of its approval, which is never encrypted. The default is true."""
     stream: bool
-    """Sends the model's text to the execution's stream. The default is true."""
+    """Sends the model's text to the execution's stream. By default an agent that checks its output sends only that."""
 
 
 def checked(options: AgentOptions) -> AgentOptions:
@@ -49,32 +65,26 @@ def checked(options: AgentOptions) -> AgentOptions:
     return options
 
 
-def is_final(status: int) -> bool:
-    """Returns true if a provider would refuse the same request again."""
-    return 400 <= status < 500 and status not in (408, 409, 429)
-
-
-def _digest(data: bytes) -> str:
-    return sha256(data).hexdigest()[:16]
-
-
-class Names(Counter[str]):
-    def take(self, label: str) -> str:
-        """Returns a name that is new and valid. A model chooses the ids in a label, and may repeat them."""
-        if (clean := fitted(label, LABEL_BYTES_MAX - 17).replace("#", "_")) != label:
-            label = f"{clean}~{_digest(label.encode(errors='surrogatepass'))}"
-        self[label] += 1
-        return label if self[label] == 1 else f"{label}#{self[label]}"
-
-
 @dataclass
 class Shared:
     """The state that all agents in one run of a handler share."""
 
     names: Names = field(default_factory=Names)
-    runs: dict[str | None, Calls] = field(default_factory=dict)
+    finder: Runs = field(default_factory=Runs)
+    runs: dict[str | None, Any] = field(default_factory=dict)
+    """An adapter's state, by the library's id of the run."""
+    watches: dict[int, Watch] = field(default_factory=dict)
+    inner_names: dict[tuple[str, int], Names] = field(default_factory=lambda: defaultdict(Names))
+    """The calls of inner agents, by the name and the try of the step that runs them."""
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     """An execution suspends for one approval at a time."""
+
+    def inner_step(self, outer: Step, tool: str, arguments: object) -> Step:
+        """Returns a step with a key of its own. Another try may ask the model again, so the call's id has no part."""
+        name = self.inner_names[outer.name, outer.retry_count].take(f"{tool}/{digest_of(arguments)}")
+        return Step(
+            f"{outer.name}/{name}", outer.retry_count, outer._execution_id, outer._created_at, outer._generation
+        )
 
 
 def shared() -> Shared | None:
@@ -91,64 +101,239 @@ def shared() -> Shared | None:
 class Calls:
     """One run of an agent. In the body of a step, its calls belong to that step and only their usage counts."""
 
-    def __init__(self, shared: Shared, name: str, options: AgentOptions, deps: object, prompt: object) -> None:
-        ctx, steps, budget = Context.current(), Steps.current(), options.get("budget")
+    def __init__(self, shared: Shared, name: str, options: AgentOptions, deps: object) -> None:
+        ctx, budget = Context.current(), options.get("budget")
         assert ctx
-        self._ctx, self._shared, self._options, self.names = ctx, shared, options, Names()
-        self._name = shared.names.take(name) if steps else name
-        self._steps = steps and steps.scope(self._name)
+        self._ctx, self._shared, self._options, self._name, self.names = ctx, shared, options, name, Names()
+        self._steps: Steps | None = None
         self._budget = budget(deps) if callable(budget) else budget
-        self._prompt = _digest(to_json(prompt, bytes_mode="base64", fallback=lambda value: type(value).__name__))
+        self._watch = shared.watches.setdefault(id(deps), Watch(deps))
+        self._digests: dict[str, str] = {}
+        self.holds_text = False
+        """Set it while the agent has a check of its output. Only `publish` then shows text."""
+        self._is_held = False
+        self._last_model: str | None = None
+
+    @classmethod
+    async def start(
+        cls, shared: Shared, name: str, options: AgentOptions, deps: object, prompt: object, history: object = None
+    ) -> Self:
+        """Finds the run's steps. `deps` and `history` tell runs with the same prompt apart."""
+        calls = cls(shared, name, options, deps)
+        if steps := Steps.current():
+            calls._name, calls._digests = await shared.finder.claim(
+                steps, name, digest_of(prompt), lambda: digest_of([calls._watch.digest(), history])
+            )
+            calls._steps = steps.scope(calls._name)
+        return calls
 
     @property
     def steps(self) -> Steps | None:
         return None if Step.current() else self._steps
 
+    def has_step(self, label: str) -> bool:
+        """Returns true if the journal has the next step of this label."""
+        return bool(self._steps and self._steps._full(self.names.peek(label)) in self._steps._run.journal.records)
+
     @property
-    def streams(self) -> bool:
-        return bool(self.steps) and self._options.get("stream", True)
+    def is_replaying(self) -> bool:
+        """True while stored steps of this run lie ahead, so that an earlier run has been here."""
+        if not self._steps:
+            return False
+        run = self._steps._run
+        return any(name.startswith(self._steps._prefix) and name not in run.named for name in run.journal.records)
 
-    async def run(self, label: str, body: Callable[[], Awaitable[object]]) -> Any:
-        return await (self.steps.run(self.names.take(label), lambda _: body()) if self.steps else body())
+    async def run(self, label: str, body: Body, options: StepOptions | None = None) -> Any:
+        """Runs a step. Its final error is a `StepFailed` that also has the class which the body has raised."""
 
-    async def model(self, label: str, ask: Callable[[], Awaitable[tuple[object, int]]]) -> Any:
-        """Stores the response of `ask`, which also returns its tokens. A stored call is not counted again."""
+        async def noted(_: Step) -> object:
+            try:
+                return await body()
+            except Exception as error:
+                note_class(error)
+                raise
+
+        if not self.steps:
+            return await body()
+        try:
+            return await self.steps.run(self.names.take(label), noted, **options or {})
+        except StepFailed as failure:
+            raise restored(failure) from None
+
+    async def tool(self, label: str, name: str, arguments: object, body: Body) -> Any:
+        """Runs the application's code, which may have effects and may change the context."""
+        if step := Step.current():
+            outer = _current.step.set(self._shared.inner_step(step, name, arguments))
+            try:
+                return await body()
+            finally:
+                _current.step.reset(outer)
+        watch, has_run = self._watch, False
+
+        async def watched() -> object:
+            nonlocal has_run
+            self._begin_watch(name)
+            result = await body()
+            changes, has_run = self._changes(name), True
+            return {_CHANGES: changes, "result": result} if changes or _has_changes(result) else result
+
+        with watch.tool():
+            stored = await self.run(label, watched)
+            if not _has_changes(stored):
+                return stored
+            if not has_run:
+                watch.repeat(stored[_CHANGES], name)
+        return stored["result"]
+
+    async def once(self, label: str, name: str, work: Body) -> Any:
+        """Runs the application's code between steps, and stores its result with its class.
+
+        Code that calls steps itself, or whose result cannot be stored, runs again in each run.
+        """
+        if not (steps := self.steps):
+            return await work()
+        run, is_old, step = steps._run, self.has_step(label), self.names.take(label)
+        with self._watch.tool():
+            if is_old:
+                stored = await steps.run(step, lambda _: None)
+                self._watch.repeat(stored[_CHANGES], name)
+                return loaded(stored["result"])
+            self._begin_watch(name)
+            called, earlier_runs = set(run.named), tuple(self._shared.finder.scopes)
+            result = await work()
+            if all(other.startswith(earlier_runs) for other in run.named - called):
+                try:
+                    stored = {"result": lossless(result), _CHANGES: self._changes(name)}
+                except UNSTORABLE:
+                    fault = "returns a value that cannot be stored, so each run repeats it"
+                    self._ctx._lease.warn_once(name, f"%s has an agent whose %s {fault}", name)
+                else:
+                    await steps.run(step, lambda _: stored)
+            return result
+
+    def _begin_watch(self, name: str) -> None:
+        if lost := self._watch.lost:
+            reason = f"{name} would run on a context that has lost a change: {lost}, which cannot be stored"
+            raise Permanent(f"{reason}; return it from that tool, or set it in the handler", category="step_refused")
+        self._watch.begin()
+
+    def _changes(self, name: str) -> list[Json]:
+        changes = self._watch.changes()
+        for change in changes:
+            if not is_stored(change):
+                fault = "which cannot be stored; after a wait or a crash no further tool will run on that context"
+                text = f"%s has a tool %r that changes %s of its context to a value {fault}"
+                self._ctx._lease.warn_once(name, text, name, change["name"])
+        return changes
+
+    async def model(
+        self,
+        label: str,
+        ask: Ask,
+        *,
+        model: Hashable,
+        retries: int | None = None,
+        needs_stream: bool = False,
+        replaces_last: bool = False,
+    ) -> Any:
+        """Stores the response of `ask`. A stored call is not counted again.
+
+        `model` names its endpoint and its model. With `needs_stream`, the library wants a stream even if no text is
+        shown. `replaces_last` withdraws the text of the call before, which the library has discarded.
+        """
+        if not (steps := self.steps):
+            return await self._inner_model(ask, model, needs_stream=needs_stream)
+        lease, last, defaults = self._ctx._lease, self._last_model, steps._run.step_defaults
+        self._last_model = steps._full(self.names.peek(label))
 
         async def body() -> object:
-            step = Step.current()
-            # Outside a mailbox too, the readers must learn that a try's text is void.
-            outer = output.set(output.get() or (Output(step.name, owes_mark=step.retry_count > 0) if step else None))
+            words, shows = Words(lease), self._options.get("stream", not self.holds_text)
+            if shows and replaces_last and last:
+                lease.frames.mark(Output(steps._run.journal.label(last), owes_mark=False))
             try:
-                return {"prompt": self._prompt, "response": await self._counted(ask)}
-            finally:
-                output.reset(outer)
+                response = await self._asked(ask, model, words if shows else None, needs_stream=needs_stream)
+            except Exception as error:
+                words.withdraw()  # A plain agent returns no text of a call that fails.
+                step = Step.current()
+                if is_of_engine(error) or "retries" in defaults or (step and step.retry_count < STEP_RETRIES):
+                    raise
+                # It is no fault of the provider, and each further try may be paid for.
+                raise judged(error, is_final=True, category=type(error).__name__) from error
+            is_held = not shows and "stream" not in self._options
+            return {**self._digests, "response": response} | ({"held": True} if is_held else {})
 
-        stored = await self.run(label, body)
-        if stored["prompt"] != self._prompt:
+        retries = defaults.get("retries", MODEL_RETRIES) if retries is None else retries
+        stored = await self.run(label, body, {"retries": retries})
+        if stored["prompt"] != self._digests["prompt"]:
             remedy = "make the prompt from steps, and start agents in the same order on each run"
-            self._ctx._lease.warn_once("", f"%s gives agent %r responses to another prompt; {remedy}", self._name)
+            lease.warn_once("", f"%s gives agent %r responses to another prompt; {remedy}", self._name)
+        self._is_held = stored.get("held", False)
         return stored["response"]
 
-    async def _counted(self, ask: Callable[[], Awaitable[tuple[object, int]]]) -> object:
+    async def _inner_model(self, ask: Ask, model: Hashable, *, needs_stream: bool) -> object:
+        try:
+            return await self._asked(ask, model, None, needs_stream=needs_stream)
+        except Transient as error:
+            if step := Step.current():
+                pause_ms = INNER_PAUSES_MS[min(step.retry_count, len(INNER_PAUSES_MS) - 1)]
+                error._retry_after_ms = max(error._retry_after_ms, pause_ms)
+            raise
+
+    async def _asked(self, ask: Ask, model: Hashable, words: Words | None, *, needs_stream: bool) -> object:
+        """Streams if that is of use. A stream that may have lost its end is repeated as a whole."""
+        has_begun = False
+
+        async def write(text: str) -> None:
+            nonlocal has_begun
+            has_begun = True
+            if words:
+                await words.write(text)
+
+        if is_streamed := bool(words or needs_stream) and streams.is_worth_it(model):
+            try:
+                response, _, _ = await self._counted(ask, write)
+            except (Doubtful, Transient) as error:
+                if isinstance(error, Transient) and (error._retry_after_ms or not has_begun):
+                    raise
+                if words:
+                    words.withdraw()
+            else:
+                streams.note_sound(model)
+                return response
+        response, _, text = await self._counted(ask, None)
+        if is_streamed:
+            streams.note_repeated(model)
+        await write(text)
+        return response
+
+    async def _counted(self, ask: Ask, write: Write | None) -> tuple[object, int, str]:
         if self._budget is None:
-            return (await ask())[0]
+            return await ask(write)
         async with self._ctx.reserve(self._budget, tokens=self._options.get("reserve", 1)) as reserved:
-            response, tokens = await ask()
-            await reserved._settle_paid(tokens=tokens)
-        if not tokens:
+            try:
+                response = await ask(write)
+            except Exception as error:
+                if tokens := error.tokens if isinstance(error, Doubtful) else tokens_of(error):
+                    await reserved._settle_paid(tokens=tokens)
+                raise
+            await reserved._settle_paid(tokens=response[1])
+        if not response[1]:
             self._ctx._lease.warn_once("", "%s calls a model that reports no usage, so its budget limits nothing")
         return response
 
-    async def emit(self, text: str) -> None:
-        most = FRAME_BYTES_MAX // 8
-        for at in range(0, len(text) if self._steps else 0, most):
-            await self._ctx.emit(text[at : at + most])
+    async def publish(self, text: str, *, is_held: bool = False) -> None:
+        """Shows the output that has passed its checks, if the last call of the model or an inner agent has held it."""
+        if (self._is_held or (is_held and "stream" not in self._options)) and text:
+            self._is_held = False
+            await self.run("text", lambda: Words(self._ctx._lease).write(text))
 
-    async def is_approved(self, tool: str, id: str, arguments: str) -> bool:
-        if not self.steps:
+    async def approved(self, tool: str, id: str, arguments: str) -> str | None:
+        """Waits for a vote. Returns the arguments that it has approved, which an earlier run may have had."""
+        if not (steps := self.steps):
             raise nested_approval(tool)
+        asked: str = await steps.run(self.names.take(f"{tool}/{id}/arguments"), lambda _: arguments)
         wait, shows = self._options.get("approval", Wait.approval()), self._options.get("show_arguments")
-        subject = tool if shows is False else f"{tool} {arguments}"
+        subject = tool if shows is False else f"{tool} {asked}"
         if shows is None and self._ctx._lease.codec._layers and "subject" not in wait.options:
             remedy = "give the agent show_arguments=False, or True to accept that"
             self._ctx._lease.warn_once(
@@ -158,8 +343,12 @@ class Calls:
             subject = f"(cut from {size} bytes) {subject}"
         name = self.names.take(f"{tool}/{id}/approval")
         async with self._shared.asking:
-            resumed = await self.steps.wait(name, replace(wait, options={"subject": subject, **wait.options}))
-        return resumed.is_approved
+            resumed = await steps.wait(name, replace(wait, options={"subject": subject, **wait.options}))
+        return asked if resumed.is_approved else None
+
+
+def _has_changes(stored: object) -> bool:
+    return isinstance(stored, dict) and _CHANGES in stored
 
 
 def nested_approval(tool: str) -> Permanent:

@@ -2,33 +2,62 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping
+import json
+from collections.abc import AsyncIterable, Awaitable, Callable, Mapping
 from contextvars import ContextVar
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Self, TypeVar, Unpack
 
 from pydantic import TypeAdapter
-from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied, durable_exec
-from pydantic_ai.agent import EventStreamHandler
-from pydantic_ai.exceptions import ModelAPIError, ModelHTTPError
-from pydantic_ai.messages import AgentStreamEvent, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
+from pydantic_ai import (
+    AbstractToolset,
+    AgentRunResult,
+    DeferredToolRequests,
+    DeferredToolResults,
+    ModelRetry,
+    RunContext,
+    ToolApproved,
+    ToolDenied,
+    durable_exec,
+)
+from pydantic_ai._run_context import get_current_run_context
+from pydantic_ai.agent import AbstractAgent, EventStreamHandler
+from pydantic_ai.capabilities import AbstractCapability, CapabilityOrdering, CombinedCapability, OutputContext
+from pydantic_ai.exceptions import ToolRetryError
+from pydantic_ai.messages import AgentStreamEvent
 from pydantic_ai.models import Model
 from pydantic_ai.usage import RequestUsage
 
-from ..errors import Permanent, StepFailed, Transient
+from ..errors import Permanent, StepFailed
 from ..steps.api import Steps
 from ..steps.tries import Step, step_of
-from ._calls import REJECTION, AgentOptions, Calls, checked, is_final, shared
+from ._calls import REJECTION, AgentOptions, Calls, Shared, Write, checked, shared
+from ._pydantic_checks import checks_output, filters_events, has_validators
+from ._pydantic_models import Operation, Request, as_model_error, classified, has_fallback, with_words
+from ._pydantic_tools import refusing, with_inner_keys
 
 __all__ = ["AgentOptions", "Durable"]
 
 T = TypeVar("T")
 
 _USAGE = TypeAdapter(RequestUsage)
-_MODEL_ERROR = "model_error"
 
 _branch: ContextVar[str] = ContextVar("branch", default="")
 """Begins the names of work that runs beside the agent's loop."""
+
+
+@dataclass
+class _Run:
+    calls: Calls
+    shared: Shared
+    is_inner: bool
+    """True if another agent has started it. Its text is then no answer for the readers."""
+    has_handed_off: bool = False
+    """True once its output function has run another agent."""
+
+
+def _run_of(ctx: RunContext[Any] | None) -> _Run | None:
+    return state.runs.get(ctx.run_id) if ctx and (state := shared()) else None
 
 
 class Durable(durable_exec.BaseDurabilityCapability[Any]):
@@ -45,6 +74,8 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
     )
     """Describes Leasehold to Pydantic AI. Only that library uses the members of this class."""
 
+    _records_wrapper_toolset_leaves = True
+
     def __init__(
         self,
         *,
@@ -54,13 +85,27 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
         **options: Unpack[AgentOptions],
     ) -> None:
         self._options, self._listener = checked(options), event_stream_handler
-        handler = self._stream if options.get("stream", True) else event_stream_handler
-        super().__init__(name=name, models=models, event_stream_handler=handler)
+        super().__init__(name=name, models=models, event_stream_handler=with_words(event_stream_handler))
 
     @property
     def in_durable_context(self) -> bool:
         """True inside a handler."""
         return shared() is not None
+
+    @property
+    def has_wrap_run_event_stream(self) -> bool:
+        """Makes the library ask for streams only if the application listens. Otherwise a step streams by itself."""
+        return self._listener is not None
+
+    def wrap_run_event_stream(
+        self, ctx: RunContext[Any], *, stream: AsyncIterable[AgentStreamEvent]
+    ) -> AsyncIterable[AgentStreamEvent]:
+        """Passes the events to the application's `event_stream_handler`, if it has one."""
+        return super().wrap_run_event_stream(ctx, stream=stream) if self._listener else stream
+
+    def for_agent(self, agent: AbstractAgent[Any, Any]) -> AbstractCapability[Any]:
+        """Binds a copy to the agent."""
+        return CombinedCapability([_Publisher(), super().for_agent(agent)])
 
     def get_durable_operation_backend(self) -> _Backend:
         """Returns the object that turns each of the library's operations into a step."""
@@ -75,64 +120,106 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
         """Derives the conversation's id from that of the run, so that it is stable too."""
         return durable_exec.conversation_id_from_run_id(run_id) if self.in_durable_context else None
 
+    def get_wrapper_toolset(self, toolset: AbstractToolset[Any]) -> AbstractToolset[Any] | None:
+        """Makes the calls of tools steps, and refuses those that cannot be."""
+        durable = super().get_wrapper_toolset(toolset) or toolset
+        return durable.visit_and_replace(refusing) if self.in_durable_context else durable
+
     async def for_run(self, ctx: RunContext[Any]) -> Self:
-        """Prepares the steps of one run of the agent."""
-        self._calls(ctx)  # Numbers the run before any await can change the order.
+        """Finds the steps of one run of the agent."""
+        if (state := shared()) and ctx.run_id not in state.runs:
+            history = [len(ctx.messages), ctx.messages[-1].run_id if ctx.messages else None]
+            calls = await Calls.start(state, self.name, self._options, ctx.deps, ctx.prompt, history)
+            state.runs[ctx.run_id] = _Run(calls, state, is_inner=get_current_run_context() is not None)
         return self
 
-    def _calls(self, ctx: RunContext[Any]) -> Calls | None:
-        if not (state := shared()):
-            return None
-        if ctx.run_id not in state.runs:
-            state.runs[ctx.run_id] = Calls(state, self.name, self._options, ctx.deps, ctx.prompt)
-        return state.runs[ctx.run_id]
+    async def durable_sleep(self, seconds: float) -> None:
+        """Waits without a slot, such as between the polls of a background response."""
+        if (run := _run_of(get_current_run_context())) and (steps := run.calls.steps):
+            await steps.sleep(run.calls.names.take(f"{_branch.get()}sleep"), max(seconds, 0))
+        else:
+            await super().durable_sleep(seconds)
 
     async def dispatch_concurrent_unit(self, ctx: RunContext[Any], key: str) -> durable_exec.UnitRunner | None:
         """Gives each concurrent unit its own names of steps, so that their order does not matter."""
-        if not (calls := self._calls(ctx)) or not calls.steps:
+        if not (run := _run_of(ctx)) or not run.calls.steps:
             return None
-        branch = calls.names.take(_branch.get() + key.replace(ctx.run_id or "", ""))
+        branch = run.calls.names.take(_branch.get() + key.replace(ctx.run_id or "", ""))
 
-        async def run(body: Callable[[], Awaitable[T]]) -> T:
+        async def runner(body: Callable[[], Awaitable[T]]) -> T:
             outer = _branch.set(f"{branch}/")
             try:
                 return await body()
             finally:
                 _branch.reset(outer)
 
-        return run
+        return runner
 
     async def handle_deferred_tool_calls(
         self, ctx: RunContext[Any], *, requests: DeferredToolRequests
     ) -> DeferredToolResults | None:
         """Waits for a vote on each call of a tool that needs approval."""
-        if not (calls := self._calls(ctx)) or not requests.approvals:
+        if not (run := _run_of(ctx)) or not requests.approvals:
             return None
         results = DeferredToolResults()
         for call in requests.approvals:
-            is_approved = await calls.is_approved(call.tool_name, call.tool_call_id, call.args_as_json_str())
-            results.approvals[call.tool_call_id] = is_approved or ToolDenied(REJECTION)
+            arguments = call.args_as_json_str()
+            if (approved := await run.calls.approved(call.tool_name, call.tool_call_id, arguments)) is None:
+                results.approvals[call.tool_call_id] = ToolDenied(REJECTION)
+            else:
+                changed = None if approved == arguments else json.loads(approved)
+                results.approvals[call.tool_call_id] = ToolApproved(override_args=changed)
         return results
 
-    async def _stream(self, ctx: RunContext[Any], events: AsyncIterable[AgentStreamEvent]) -> None:
-        async def shown(calls: Calls | None) -> AsyncIterator[AgentStreamEvent]:
-            async for event in events:
-                if calls:
-                    await calls.emit(_text_of(event))
-                yield event
+    async def wrap_output_process(
+        self,
+        ctx: RunContext[Any],
+        *,
+        output_context: OutputContext,
+        output: Any,
+        handler: Callable[[Any], Awaitable[Any]],
+    ) -> Any:
+        """Stores the outcome of an output function and of the validators."""
+        run = _run_of(ctx)
+        if not (run and run.calls.steps and (output_context.has_function or has_validators(ctx))) or ctx.partial_output:
+            return await handler(output)
+        raised: list[Exception] = []
 
-        rest = shown(self._calls(ctx))
-        if self._listener:
-            await self._listener(ctx, rest)
-        async for _ in rest:
-            pass
+        async def work() -> tuple[str | None, object]:
+            try:
+                return None, await handler(output)
+            except (ModelRetry, ToolRetryError) as error:
+                if not isinstance(cause := error if isinstance(error, ModelRetry) else error.__cause__, ModelRetry):
+                    raise
+                raised.append(error)
+                return cause.message, None
+
+        label = f"{output_context.tool_call.tool_call_id}/output" if output_context.tool_call else "output"
+        runs = len(run.shared.runs)
+        retry, result = await run.calls.once(label, output_context.function_name or "output validator", work)
+        run.has_handed_off = output_context.tool_call is not None and len(run.shared.runs) > runs
+        if retry is not None:
+            raise raised[0] if raised else ModelRetry(retry)
+        return result
 
 
-def _text_of(event: AgentStreamEvent) -> str:
-    match event:
-        case PartStartEvent(part=TextPart(content=text)) | PartDeltaEvent(delta=TextPartDelta(content_delta=text)):
-            return text
-    return ""
+class _Publisher(AbstractCapability[Any]):
+    """Shows the text that was held back. It surrounds all other capabilities, because those may be the checks."""
+
+    def get_ordering(self) -> CapabilityOrdering:
+        return CapabilityOrdering(position="outermost")
+
+    @classmethod
+    def get_serialization_name(cls) -> None:
+        return None
+
+    async def wrap_run(
+        self, ctx: RunContext[Any], *, handler: Callable[[], Awaitable[AgentRunResult[Any]]]
+    ) -> AgentRunResult[Any]:
+        result = await handler()
+        if (run := _run_of(ctx)) and isinstance(result.output, str) and not (run.is_inner or filters_events(ctx)):
+            await run.calls.publish(result.output, is_held=run.has_handed_off)
+        return result
 
 
 class _Parameters:
@@ -147,10 +234,12 @@ class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
         config = durable_exec.RoleBasedOperationConfig[dict[str, Any]](model={}, event={}, capability={}, tool={})
         super().__init__(agent_name="", default_model_id=durable.default_model_id, config=config)
         self._durable = durable
+        self._requests: dict[bool, Operation] = {}
+        """The two forms of a request. The library makes a backend for each model."""
 
-    def bind(
-        self, operation: durable_exec.DurableOperation[Any, Any, Any]
-    ) -> durable_exec.BoundDurableOperation[Any, Any, Any]:
+    def bind(self, operation: Operation) -> durable_exec.BoundDurableOperation[Any, Any, Any]:
+        if isinstance(operation.operation_id, durable_exec.ModelRequestId):
+            self._requests[operation.operation_id.streaming] = operation
         return super().bind(replace(operation, cache_identity=_Parameters()))
 
     def execution_attempt(self) -> int:
@@ -167,56 +256,46 @@ class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
     ) -> object:
         (params,) = cache_key
         ctx = params.ctx if hasattr(params, "ctx") else params.run_context
-        is_unheard = isinstance(operation_id, durable_exec.EventStreamHandlerId) and not self._durable._listener
-        if is_unheard or not (calls := ctx and self._durable._calls(ctx)):
+        if not (run := _run_of(ctx)):
             return await body()
-        work = (lambda: _classified(body)) if calls.steps else body
-        call = f"{_branch.get()}{ctx.tool_name}/{ctx.tool_call_id}/" if ctx.tool_call_id else _branch.get()
         if isinstance(operation_id, durable_exec.ToolsetCallToolId):
-            return await calls.run(f"{_branch.get()}{params.name}/{ctx.tool_call_id}", work)
+            label = f"{_branch.get()}{params.name}/{ctx.tool_call_id}"
+            return await run.calls.tool(
+                label, params.name, params.tool_args, lambda: with_inner_keys(run.shared, ctx, lambda: classified(body))
+            )
+        prefix = f"{_branch.get()}{ctx.tool_name}/{ctx.tool_call_id}/" if ctx.tool_call_id else _branch.get()
         if not isinstance(operation_id, durable_exec.ModelRequestId | durable_exec.ModelCompactMessagesId):
-            return await calls.run(call + name.lstrip("_"), work)
-
-        async def ask() -> tuple[object, int]:
-            result = await work()
-            return result, _USAGE.validate_python(result.get("response", result)["usage"]).total_tokens
-
+            return await run.calls.run(prefix + name.lstrip("_"), lambda: classified(body))
         try:
-            is_request = isinstance(operation_id, durable_exec.ModelRequestId)
-            return await calls.model(call + ("model" if is_request else "compact"), ask)
+            if isinstance(operation_id, durable_exec.ModelRequestId):
+                return await self._request(run, f"{prefix}model", operation_id, params)
+            return await _compact(run, f"{prefix}compact", body)
         except StepFailed as failure:
-            raise _as_model_error(failure, operation_id.model_name) from None
+            raise as_model_error(failure, operation_id.model_name) from None
+
+    async def _request(
+        self, run: _Run, label: str, id: durable_exec.ModelRequestId, params: durable_exec.ModelRequestParams
+    ) -> object:
+        ctx = params.run_context
+        model = ctx.model if isinstance(ctx.model, Model) and ctx.model.model_name == id.model_name else None
+        forms = self._requests[False], self._requests[True]
+        request = Request(*forms, id.streaming, params, model, self._durable._listener)
+        run.calls.holds_text = run.is_inner or label != "model" or checks_output(ctx) or filters_events(ctx)
+        stored = await run.calls.model(
+            label,
+            request.ask,
+            model=(model and model.base_url, id.model_name),
+            retries=0 if has_fallback(ctx, id.model_id, id.model_name) else None,
+            needs_stream=id.streaming,
+            replaces_last=params.attempt > 1,
+        )
+        # Version 0.3.0 has stored each response in the form of a stream's result.
+        return stored if id.streaming else stored.get("response", stored)
 
 
-async def _classified(body: Callable[[], Awaitable[T]]) -> T:
-    """Spares the retries of an error that would come again, and keeps a provider's status in the category."""
-    try:
-        return await body()
-    except Exception as error:
-        if durable_exec.is_non_retryable(error):
-            raise Permanent(str(error), category=type(error).__name__) from error
-        if isinstance(error, ModelHTTPError):
-            kind = Permanent if is_final(error.status_code) else Transient
-            raise kind(str(error), category=f"{_MODEL_ERROR}:{error.status_code}") from error
-        if isinstance(error, ModelAPIError):
-            raise Transient(str(error), category=_MODEL_ERROR) from error
-        raise
+async def _compact(run: _Run, label: str, body: Callable[[], Awaitable[Any]]) -> object:
+    async def ask(_: Write | None) -> tuple[object, int, str]:
+        result = await classified(body)
+        return result, _USAGE.validate_python(result["usage"]).total_tokens, ""
 
-
-class _ModelFailed(StepFailed, ModelAPIError):
-    """A failed step that the library's fallbacks and hooks take as a model's error."""
-
-
-class _ModelRefused(_ModelFailed, ModelHTTPError):
-    """The same, with the provider's status."""
-
-
-def _as_model_error(failure: StepFailed, model: str) -> StepFailed:
-    category, _, status = failure.category.partition(":")
-    if category != _MODEL_ERROR:
-        return failure
-    cause = ModelHTTPError(int(status), model, failure.reason) if status else ModelAPIError(model, failure.reason)
-    kind = _ModelRefused if status else _ModelFailed
-    error = kind.__new__(kind)  # The constructors of the two families do not cooperate.
-    vars(error).update(vars(cause) | vars(failure))
-    return error
+    return await run.calls.model(label, ask, model=None)

@@ -1,0 +1,65 @@
+"""Stores a value whose class nobody has declared, and reads it back with that class."""
+
+import sys
+from functools import lru_cache
+from typing import Any
+
+from pydantic import PydanticUserError, TypeAdapter
+
+UNSTORABLE = (PydanticUserError, ValueError, TypeError, LookupError, AttributeError, RecursionError)
+"""What these functions raise for a value or a class that they cannot handle."""
+
+_CONTAINERS: dict[str, Any] = {"list": list, "tuple": tuple, "set": set, "frozenset": frozenset}
+
+
+def lossless(value: object) -> Any:
+    """As `dumped`, and raises unless the value would come back equal."""
+    if loaded(stored := dumped(value)) != value:
+        raise ValueError("the value would come back changed")
+    return stored
+
+
+def dumped(value: Any) -> Any:
+    """Returns JSON that keeps the classes: a scalar, or a pair of a class and its content."""
+    kind: Any = type(value)
+    if kind is str:
+        value.encode()  # Refuses half of a surrogate pair.
+    if value is None or kind in (bool, int, str):
+        return value
+    if kind is float:
+        return ["float", repr(value)]
+    if kind is dict:
+        return ["dict", [[dumped(key), dumped(member)] for key, member in value.items()]]
+    if kind in _CONTAINERS.values():
+        members = list(map(dumped, value))
+        return [kind.__name__, sorted(members, key=repr) if kind in (set, frozenset) else members]
+    if not (adapter := _adapter(kind)):
+        raise TypeError(kind)
+    return [f"{kind.__module__}:{kind.__qualname__}", adapter.dump_python(value, mode="json", warnings="error")]
+
+
+def loaded(stored: Any) -> Any:
+    if not isinstance(stored, list):
+        return stored
+    name, content = stored
+    if name == "float":
+        return float(content)
+    if name == "dict":
+        return {loaded(key): loaded(member) for key, member in content}
+    if name in _CONTAINERS:
+        return _CONTAINERS[name](map(loaded, content))
+    module, _, path = name.partition(":")
+    kind: Any = sys.modules[module]  # A stored name never causes an import.
+    for part in path.split("."):
+        kind = getattr(kind, part)
+    if not (isinstance(kind, type) and (adapter := _adapter(kind))):
+        raise TypeError(name)
+    return adapter.validate_python(content)
+
+
+@lru_cache(maxsize=256)
+def _adapter(kind: Any) -> TypeAdapter[Any] | None:
+    try:
+        return TypeAdapter(kind)
+    except PydanticUserError:
+        return None

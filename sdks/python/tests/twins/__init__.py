@@ -1,0 +1,1 @@
+"""The runner and the agents for the table in `tests/twins` of the repository."""
