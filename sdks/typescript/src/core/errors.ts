@@ -1,6 +1,6 @@
 // The errors that callers catch, and those that handlers throw.
 import type { Execution } from "../client/execution.js";
-import { type Duration, ifNegative, toMs } from "./time.js";
+import { type Duration, ifNegative, toMs } from "./duration.js";
 
 /** The base of all errors of a call. */
 export class LeaseholdError extends Error {
