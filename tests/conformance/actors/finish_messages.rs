@@ -8,6 +8,7 @@ use crate::case::Case;
 use crate::controls::hold_execution::{hold, polled};
 use crate::flows::graph::cancel;
 use crate::journal::{result, state};
+use crate::limited::{ID, load, quota};
 use crate::retention::set_retention::{age, left, set};
 use leasehold_contract::{Assignment, FinishOutcome, MailboxView, PollTasks, ReleaseHold, SetRetention};
 use leasehold_core::ids::LaneId;
@@ -127,6 +128,21 @@ pub async fn followers_end_before_a_message_that_needs_more_than_its_turn(case: 
     }
 }
 
+pub async fn a_result_and_a_rejection_return_the_slot_of_a_quota_at_once(case: &mut Case) {
+    automatic(case).await;
+    quota(case, 0, 1).await;
+    let limited = json!({"method": "add", "policy": {"quota_policy_id": ID}});
+    send(case, json!([limited, limited])).await;
+    for end in [json!({"result": 7}), json!({"rejected": {"reason": "no"}})] {
+        case.settle().await;
+        let task = claim(case).await;
+        assert_eq!(load(case).await.active, 1);
+        finish(case, &task, json!({"messages": [end]})).await;
+        case.settle().await;
+        assert_eq!(load(case).await.active, 0);
+    }
+}
+
 pub async fn a_stale_finish_stores_nothing_and_its_front_ends_alone_under_the_same_lease(case: &mut Case) {
     let ids = send(case, json!(vec![json!({"method": "add"}); 9])).await;
     finish(case, &claim(case).await, json!({"pure": true})).await;
@@ -217,6 +233,7 @@ crate::suite::cases! {
     a_repeated_poll_and_a_reclaim_get_the_stored_state
     batches_double_while_the_methods_are_pure
     followers_end_before_a_message_that_needs_more_than_its_turn
+    a_result_and_a_rejection_return_the_slot_of_a_quota_at_once
     a_stale_finish_stores_nothing_and_its_front_ends_alone_under_the_same_lease
     a_tell_to_itself_goes_first_unless_its_sender_did
     a_finish_that_is_refused_for_its_content_leaves_no_trace

@@ -31,6 +31,7 @@ fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
         Command::CancelExecution(args) if args.source.is_worker() => args.fence.lease_epoch,
         Command::AppendFrame(args) => Some(args.fence.lease_epoch),
         Command::AppendSteps(args) => Some(args.write.fence.lease_epoch),
+        Command::FinishMessages(args) => Some(args.fence.lease_epoch),
         Command::GiveBack(args) => Some(args.fence.lease_epoch),
         Command::AwaitHandler(args) => Some(args.call.fence.lease_epoch),
         Command::SettleDelivery(args) if !args.is_delivered => Some(args.fence.lease_epoch),
