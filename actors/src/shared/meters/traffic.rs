@@ -148,7 +148,7 @@ impl Traffic {
             ));
             self.series.len() - 1
         });
-        let has_ended = new.vector().is_terminal() && old.is_none_or(|old| !old.vector().is_terminal());
+        let has_ended = new.has_ended_for_good() && old.is_none_or(|old| !old.has_ended_for_good());
         if has_ended {
             self.report_end(new);
         }

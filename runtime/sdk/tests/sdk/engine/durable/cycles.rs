@@ -6,7 +6,7 @@ use crate::engine::races::{World, undo};
 use crate::engine::rig::Rig;
 use crate::engine::steps::ok;
 use futures::future::try_join_all;
-use leasehold_contract::{DescribeMailbox, Streams};
+use leasehold_contract::{DescribeMailbox, ListErrors, Stats, Streams};
 use leasehold_core::ids::ExecutionId;
 use leasehold_sdk::{Child, Data, DurableActor, Me, Method, Payload, Steps, WorkerBuilder};
 use serde::{Deserialize, Serialize};
@@ -80,6 +80,9 @@ async fn two_opposite_told_transfers_both_run() {
     let (log, rig) = (Log::start(), Rig::start().await);
     assert_eq!(transfer_all(&rig, rig.worker().method_with_steps(OFFER, offer), &OPPOSITE).await, 1);
     has_only_the_broken_ask(&log);
+    let groups = rig.engine.list_errors(ListErrors::default()).await.unwrap().items;
+    let yielded = groups.iter().find(|group| group.kind == "wallet.offer").unwrap();
+    assert_eq!((yielded.failed, yielded.retried), (0, 1));
 }
 
 #[tokio::test]
