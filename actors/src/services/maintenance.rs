@@ -47,6 +47,10 @@ impl Maintenance for EngineHandle {
         Ok(self.router.partition_time())
     }
 
+    async fn store_id(&self) -> EngineResult<Option<String>> {
+        Ok(self.env.log.store.get().map(ToString::to_string))
+    }
+
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             identity: Identity { family: self.backend_label(), version: VERSION },

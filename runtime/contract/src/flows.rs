@@ -1,5 +1,6 @@
 //! Flows: executions that depend on one another.
 
+mod digest;
 mod spec;
 mod views;
 

@@ -50,6 +50,7 @@ mod suspension;
 mod tasks;
 mod terms;
 mod throughput;
+mod transcript;
 mod upkeep;
 mod warnings;
 mod work;
@@ -83,6 +84,7 @@ pub use suspension::{
     Suspension, SuspensionView, WaitpointName, WaitpointTokenRead,
 };
 pub use terms::TaskTerms;
+pub use transcript::{STEP_RETRY, Transcript};
 pub use work::{Assignment, CREDITS_MAX, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work};
 
 pub use leasehold_core::command::flow::{

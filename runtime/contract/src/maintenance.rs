@@ -68,6 +68,12 @@ pub trait Maintenance: Send + Sync {
     /// The store's clock.
     async fn server_time_ms(&self) -> EngineResult<TimestampMs>;
 
+    /// Returns the identity of the store, which a codec records with its objects. Over HTTP it is part of `whoami`.
+    #[doc(hidden)]
+    async fn store_id(&self) -> EngineResult<Option<String>> {
+        Ok(None)
+    }
+
     /// Returns the capabilities of this engine.
     fn capabilities(&self) -> Capabilities;
 

@@ -11,7 +11,7 @@ use leasehold_wire::WhoamiAnswer;
 
 pub(crate) static ROW: Operation = row!(maintenance whoami: GET "/v1/whoami" [needs(Any, Nothing)]);
 
-pub(crate) async fn handle(State(Api { caller, .. }): State<Api>) -> Result<Json<WhoamiAnswer>, Refusal> {
+pub(crate) async fn handle(State(Api { caller, engine, .. }): State<Api>) -> Result<Json<WhoamiAnswer>, Refusal> {
     let mut answer = WhoamiAnswer::default();
     answer.kind = String::from(match caller.kind() {
         CallerKind::Root => "root",
@@ -28,5 +28,6 @@ pub(crate) async fn handle(State(Api { caller, .. }): State<Api>) -> Result<Json
     answer.read_only = caller.is_read_only();
     answer.groups = caller.is_personal().then(|| caller.groups().to_vec());
     (answer.max_priority, answer.max_retention_ms) = (caller.max_priority(), caller.max_retention_ms());
+    answer.store_id = engine.store_id().await?;
     Ok(Json(answer))
 }

@@ -51,6 +51,7 @@ pub(crate) async fn describe_mailbox(engine: &EngineHandle, args: DescribeMailbo
     view.changed_at = records.changed_at.map(Rfc3339);
     view.state_bytes = records.stored.state.map(|state| state.bytes().len() as u64);
     view.schema = records.stored.schema;
+    records::add_codec_keys(engine, &records.mailbox, &mut view.reminders).await?;
     Ok(view)
 }
 

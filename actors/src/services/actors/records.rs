@@ -1,9 +1,12 @@
-//! Reads the state of an actor at its owner, which mostly has it in memory.
+//! Reads the state of an actor at its owner, which mostly has it in memory, and the timers of its reminders.
 
 use crate::engine::EngineHandle;
-use leasehold_contract::{ActorSnapshot, ActorTask, EngineResult, MailboxAddress};
-use leasehold_core::command::ReadMailbox;
-use leasehold_core::record::Execution;
+use leasehold_contract::{ActorSnapshot, ActorTask, EngineResult, MailboxAddress, ReminderView};
+use leasehold_core::command::{Command, ReadMailbox};
+use leasehold_core::envelope;
+use leasehold_core::mailbox::Mailbox;
+use leasehold_core::record::{Execution, Record, Timer};
+use leasehold_protocol::decode_command;
 
 /// Returns the durable state, with every change that was answered.
 pub(super) async fn state_of(engine: &EngineHandle, address: MailboxAddress) -> EngineResult<ActorSnapshot> {
@@ -17,4 +20,28 @@ pub(crate) async fn task_of(engine: &EngineHandle, execution: &Execution) -> Eng
         None => ActorSnapshot::default(),
     };
     ActorTask::alone(execution, stored)
+}
+
+/// Names the key of each encrypted argument. No other read shows that a reminder still needs an old key.
+pub(super) async fn add_codec_keys(
+    engine: &EngineHandle,
+    mailbox: &Mailbox,
+    reminders: &mut [ReminderView],
+) -> EngineResult<()> {
+    let key_of = |reminder: &ReminderView| Some(Timer::key_of(reminder.due_at?.0, &mailbox.timer_name(&reminder.name)));
+    let keys: Vec<_> = reminders.iter().filter_map(key_of).collect();
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let home = mailbox.address.subject().partition(&engine.env.options.partitions);
+    for record in engine.read("describe_mailbox", home, &keys).await? {
+        let Some(timer) = record.as_ref().and_then(Record::named::<Timer>) else { continue };
+        if let Command::FireReminder(fire) = decode_command(timer.command.bytes())?
+            && let Some(reminder) = reminders.iter_mut().find(|reminder| reminder.name == fire.name)
+        {
+            reminder.codec_key =
+                envelope::parse(&fire.create.input_payload).and_then(|(_, mut members)| members.remove("key"));
+        }
+    }
+    Ok(())
 }

@@ -251,6 +251,10 @@ guard! { c::Maintenance {
     shutdown_prepare(grace: Duration) -> () = vec![];
     server_time_ms() -> TimestampMs = vec![];
 }
+    async fn store_id(&self) -> c::EngineResult<Option<String>> {
+        self.0.store_id().await
+    }
+
     fn capabilities(&self) -> c::Capabilities {
         self.0.capabilities()
     }

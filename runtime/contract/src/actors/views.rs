@@ -67,6 +67,9 @@ pub struct ReminderView {
     pub every_ms: Option<u64>,
     /// Its open message.
     pub message: Option<ExecutionId>,
+    /// The name of the key under which a codec has encrypted its argument. Only `describe_mailbox` reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub codec_key: Option<String>,
 }
 
 impl MailboxView {
@@ -80,6 +83,7 @@ impl MailboxView {
             due_at: reminder.due_at.map(Rfc3339),
             every_ms: reminder.every_ms,
             message: reminder.message,
+            codec_key: None,
         });
         Self {
             namespace: address.namespace,

@@ -5,7 +5,6 @@
 //! judged by [`FlowSpec::check`]: sizes, names, ends, cycles and joins.
 
 use leasehold_core::command::{CreateExecution, KIND_BYTES_MAX};
-use leasehold_core::envelope;
 use leasehold_core::error::{EngineError, RefusalCause};
 use leasehold_core::flow::{EdgeGroupPolicy, PolicySpec, Shape, ShapeEdge, check_edges, check_nodes, results};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
@@ -111,57 +110,6 @@ impl FlowSpec {
     /// declaration.
     pub fn edge_id(flow_id: FlowId, index: usize) -> EdgeId {
         derived(flow_id, &[b"edge", &(index as u64).to_be_bytes()]).into()
-    }
-
-    /// Tells this declaration from others under the same id.
-    pub fn digest(&self) -> u64 {
-        self.digests()[0]
-    }
-
-    /// Returns its digest, and then those that it had under other keys of its codec.
-    #[doc(hidden)]
-    pub fn digests(&self) -> Vec<u64> {
-        let (mut text, mut encrypted) = (Vec::new(), Vec::new());
-        let mut word = |bytes: &[u8]| {
-            text.extend_from_slice(&(bytes.len() as u64).to_be_bytes());
-            text.extend_from_slice(bytes);
-        };
-        word(self.flow_kind.as_bytes());
-        word(self.namespace.as_str().as_bytes());
-        for node in &self.nodes {
-            let create = &node.execution;
-            word(node.name.as_bytes());
-            word(create.execution_id.uuid().as_bytes());
-            word(create.lane_id.as_str().as_bytes());
-            word(create.execution_kind.as_bytes());
-            let digests = envelope::digests(results::own_payload(create));
-            word(if digests.is_empty() { &create.input_payload[..] } else { envelope::MARK });
-            encrypted.push(digests);
-            word(create.payload_encoding.as_deref().unwrap_or_default().as_bytes());
-            word(&create.priority.to_be_bytes());
-            word(&leasehold_core::trace::untraced(create.policy_json.as_deref()).unwrap_or_default());
-            for at in [create.delay_until, create.execution_deadline_at] {
-                word(&at.map_or(i64::MIN, |at| at.0).to_be_bytes());
-            }
-            for (key, value) in &create.tags {
-                word(key.as_bytes());
-                word(value.as_bytes());
-            }
-            if let Some(policy) = &node.policy {
-                word(policy.kind.as_bytes());
-                word(policy.on_satisfied.as_deref().unwrap_or_default().as_bytes());
-                word(&policy.k.unwrap_or_default().to_be_bytes());
-            }
-        }
-        for edge in &self.edges {
-            word(edge.edge_id.as_uuid().as_bytes());
-            word(edge.upstream.as_bytes());
-            word(edge.downstream.as_bytes());
-            word(edge.data_passing_ref.as_deref().unwrap_or_default().as_bytes());
-        }
-        let (rest, keys) = (fnv1a64(&text), encrypted.iter().map(Vec::len).fold(1, usize::max));
-        let mix = |sum: u64, digest: &String| fnv1a64(&(sum ^ fnv1a64(digest.as_bytes())).to_be_bytes());
-        (0..keys).map(|key| encrypted.iter().filter_map(|all| all.get(key).or(all.first())).fold(rest, mix)).collect()
     }
 
     /// Checks everything that does not depend on what exists, for a flow whose

@@ -25,6 +25,7 @@ async fn whoami_describes_each_kind_of_caller() {
     let expected = json!({
         "kind": "key", "name": "checkout", "key_id": key.bearer().split('_').nth(1), "scopes": ["read"],
         "namespace": "shop", "lanes": ["mail"], "limits": [], "expires_at": "2023-11-14T22:14:20.000Z", "read_only": false,
+        "store_id": "00000000-0000-0000-0000-000000000001",
     });
     assert_eq!(get(&key, "/v1/whoami").await.body, expected);
     let open = Harness::with_extras(|_, extras| extras.access.read_only = true).await;

@@ -3,6 +3,7 @@
 use super::open;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
+use crate::envelope::differs_only_beside;
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
 use crate::log::Notice;
@@ -138,6 +139,11 @@ impl Step for EditActor {
             && (front.lease.is_some() || front.journal()?.is_some_and(|journal| journal.has_steps))
         {
             let detail = format!("{} has begun on this state; pause {address} and let it end, or use force", front.id);
+            return Err(EngineError::invalid_input(detail).into());
+        }
+        if read(view, address).state.is_some_and(|old| differs_only_beside(old.bytes(), self.state.bytes())) {
+            let detail = "state: the members beside `$leasehold` are only copies, which no method reads; \
+                          give the whole decoded state, through a client or a profile that has the codec";
             return Err(EngineError::invalid_input(detail).into());
         }
         mailbox.store(view, &self.state, (self.schema, self.version), on.context.now)?;

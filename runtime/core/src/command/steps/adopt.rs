@@ -4,31 +4,20 @@ use super::ledger::Ledger;
 use crate::command::replay_choice::{Selection, StepChoice};
 use crate::command::{CreateExecution, ReplayExecution, mailbox};
 use crate::decision::{Context, Rejection};
-use crate::envelope;
+use crate::envelope::{Likeness, compare};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::{BlobKey, BlobKind, Execution};
 use crate::state::PublicState;
 use crate::steps::{ChildRole, EntryKind, Parent, PostedSpawn, Remains, StepEntry, StoredStep};
 use crate::view::View;
-use serde_json::Value;
 use std::sync::Arc;
 
-/// Returns true for a repeat, or the same JSON in another spelling. Workers of several languages may take turns.
-///
-/// A plain payload cannot be compared with an encrypted one. They pass, because a new child would repeat its effects.
-fn is_same_payload(first: &[u8], second: &[u8]) -> bool {
-    let read = |bytes| serde_json::from_slice::<Value>(bytes).ok();
-    envelope::is_repeat(first, second)
-        || read(first).is_some_and(|value| Some(value) == read(second))
-        || envelope::is_encrypted(first).zip(envelope::is_encrypted(second)).is_some_and(|(one, other)| one != other)
-}
-
 /// Returns the reason why a spawn cannot adopt the posted child of an earlier one.
-fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, is_same: bool) -> Option<&'static str> {
+fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, likeness: Likeness) -> Option<&'static str> {
     match earlier.end {
         _ if earlier.is_superseded => Some("was undone or has a later spawn"),
-        _ if !is_same => Some("had another kind, payload or mailbox"),
+        _ if likeness == Likeness::Different => Some("had another kind, payload or mailbox"),
         Some((_, Remains::Nothing)) => Some("could not be started"),
         Some((outcome, Remains::Execution)) if outcome != PublicState::Completed => {
             (earlier.options != wanted.options).then_some("had other options")
@@ -68,7 +57,7 @@ impl Ledger {
             (None, None) => {}
             (Some(_), Some(_)) if of <= self.journal.restarted_at => return anew("is from before a restart"),
             (Some(earlier), Some(posted)) => {
-                if let Some(why) = obstacle(&earlier, posted, earlier.is_for(wanted)?) {
+                if let Some(why) = obstacle(&earlier, posted, earlier.likeness(wanted)?) {
                     return anew(why);
                 }
                 self.retag(view, &spawn, |tag| tag.is_superseded = true)?;
@@ -82,7 +71,8 @@ impl Ledger {
         }
         let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return anew("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
-        if child.spec.kind != wanted.execution_kind || !is_same_payload(&payload, &wanted.input_payload) {
+        // Payloads that cannot be compared pass, because a new child would repeat the effects of the earlier one.
+        if child.spec.kind != wanted.execution_kind || compare(&payload, &wanted.input_payload) == Likeness::Different {
             return anew("had another kind or payload");
         }
         if child.is_lost() && child.is_settled()? {

@@ -14,8 +14,9 @@ use crate::command::create_execution::Writer;
 use crate::command::replay_choice::Selection;
 use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, losses, mailbox, posts};
 use crate::decision::{Context, Rejection};
-use crate::envelope;
+use crate::envelope::{Fingerprint, Form, Likeness, MARK};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::mailbox::{RepeatOf, digest};
 use crate::record::{BlobKey, BlobKind, Execution, LossCause, PostBody, RecordKey, Replay};
@@ -29,37 +30,57 @@ use std::sync::Arc;
 /// The half of an identity that stands for the payload.
 const PAYLOAD: u128 = u64::MAX as u128;
 
-/// Returns the other half: a digest of the child's kind and mailbox, and of whether its payload is encrypted.
-fn target(wanted: &CreateExecution, is_encrypted: Option<bool>) -> Result<u128, EngineError> {
+/// Returns the other half: a digest of the child's kind and mailbox, and of the form of its payload.
+fn target(wanted: &CreateExecution, form: Form) -> Result<u128, EngineError> {
     let (name, key) = wanted.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
-    let form = is_encrypted.map(u8::from);
+    let form = (form != Form::Empty).then_some(form as u8);
     Ok(digest(&[wanted.execution_kind.as_bytes(), name.as_bytes(), key.as_bytes(), form.as_slice()]).as_u128()
         & !PAYLOAD)
 }
 
-/// Returns the identity of a child, and then those that it had under other keys of its codec.
-fn identities(wanted: &CreateExecution) -> Result<Vec<u128>, EngineError> {
-    let target = target(wanted, envelope::is_encrypted(&wanted.input_payload))?;
-    let with = |payload: &[u8]| target | digest(&[payload]).as_u128() & PAYLOAD;
-    let digests = envelope::digests(&wanted.input_payload);
-    if !digests.is_empty() {
-        return Ok(digests.iter().map(|one| with(one.as_bytes())).collect());
-    }
-    // Workers of several languages may take turns, and spell the same JSON differently.
-    let json = serde_json::from_slice::<Value>(&wanted.input_payload).map(|value| value.to_string());
-    Ok(vec![with(json.as_ref().map_or(&wanted.input_payload[..], String::as_bytes))])
+fn half(data: &[u8]) -> u128 {
+    digest(&[data]).as_u128() & PAYLOAD
+}
+
+/// Returns the half for a payload without keyed digests, as format 5 has it.
+fn half_of_format_5(payload: &[u8]) -> u128 {
+    let json = serde_json::from_slice::<Value>(payload).map(|value| value.to_string());
+    half(json.as_ref().map_or(payload, String::as_bytes))
 }
 
 impl PostedSpawn {
-    /// Returns true if a request is the one of this spawn. If only one of them is encrypted, their payloads pass.
-    pub(super) fn is_for(&self, wanted: &CreateExecution) -> Result<bool, EngineError> {
-        let switched = envelope::is_encrypted(&wanted.input_payload).map(|now| target(wanted, Some(!now)));
-        Ok(switched.transpose()? == Some(self.identity & !PAYLOAD) || identities(wanted)?.contains(&self.identity))
+    /// Compares the kind, the mailbox and the payload of a request with those of this spawn.
+    pub(super) fn likeness(&self, wanted: &CreateExecution) -> Result<Likeness, EngineError> {
+        let payload = &wanted.input_payload;
+        let own = self.identity & PAYLOAD;
+        for form in [Form::Plain, Form::Keyed, Form::Opaque, Form::Empty] {
+            if target(wanted, form)? != self.identity & !PAYLOAD {
+                continue;
+            }
+            if half_of_format_5(payload) == own {
+                return Ok(Likeness::Same);
+            }
+            // Format 5 notes a plain payload as opaque.
+            let form = if form == Form::Opaque && !payload.starts_with(MARK) { Form::Plain } else { form };
+            return Ok(Fingerprint::of(payload).likeness(form, &|digest| half(digest.as_bytes()) == own));
+        }
+        Ok(Likeness::Different)
     }
 
     /// Returns the tag for the spawn of this child.
-    pub(super) fn of(wanted: &CreateExecution, role: ChildRole, now: TimestampMs) -> Result<Self, EngineError> {
-        let identity = identities(wanted)?[0];
+    pub(super) fn of(
+        wanted: &CreateExecution,
+        role: ChildRole,
+        format: Format,
+        now: TimestampMs,
+    ) -> Result<Self, EngineError> {
+        let Fingerprint { form, digests } = Fingerprint::of(&wanted.input_payload);
+        let identity = if format >= Format::SIX || form == Form::Keyed {
+            target(wanted, form)? | half(digests[0].as_bytes())
+        } else {
+            let form = if form == Form::Plain { Form::Opaque } else { form };
+            target(wanted, form)? | half_of_format_5(&wanted.input_payload)
+        };
         let child = wanted.preview(now)?;
         let options = serde_json::json!([child.lane_id, child.spec.policy, child.quota_id()]).to_string();
         Ok(Self { role, identity, options: digest(&[options.as_bytes()]).as_u128(), end: None, is_superseded: false })

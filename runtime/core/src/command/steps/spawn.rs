@@ -178,7 +178,7 @@ impl Ledger {
         if role == ChildRole::Undo && view.format() >= Format::FIVE && has_room {
             wanted.tags.insert(UNDO_TAG.0.to_owned(), UNDO_TAG.1.to_owned());
         }
-        let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, context.now)).transpose()?;
+        let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, view.format(), context.now)).transpose()?;
         if let Some(of) = entry.of {
             match self.adopt(view, context, (entry.name.as_deref(), of), (&wanted, posted.as_ref()))? {
                 Ok(id) => {

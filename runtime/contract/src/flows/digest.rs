@@ -1,0 +1,100 @@
+//! Computes the digests by which a repeated declaration of a flow is recognised.
+
+use super::spec::FlowSpec;
+use leasehold_core::command::CreateExecution;
+use leasehold_core::envelope::{self, Fingerprint, UNKEYED};
+use leasehold_core::flow::results::own_payload;
+use leasehold_core::format::Format;
+use leasehold_core::partition::fnv1a64;
+use serde::de::IgnoredAny;
+use std::borrow::Cow;
+
+/// The bytes of a member's payload that count as they are, and the digests of the rest.
+type Summary<'a> = (Cow<'a, [u8]>, Vec<String>);
+
+/// Counts the value of a payload, whatever its spelling and its place.
+fn by_value(create: &CreateExecution) -> Summary<'_> {
+    let own = own_payload(create);
+    let mut values = serde_json::Deserializer::from_slice(own).into_iter::<IgnoredAny>();
+    let takes_results = own.len() < create.input_payload.len();
+    let length = if takes_results && matches!(values.next(), Some(Ok(_))) { values.byte_offset() } else { own.len() };
+    (own[length..].into(), Fingerprint::of(&own[..length]).digests)
+}
+
+/// Counts the bytes of a payload without keyed digests, as the flows from before format 6 do.
+fn by_bytes(create: &CreateExecution) -> Summary<'_> {
+    let digests = envelope::digests(own_payload(create));
+    match digests.first() {
+        None => (create.input_payload[..].into(), digests),
+        Some(digest) if digest.starts_with(UNKEYED) => {
+            let member = format!(r#","digests":["{digest}"]"#);
+            (String::from_utf8_lossy(&create.input_payload).replace(&member, "").into_bytes().into(), Vec::new())
+        }
+        Some(_) => (envelope::MARK.into(), digests),
+    }
+}
+
+impl FlowSpec {
+    /// Tells this declaration from others under the same id.
+    pub fn digest(&self) -> u64 {
+        self.digests_with(by_bytes)[0]
+    }
+
+    /// Returns the digest to store, and then those that it had under other keys of its codec or an earlier format.
+    #[doc(hidden)]
+    pub fn digests(&self, format: Format) -> Vec<u64> {
+        let mut both = [self.digests_with(by_value), self.digests_with(by_bytes)];
+        if format < Format::SIX {
+            // An older node knows only the latter. Another node may have seen the switch already.
+            both.reverse();
+        }
+        both.concat()
+    }
+
+    fn digests_with(&self, summary: fn(&CreateExecution) -> Summary<'_>) -> Vec<u64> {
+        let mut text = Vec::new();
+        let mut lists = Vec::new();
+        let mut word = |bytes: &[u8]| {
+            text.extend_from_slice(&(bytes.len() as u64).to_be_bytes());
+            text.extend_from_slice(bytes);
+        };
+        word(self.flow_kind.as_bytes());
+        word(self.namespace.as_str().as_bytes());
+        for node in &self.nodes {
+            let create = &node.execution;
+            word(node.name.as_bytes());
+            word(create.execution_id.uuid().as_bytes());
+            word(create.lane_id.as_str().as_bytes());
+            word(create.execution_kind.as_bytes());
+            let (bytes, digests) = summary(create);
+            word(&bytes);
+            lists.push(digests);
+            word(create.payload_encoding.as_deref().unwrap_or_default().as_bytes());
+            word(&create.priority.to_be_bytes());
+            word(&leasehold_core::trace::untraced(create.policy_json.as_deref()).unwrap_or_default());
+            for at in [create.delay_until, create.execution_deadline_at] {
+                word(&at.map_or(i64::MIN, |at| at.0).to_be_bytes());
+            }
+            for (key, value) in &create.tags {
+                word(key.as_bytes());
+                word(value.as_bytes());
+            }
+            if let Some(policy) = &node.policy {
+                word(policy.kind.as_bytes());
+                word(policy.on_satisfied.as_deref().unwrap_or_default().as_bytes());
+                word(&policy.k.unwrap_or_default().to_be_bytes());
+            }
+        }
+        for edge in &self.edges {
+            word(edge.edge_id.as_uuid().as_bytes());
+            word(edge.upstream.as_bytes());
+            word(edge.downstream.as_bytes());
+            word(edge.data_passing_ref.as_deref().unwrap_or_default().as_bytes());
+        }
+        let rest = fnv1a64(&text);
+        let mix = |sum: u64, digest: &String| fnv1a64(&(sum ^ fnv1a64(digest.as_bytes())).to_be_bytes());
+        // Some payloads list each key twice, for two spellings. The shorter lists then begin again.
+        let places = lists.iter().map(Vec::len).fold(1, usize::max);
+        (0..places).map(|at| lists.iter().filter_map(|list| list.get(at % list.len().max(1))).fold(rest, mix)).collect()
+    }
+}

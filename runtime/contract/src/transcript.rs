@@ -1,0 +1,93 @@
+//! Folds the items of a followed execution into its text. `tests/sdks/vectors/transcripts.json` has the cases.
+
+use crate::{EngineResult, FollowItem, StreamCloseReason, StreamFrame, StreamMode};
+use leasehold_core::ids::AttemptIndex;
+use leasehold_core::state::PublicState;
+
+/// The `frame_type` of a mark that withdraws the earlier frames with its `correlation_id`.
+pub const STEP_RETRY: &str = "step_retry";
+
+/// The output of an execution, without that of failed tries and lost attempts.
+///
+/// Add every item of `follow`, from the first on.
+#[derive(Clone, Debug, Default)]
+pub struct Transcript {
+    parts: Vec<Part>,
+    attempt: Option<AttemptIndex>,
+    closed_by: Option<StreamCloseReason>,
+}
+
+/// The frames of one step, or adjacent frames outside steps.
+#[derive(Clone, Debug)]
+struct Part {
+    step: Option<String>,
+    attempt: AttemptIndex,
+    bytes: Vec<u8>,
+}
+
+impl Transcript {
+    /// Applies the next item. Fails for a frame whose base64 is invalid.
+    pub fn add(&mut self, item: &FollowItem) -> EngineResult<()> {
+        match item {
+            FollowItem::Frame(frame) => self.add_frame(frame)?,
+            FollowItem::Closed { reason, .. } => self.closed_by = Some(*reason),
+            FollowItem::Ended(end) => {
+                let is_superseded = self.closed_by.is_some_and(|reason| reason != StreamCloseReason::AttemptSuccess);
+                if is_superseded && end.public_state == PublicState::Completed {
+                    self.withdraw(None);
+                }
+            }
+            FollowItem::Skipped { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the output so far.
+    pub fn bytes(&self) -> Vec<u8> {
+        self.parts.iter().map(|part| part.bytes.as_slice()).collect::<Vec<_>>().concat()
+    }
+
+    /// Returns the text so far. Invalid UTF-8 is replaced, and the start of a character waits for its rest.
+    pub fn text(&self) -> String {
+        let mut text = String::new();
+        for Part { bytes, .. } in &self.parts {
+            let last = bytes.utf8_chunks().last().map(|chunk| chunk.invalid()).unwrap_or_default();
+            let is_unfinished = str::from_utf8(last).is_err_and(|error| error.error_len().is_none());
+            let end = bytes.len() - if is_unfinished { last.len() } else { 0 };
+            text.push_str(&String::from_utf8_lossy(&bytes[..end]));
+        }
+        text
+    }
+
+    fn add_frame(&mut self, frame: &StreamFrame) -> EngineResult<()> {
+        let step = frame.correlation_id.as_deref().filter(|step| !step.is_empty());
+        let attempt = frame.attempt_index;
+        if self.attempt.replace(attempt) != Some(attempt) {
+            self.withdraw(None);
+        }
+        let is_mark = frame.frame_type == STEP_RETRY;
+        if is_mark || self.open_part(step).is_some_and(|part| part.attempt != attempt) {
+            self.withdraw(step);
+        }
+        if is_mark || frame.mode == StreamMode::Summary {
+            return Ok(());
+        }
+        let bytes = frame.bytes()?;
+        match self.open_part(step) {
+            Some(part) => part.bytes.extend(bytes),
+            None => self.parts.push(Part { step: step.map(str::to_owned), attempt, bytes }),
+        }
+        Ok(())
+    }
+
+    fn open_part(&mut self, step: Option<&str>) -> Option<&mut Part> {
+        match step {
+            Some(_) => self.parts.iter_mut().rfind(|part| part.step.as_deref() == step),
+            None => self.parts.last_mut().filter(|part| part.step.is_none()),
+        }
+    }
+
+    fn withdraw(&mut self, step: Option<&str>) {
+        self.parts.retain(|part| part.step.as_deref() != step);
+    }
+}

@@ -1,0 +1,47 @@
+//! Reads the members of an envelope, and those beside it.
+
+use super::canonical::canonical;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+
+/// Begins every envelope.
+pub const MARK: &[u8] = br#"{"$leasehold":{"#;
+
+/// The most digests of one payload that count, since each may cost a comparison.
+const DIGESTS_MAX: usize = 256;
+
+/// Returns the codec and the other members of a well-formed envelope. Anything else is a user's value.
+pub fn parse(data: &[u8]) -> Option<(String, BTreeMap<String, String>)> {
+    data.strip_prefix(MARK)?;
+    let content = serde_json::from_slice::<Map<String, Value>>(data).ok()?.remove("$leasehold")?;
+    let mut members: BTreeMap<String, String> = serde_json::from_value(content).ok()?;
+    let codec = members.remove("codec")?;
+    let is_whole = match codec.as_str() {
+        "plain" => members.contains_key("data"),
+        "stored" => members.contains_key("name"),
+        _ => !members.is_empty(),
+    };
+    is_whole.then_some((codec, members))
+}
+
+/// Returns the digests beside the envelope of a payload. Text behind the envelope is ignored.
+pub fn digests(payload: &[u8]) -> Vec<String> {
+    #[derive(Deserialize)]
+    struct Beside {
+        digests: Vec<String>,
+    }
+    let read = || Beside::deserialize(&mut serde_json::Deserializer::from_slice(payload)).ok();
+    let beside = payload.starts_with(MARK).then(read).flatten();
+    beside.into_iter().flat_map(|beside| beside.digests).take(DIGESTS_MAX).collect()
+}
+
+/// Returns true if a new state keeps the envelope of the old one, and only changes or moves what stands beside it.
+pub(crate) fn differs_only_beside(old: &[u8], new: &[u8]) -> bool {
+    let content = |state| serde_json::from_slice::<Map<String, Value>>(state).ok()?.remove("$leasehold");
+    let Some(kept) = content(old) else { return false };
+    let is_envelope = parse(format!(r#"{{"$leasehold":{kept}}}"#).as_bytes()).is_some();
+    // Readers find an envelope only in the first member.
+    let is_first = |state: &[u8]| state.iter().filter(|byte| !byte.is_ascii_whitespace()).take(MARK.len()).eq(MARK);
+    is_envelope && is_first(old) && content(new) == Some(kept) && !(is_first(new) && canonical(old) == canonical(new))
+}
