@@ -234,6 +234,44 @@ def test_a_replay_repeats_all_failures_of_a_group_and_the_steps_that_it_has_canc
     assert run.wait() == "completed"
 
 
+@pytest.mark.parametrize("falls_back", [False, True])
+def test_a_step_that_an_error_has_cancelled_goes_on_unless_a_fallback_ran(leasehold, monkeypatch, falls_back):
+    monkeypatch.setattr("leasehold.steps.parking.HOLD_MAX", 0.01)
+    mended = []
+
+    async def handler(steps):
+        async def grouped():
+            async with asyncio.TaskGroup() as group:
+                group.create_task(steps.run("book", str if mended else never))
+                group.create_task(steps.sleep("nap", 60))
+                await steps.run("check", str)
+                if not mended:
+                    raise OSError
+
+        async def unrelated():
+            if not mended:
+                await asyncio.wait([task])
+            await steps.run("mail", str)
+
+        task = asyncio.create_task(grouped())
+        error, _ = await asyncio.gather(task, unrelated(), return_exceptions=True)
+        if error:
+            if falls_back:
+                await steps.run("fallback", str)
+            raise Permanent("down")
+
+    run = start(leasehold, handler)
+    assert run.wait() == "failed"
+    mended.append(True)
+    run.replay()
+    if falls_back:
+        with pytest.raises(AssertionError, match="an earlier run gave up on it"):
+            run.result()
+    else:
+        run.result()
+    assert ("result book" in journal(run)) != falls_back
+
+
 async def read_socket(_):
     near, far = socket.socketpair()
     with far:

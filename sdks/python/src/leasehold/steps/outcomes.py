@@ -104,16 +104,29 @@ class Outcomes:
     async def _stay_pending(self, name: str) -> None:
         given_up, task = self._journal.given_up[name], asyncio.current_task()
 
-        def check() -> Need:
+        def check() -> Need | None:
             if given_up.error:
                 raise other_kind(name, given_up.error)
-            return Need("given_up", name)
+            return Need("given_up", name) if name in self._journal.given_up else None
 
         self.pending[task] = given_up.seq
         try:
             await self._run.until(name, check)
         finally:
             del self.pending[task]
+
+    def lift_unreplaced(self) -> bool:
+        """Lets the pending steps go on in whose place no step is stored. Returns false if there are none.
+
+        Call it when nothing else can move. A step that this run has called meanwhile is no fallback for them.
+        """
+        run, records = self._run, self._journal.records
+        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS)))
+        fallback = max((records[name].seq for name in uncalled), default=0)
+        lifted = sorted(seq for seq in self.pending.values() if seq > fallback)
+        for seq in lifted:
+            run.write(Entry({"kind": "forget", "of": seq}))
+        return bool(lifted)
 
     def give_up(self, name: str) -> None:
         """Notes that the handler goes on without a step. It is stored only if another step follows."""

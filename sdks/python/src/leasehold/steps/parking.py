@@ -55,7 +55,7 @@ class Parking:
             if due < math.inf:
                 cut_off.append(line_of(task))
         if given_up and not run.is_waiting:
-            if now >= self._end:
+            if now >= self._end and not run.queue and not run.outcomes.lift_unreplaced():
                 remedy = "keep its time limit or race, or give the step a new name"
                 run.end(Misuse(f'step "{given_up.watched}" is awaited, but an earlier run gave up on it; {remedy}'))
             return True
