@@ -1,4 +1,4 @@
-"""The codec by itself. test_codec_peers.py has the cases that all SDKs share."""
+"""The codec by itself. test_codec_peers.py has the cases that all SDKs share, and test_codec_upkeep.py the chores."""
 
 import asyncio
 import base64
@@ -6,6 +6,7 @@ import json
 import re
 import sqlite3
 from contextlib import closing
+from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
@@ -14,12 +15,32 @@ from conftest import serve, start
 from operations import ROOT
 
 from leasehold import Client, Permanent, Refused, Task, Unreachable, Wait, Worker
-from leasehold.codec import Codec, CodecError, Encryption, Folder, remove_unused
+from leasehold.codec import Codec, CodecError, Encryption, Folder
+from leasehold.codec.calls import Coder
+from leasehold.codec.canonical import canonical
+from leasehold.codec.envelope import _unkeyed_digest
 from leasehold.codec.places import REQUESTS, Place
 from leasehold.testing import Engine
 
 VECTORS = json.loads((ROOT / "tests/sdks/vectors/envelopes.json").read_text())
 ENCRYPTION = Encryption(VECTORS["keys"], current="new")
+TEXT = "x" * 40_000
+SPELLINGS = {
+    "same": {"cents": 20, "text": TEXT},
+    "reordered": {"text": TEXT, "cents": 20},
+    "float": {"cents": 20.0, "text": TEXT},
+    "other": {"cents": 21, "text": TEXT},
+}
+
+
+def kinds_of_codec(path):
+    return {"none": Codec(), "store": Codec(store=Folder(path)), "both": Codec(ENCRYPTION, store=Folder(path))}
+
+
+def as_payload(codec, text):
+    create = {"idempotency_key": "k", "input_payload": base64.b64encode(text.encode()).decode()}
+    encoded = Coder(codec, may_block=True).request(create, REQUESTS["create_execution"])
+    return base64.b64decode(encoded["input_payload"])
 
 
 @pytest.mark.parametrize("case", VECTORS["cases"])
@@ -45,7 +66,91 @@ def test_a_value_that_only_begins_like_an_envelope_stays_as_it_is(data):
 
 @pytest.mark.parametrize("text", VECTORS["repeat"]["spellings"])
 def test_the_order_of_members_does_not_change_the_digests_of_a_payload(text):
-    assert json.loads(Codec(ENCRYPTION)._payload(text.encode(), b"k"))["digests"][0] == VECTORS["repeat"]["digest"]
+    assert json.loads(as_payload(Codec(ENCRYPTION), text))["digests"][0] == VECTORS["repeat"]["digest"]
+
+
+@pytest.mark.parametrize("case", VECTORS["canonical"], ids=lambda case: case["json"][:20])
+def test_json_has_one_canonical_spelling_in_all_sdks(case):
+    assert canonical(case["json"].encode()).decode() == case["canonical"]
+
+
+@pytest.mark.parametrize("case", VECTORS["digests"])
+def test_digests_are_those_of_the_canonical_spelling(case):
+    assert json.loads(as_payload(Codec(ENCRYPTION), case["value"]))["digests"][0] == case["keyed"]
+    assert _unkeyed_digest(case["value"].encode()) == case["unkeyed"]
+
+
+def test_a_payload_also_lists_the_digests_that_the_released_sdk_wrote():
+    canonical_ones, released = (ENCRYPTION.digests(text, b"k") for text in (b'{"a":1,"b":20}', b'{"a":1,"b":20.0}'))
+    assert json.loads(as_payload(Codec(ENCRYPTION), '{"b":20.0,"a":1}'))["digests"] == canonical_ones + released
+    assert json.loads(as_payload(Codec(ENCRYPTION), '{"b":20,"a":1}'))["digests"] == canonical_ones
+
+
+def test_only_a_codec_without_layers_writes_a_digest_without_a_key(tmp_path):
+    case, own = VECTORS["stored_payload"], SimpleNamespace(name="own", encode=lambda data, _: {"data": data.hex()})
+    text = case["value"] * case["times"]
+    assert as_payload(Codec(store=Folder(tmp_path)), text).decode() == case["stored"]
+    for layer in ENCRYPTION, own:
+        assert b"sha256:" not in as_payload(Codec(layer, store=Folder(tmp_path)), text)
+
+
+@pytest.mark.parametrize("spread", [False, True])
+@pytest.mark.parametrize(
+    ("before", "after", "change", "count"),
+    [
+        ("none", "none", "reordered", 1),
+        ("both", "both", "reordered", 1),
+        ("none", "both", "same", 1),
+        ("none", "store", "same", 1),
+        ("store", "store", "reordered", 1),
+        ("store", "both", "same", 1),
+        ("both", "both", "float", 1),
+        ("none", "store", "other", 2),
+        ("store", "store", "other", 2),
+    ],
+)
+def test_a_replay_charges_again_only_for_another_large_payload(before, after, change, count, spread, tmp_path, caplog):
+    def pay(_, steps):
+        steps.run("charge", lambda step: charges.append(step.key()))
+        raise Permanent("no stock")
+
+    codecs, charges, payload = kinds_of_codec(tmp_path), [], SPELLINGS["same"]
+    worker = Worker(codec=codecs[before])
+    worker.on("pay")(pay)
+    with Engine(codec=codecs["both"]) as engine:
+        run = start(engine, lambda steps: steps.call("pay", "pay", payload, spread=spread), worker=worker)
+        assert run.wait() == "failed"
+        engine._running[0][0]._codec, payload = codecs[after], SPELLINGS[change]
+        run.replay()
+        assert (run.wait(), len(set(charges))) == ("failed", count)
+    assert ("keeps its payload from before the encryption" in caplog.text) == (before != after == "both")
+
+
+@pytest.mark.parametrize(
+    ("before", "after"), [("none", "none"), ("both", "both"), ("store", "store"), ("none", "store"), ("none", "both")]
+)
+def test_a_repeat_in_another_spelling_is_the_same_submit_and_the_same_flow(before, after, leasehold, tmp_path):
+    def submit(client, change):
+        return client.submit("t", SPELLINGS[change], idempotency_key="k", refuse_different=True)
+
+    def flow(client, change):
+        made = client.flow("f", id=id)
+        made.add("last", "t", SPELLINGS[change], after=made.add("first", "t", SPELLINGS[change]), results=True)
+        made.submit()
+
+    codecs, id = kinds_of_codec(tmp_path), uuid4()
+    with Client(leasehold.url, codec=codecs[before]) as first, Client(leasehold.url, codec=codecs[after]) as second:
+        submit(first, "same")
+        flow(first, "same")
+        for change in "same", "reordered", "float":
+            assert submit(second, change).differs == []
+            if (before, after) != ("none", "both"):
+                flow(second, change)
+        second.submit_many("t", [SPELLINGS["same"], SPELLINGS["reordered"]], idempotency_key="k")
+        with pytest.raises(Refused, match="another payload"):
+            submit(second, "other")
+        with pytest.raises(Refused, match="another flow"):
+            flow(second, "other")
 
 
 @pytest.mark.parametrize("spread", [False, True])
@@ -66,7 +171,7 @@ def test_a_replayed_parent_keeps_its_child_when_encryption_is_switched(first, se
 
     # The plain worker can read, since it must go on with an encrypted child.
     plain, coded = Codec(ENCRYPTION), Codec(ENCRYPTION)
-    plain._payload = lambda data, salt: data
+    plain._payload = lambda data, *_: data
     worker, charges, call = Worker(codec=coded if first[2] else plain), [], first
     worker.on("pay")(pay)
     worker.on("bill")(pay)
@@ -219,17 +324,6 @@ def test_a_client_creates_nothing_without_its_store(tmp_path):
         with pytest.raises(Unreachable, match="absent"):
             asyncio.run(engine.async_client.submit("t", "a" * 40_000))
         assert engine.client.call("search_executions")["items"] == []
-
-
-def test_nothing_is_removed_that_is_young_or_that_the_key_cannot_judge(tmp_path):
-    (codec := Codec(store=Folder(tmp_path))).encode(b"1" * 40_000)
-    with serve(tmp_path, http__token="r" * 32) as url, Client(url, token="r" * 32, codec=codec) as root:
-        for name, terms in ("a", {"scopes": ["read"]}), ("b", {"scopes": ["read", "payloads"], "namespace": "b"}):
-            token = root.call("create_api_key", terms, name=name)["secret"]
-            with Client(url, token=token, codec=codec) as limited, pytest.raises(Refused):
-                remove_unused(limited, older_than=0)
-        assert remove_unused(root, older_than=3600) == []
-        assert remove_unused(root, older_than=0, dry_run=True) == remove_unused(root, older_than=0) != []
 
 
 def test_only_encryption_needs_its_extra(python):

@@ -22,7 +22,7 @@ from conftest import PATIENCE, Program, eventually
 from operations import ROOT
 
 from leasehold import Client, ExecutionFailed, Task
-from leasehold.codec import Codec, Encryption
+from leasehold.codec import Codec, Encryption, remove_unused, usage
 from leasehold.testing import find_binary
 
 MARKER = "a-secret-of-forty-bytes-that-nobody-sees"
@@ -101,10 +101,18 @@ def test_large_values_pass_and_only_unused_objects_are_removed(rig, language):
     binary.send("topic", b"\xfe" * 40_000)
     binary.cancel()
     eventually(lambda: all(one["state"] in ("completed", "failed", "cancelled") for one in executions(rig)))
-    store, unused = rig.codec._store, json.loads(rig.codec.encode(b"1" * 40_000))["$leasehold"]["name"]
+    # All three SDKs have noted the owner of what they wrote.
+    found = usage(rig.client)
+    assert (found.unowned, found.missing, "?" in found.keys, found.keys[language] > 0) == (0, [], False, True)
+    store, draft = rig.codec._store, {"name": "draft", "key": language}
+    version = rig.client.call("put_actor", draft, state={"text": "1" * 40_000})["version"]
+    unused = json.loads(fetch(rig, f"/v1/actors/draft/state?key={language}"))["state"]["$leasehold"]["name"]
+    rig.client.call("delete_actor", draft, if_version=version)
     store.put("foreign", b"")
+    # This SDK marks it, and the peer deletes it.
+    assert unused not in remove_unused(rig.client, older_than=0)
     order(rig, language, "remove")
-    assert {name for name, _ in store.list()} & {unused, "foreign"} == {"foreign"}
+    assert {name.partition(".")[0] for name, _ in store.list()} & {unused, "foreign"} == {"foreign"}
     # Each of these reads raises if an object is gone.
     for one in executions(rig, lane=language):
         rig.client.call("read_execution_context", execution_id=one["id"])

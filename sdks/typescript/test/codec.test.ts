@@ -7,9 +7,10 @@ import {
   Client,
   Codec,
   CodecError,
+  type CodecOptions,
   encryption,
   folderStore,
-  removeUnused,
+  Permanent,
   type s3Store,
   sqlite,
   task,
@@ -19,14 +20,18 @@ import {
 import Database from "libsql";
 import { expect, expectTypeOf, test } from "vitest";
 import { encodeRequest } from "../src/codec/calls.js";
+import { canonical } from "../src/codec/canonical.js";
 import { Codec as SourceCodec } from "../src/codec/envelope.js";
 import { type Places, REQUESTS } from "../src/codec/places.js";
-import { engine, folder, root, signal, worker } from "./rig.js";
+import { engine, folder, root, signal, until, worker } from "./rig.js";
 
 interface Vectors {
   keys: Record<string, string>;
   cases: { key: string | null; salt: string; value: string; times: number; stored: string }[];
   repeat: { salt: string; digest: string; spellings: string[] };
+  canonical: { json: string; canonical: string }[];
+  digests: { value: string; keyed: string; unkeyed: string }[];
+  stored_payload: { value: string; times: number; stored: string };
   no_envelopes: string[];
   members_without_values: string[];
 }
@@ -48,9 +53,8 @@ interface Api {
 }
 
 const load = <T>(path: string) => JSON.parse(readFileSync(join(root, "../..", path), "utf8")) as T;
-const { keys, cases, repeat, no_envelopes, members_without_values } = load<Vectors>(
-  "tests/sdks/vectors/envelopes.json",
-);
+const vectors = load<Vectors>("tests/sdks/vectors/envelopes.json");
+const { keys, cases, repeat, no_envelopes, members_without_values } = vectors;
 const layers = [encryption({ keys, current: "new" })];
 const codec = new Codec({ layers });
 
@@ -74,15 +78,94 @@ test.each(cases)("envelope %# has the same bytes in all SDKs, and no byte may ch
   }
 });
 
-test("the order of members does not change the digests of a payload, and a rounded number does", async () => {
-  const codec = new SourceCodec({ layers });
-  const digestOf = async (text: string) => {
-    const body = JSON.stringify({ idempotency_key: repeat.salt, input_payload: Buffer.from(text).toString("base64") });
-    const { input_payload } = await encodeRequest<{ input_payload: string }>(codec, "create_execution", body);
-    return (JSON.parse(Buffer.from(input_payload, "base64").toString()) as { digests: string[] }).digests[0];
-  };
-  for (const text of repeat.spellings) expect(await digestOf(text)).toBe(repeat.digest);
-  expect(await digestOf("9007199254740993")).not.toBe(await digestOf("9007199254740992"));
+async function asPayload(options: CodecOptions, text: string): Promise<string> {
+  const body = JSON.stringify({ idempotency_key: "k", input_payload: Buffer.from(text).toString("base64") });
+  const create = await encodeRequest(new SourceCodec(options), undefined, "create_execution", body);
+  return Buffer.from(create.input_payload as string, "base64").toString();
+}
+
+const digestsOf = async (text: string) =>
+  (JSON.parse(await asPayload({ layers }, text)) as { digests: string[] }).digests;
+
+test.each(vectors.canonical)("JSON %# has one canonical spelling in all SDKs", (one) => {
+  expect(Buffer.from(canonical(Buffer.from(one.json))).toString()).toBe(one.canonical);
+});
+
+test("digests are those of the canonical spelling, and then those that the released SDK wrote", async () => {
+  for (const text of repeat.spellings) expect((await digestsOf(text))[0]).toBe(repeat.digest);
+  for (const { value, keyed } of vectors.digests) expect((await digestsOf(value))[0]).toBe(keyed);
+  const of = async (text: string) => layers[0]!.digests!(Buffer.from(text), Buffer.from("k"));
+  expect(await digestsOf('{"b":20,"a":1}')).toEqual(await of('{"a":1,"b":20}'));
+  expect(await digestsOf("20.0")).toEqual([...(await of("20")), ...(await of("20.0"))]);
+});
+
+test("only a codec without layers writes a digest without a key", async () => {
+  const store = folderStore(folder());
+  const { value, times, stored } = vectors.stored_payload;
+  expect(await asPayload({ store }, value.repeat(times))).toBe(stored);
+  for (const one of vectors.digests.filter(({ value }) => value !== "no JSON")) {
+    expect(await asPayload({ store }, one.value.padEnd(40_000))).toContain(one.unkeyed);
+  }
+  const own = { name: "own", encode: (data: Uint8Array) => ({ data: data.join() }), decode: () => new Uint8Array() };
+  for (const layer of [...layers, own]) {
+    expect(await asPayload({ store, layers: [layer] }, value.repeat(times))).not.toContain("sha256:");
+  }
+});
+
+const text = "x".repeat(40_000);
+const spellings = { same: { cents: 20, text }, reordered: { text, cents: 20 }, other: { cents: 21, text } };
+
+function kindsOfCodec() {
+  const store = folderStore(folder());
+  return { none: new Codec(), store: new Codec({ store }), both: new Codec({ layers, store }) };
+}
+
+test.each([
+  ["none", "none", "reordered", 1],
+  ["both", "both", "reordered", 1],
+  ["none", "both", "same", 1],
+  ["none", "store", "same", 1],
+  ["store", "store", "reordered", 1],
+  ["store", "both", "same", 1],
+  ["store", "store", "other", 2],
+] as const)("from %s to %s, a replay with a %s large payload has %i charges", async (before, after, change, count) => {
+  const codecs = kindsOfCodec();
+  const e = await engine();
+  const charges = new Set<string>();
+  const codec = new Codec({ layers: codecs[before].layers, store: codecs[before].store });
+  let payload = spellings.same;
+  const w = worker({ codec })
+    .on("t", (_, steps) => steps.call("pay", "pay", payload))
+    .on("pay", async (_, steps) => {
+      await steps.run("charge", (step) => void charges.add(step.key()));
+      throw new Permanent("no stock");
+    });
+  await e.start(w);
+  const run = await e.client.submit("t");
+  expect(await run.wait()).toBe("failed");
+  Object.assign(codec, codecs[after]);
+  payload = spellings[change];
+  await run.replay();
+  expect([await run.wait(), charges.size]).toEqual(["failed", count]);
+  const isWarned = before !== after && after === "both";
+  await until(() => expect(w.lines.join().includes("from before the encryption")).toBe(isWarned));
+});
+
+test.each([
+  ["none", "none"],
+  ["both", "both"],
+  ["store", "store"],
+  ["none", "store"],
+  ["none", "both"],
+] as const)("from %s to %s, a repeat in another spelling is the same submit", async (before, after) => {
+  const codecs = kindsOfCodec();
+  const { url } = await engine();
+  const terms = { idempotencyKey: "k", refuseDifferent: true };
+  const float = Buffer.from(`{"text": "${text}", "cents": 20.0}`);
+  await new Client({ url, codec: codecs[before] }).submit(task("t", { input: bytes }), float, terms);
+  const client = new Client({ url, codec: codecs[after] });
+  expect((await client.submit("t", spellings.same, terms)).differs).toEqual([]);
+  await expect(client.submit("t", spellings.other, terms)).rejects.toThrow("another payload");
 });
 
 test.each(no_envelopes)("%s is no envelope, and stays as it is", async (text) => {
@@ -196,17 +279,9 @@ test("a transaction, and a flow with bytes that is repeated after a rotation", a
   expect(await (await flow.submit({ id })).member(last).result()).toEqual(expected);
 });
 
-test("an absent store refuses a submit, and young objects stay", async () => {
-  const path = folder();
-  const now = { olderThan: { seconds: 0 } };
-  const [present, absent] = [path, join(path, "absent")].map((path) => new Codec({ store: folderStore(path) }));
-  await present!.encode(Buffer.alloc(40_000));
-  const { url, client } = await engine({ codec: present });
-  await expect(new Client({ url, codec: absent }).submit("t", "a".repeat(40_000))).rejects.toThrow(Unreachable);
-  await expect(removeUnused(client, {} as never)).rejects.toThrow("olderThan");
-  expect(await removeUnused(client, { olderThan: { hours: 1 } })).toEqual([]);
-  expect(await removeUnused(client, { ...now, dryRun: true })).toHaveLength(1);
-  expect(readdirSync(path)).toHaveLength(1);
+test("an absent store refuses a submit", async () => {
+  const { client } = await engine({ codec: new Codec({ store: folderStore(join(folder(), "absent")) }) });
+  await expect(client.submit("t", text)).rejects.toThrow(Unreachable);
 });
 
 test("a task does not start that was cancelled while its payload was read", async () => {

@@ -13,6 +13,7 @@ from ._options import listed, mailbox_of
 from ._outbox import Create, Outbox
 from ._placement import GeneratedKey
 from ._values import Json
+from .codec.canonical import canonical
 from .execution import AsyncExecution
 from .task import Out, Request, SubmitOptions, Task, as_task
 
@@ -36,7 +37,8 @@ def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[st
     firsts: dict[str, Request] = {}
     for request in requests:
         key = request.options.get("idempotency_key")
-        if key is not None and firsts.setdefault(str(key), request).payload != request.payload:
+        first = request if key is None else firsts.setdefault(str(key), request)
+        if first.payload != request.payload and canonical(first.payload.data) != canonical(request.payload.data):
             raise ValueError(f"the key {key!r} stands for differing payloads; give each its own in idempotency_keys")
     return requests
 

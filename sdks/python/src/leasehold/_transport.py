@@ -74,6 +74,7 @@ class Servers:
             self.headers["Authorization"] = f"Bearer {token}"
         self.preferred = 0
         self.is_proven = False
+        self.store_id: str | None = None
 
 
 def _address(url: str) -> str:
@@ -125,6 +126,17 @@ class Transport:
     async def close(self) -> None:
         if io := self._open.get(self._io.owner()):
             await io.close()
+
+    async def store_id(self) -> str | None:
+        """Returns the id of the engine's store, or none if the server is older or away.
+
+        A submit in a transaction must work without a server. An object without an owner is merely never removed.
+        """
+        servers = self.servers()
+        if servers.store_id is None:
+            with suppress(LeaseholdError):
+                servers.store_id = (await self.call("whoami", {}, deadline=2)).get("store_id")
+        return servers.store_id
 
     async def call(
         self,

@@ -20,6 +20,7 @@ export interface Ended {
   /** The number of its tells and reminders. */
   items: number;
   tellsItself?: boolean;
+  isRejected?: boolean;
 }
 
 let storage: AsyncLocalStorage<Activation> | undefined;

@@ -157,7 +157,8 @@ export class Draft {
     const own = dump(value);
     const text = Object.keys(unknown).length > 0 ? dump({ ...unknown, ...(JSON.parse(own) as Members) }) : own;
     const size = codec.size(sizeOf(text));
-    if (size > STATE_BYTES_MAX) {
+    // A plain state from before the encryption may be too large now, and can still be read.
+    if (size > STATE_BYTES_MAX && text !== stored?.text) {
       const [largest] = Object.keys(value).sort((a, b) => sizeOf(dump(value[b])) - sizeOf(dump(value[a])));
       const fault = `it has ${size} bytes, at most ${STATE_BYTES_MAX}, and its largest field is ${largest}`;
       throw new RangeError(`payload_too_large: ${fault}; spread it over more keys, or store that elsewhere`);

@@ -1,8 +1,12 @@
 // Encodes the values of a request, and decodes those of an answer.
 import { fitted, fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { messageOf } from "../core/errors.js";
-import { type Codec, hasMark, isSet, MARK, MARK_BASE64, toText, UNDECODED } from "./envelope.js";
+import { canonical, isSame, releasedSpelling } from "./canonical.js";
+import { type Codec, escaped, hasMark, isSet, MARK, MARK_BASE64, sha256, toText, UNDECODED } from "./envelope.js";
+import type { Owner } from "./notes.js";
 import { type Found, type Holder, type Places, REQUESTS, valuesIn } from "./places.js";
+
+export const STORED = `${MARK}"codec":"stored"`;
 
 const REASON_BYTES_MAX = 4096;
 
@@ -11,7 +15,13 @@ export const needsEncoding = (codec: Codec, operation: string, body: string): bo
   operation in REQUESTS && (isSet(codec) || body.includes("$leasehold") || body.includes(MARK_BASE64));
 
 /** Returns a copy of the arguments in `body`, with their values encoded. */
-export async function encodeRequest<T = Holder>(codec: Codec, operation: string, body: string, actor = ""): Promise<T> {
+export async function encodeRequest<T = Holder>(
+  codec: Codec,
+  owner: Owner | undefined,
+  operation: string,
+  body: string,
+  actor = "",
+): Promise<T> {
   const args = JSON.parse(body) as Record<string, string | undefined>;
   const { flow_id, execution_id, handle, sequence, idempotency_key, key } = args;
   for (const [at, found] of valuesIn(args, REQUESTS[operation]).entries()) {
@@ -31,42 +41,43 @@ export async function encodeRequest<T = Holder>(codec: Codec, operation: string,
         : JSON.stringify(origin);
     const encoded = await (role === "reason"
       ? encodeReason(codec, data, salt)
-      : codec.encode(data, salt, { inline: role === "inline" }));
+      : codec.encode(data, salt, { inline: role === "inline", owner }));
     if (encoded === data) continue;
     const state = holder.state as Holder;
     // The payload of a schedule has no salt, and is compared with no repeat.
     write(found, role === "payload" && salt ? await withDigests(codec, encoded, data, salt) : encoded);
-    for (const field of (role === "state" && codec.public.get(isImport ? String(holder.name) : actor)) || []) {
-      // An object lists a name of digits first, where the mark must stand.
-      if (/\D/.test(field)) (holder.state as Holder)[field] ??= state[field];
-    }
+    if (role === "state") addPublic(codec, isImport ? String(holder.name) : actor, state, holder.state as Holder);
   }
   return args as T;
 }
 
-/** Returns JSON with sorted members. Other bytes stay as they are, and so does JSON that parsing would round. */
-function sortedJson(data: Uint8Array): Uint8Array {
-  const spell = (value: unknown): string => {
-    if (typeof value !== "object" || value === null) return JSON.stringify(value);
-    if (Array.isArray(value)) return `[${value.map(spell).join()}]`;
-    const members = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
-    return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${spell(member)}`).join()}}`;
-  };
-  try {
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(data);
-    const value: unknown = JSON.parse(text);
-    return JSON.stringify(value) === text ? utf8(spell(value)) : data;
-  } catch {
-    return data;
+/** Copies the readable fields of a state beside its envelope. */
+export function addPublic(codec: Codec, actor: string, plain: Holder, encoded: Holder): void {
+  for (const field of codec.public.get(actor) ?? []) {
+    // An object lists a name of digits first, where the mark must stand.
+    if (/\D/.test(field)) encoded[field] ??= plain[field];
   }
 }
 
-/** Adds the digests of a payload to its envelope. */
+/** Adds the digests of a payload to its envelope, by which the engine recognises a repeat. */
 async function withDigests(codec: Codec, encoded: Uint8Array, data: Uint8Array, salt: string): Promise<Uint8Array> {
-  const digests: string[] = [];
-  const same = codec.layers.length > 0 ? sortedJson(data) : data;
-  for (const layer of codec.layers) digests.push(...((await layer.digests?.(same, utf8(salt))) ?? []));
+  // A digest without a key would let anybody test guesses, so only a codec without layers writes one.
+  const isOnlyStored = codec.layers.length === 0 && toText(encoded).startsWith(STORED);
+  const digests = isOnlyStored ? [await unkeyedDigest(escaped(codec, data))] : await keyedDigests(codec, data, salt);
   return digests.length > 0 ? utf8(`${toText(encoded).slice(0, -1)},"digests":${JSON.stringify(digests)}}`) : encoded;
+}
+
+const unkeyedDigest = async (data: Uint8Array) => `sha256:${toBase64(await sha256(canonical(data)))}`;
+
+async function keyedDigests({ layers }: Codec, data: Uint8Array, salt: string): Promise<string[]> {
+  if (!layers.some((layer) => "digests" in layer)) return [];
+  const own = canonical(data);
+  const released = releasedSpelling(data);
+  const digests: string[] = [];
+  for (const spelling of isSame(own, released) ? [own] : [own, released]) {
+    for (const layer of layers) digests.push(...((await layer.digests?.(spelling, utf8(salt))) ?? []));
+  }
+  return digests;
 }
 
 async function encodeReason(codec: Codec, data: Uint8Array, salt: string): Promise<Uint8Array> {
@@ -104,7 +115,7 @@ export function read({ holder, name, place: [form, role] }: Found): Uint8Array {
   return (isBase64 ? fromBase64 : utf8)(holder[name] as string);
 }
 
-function write({ holder, name, place: [form, role] }: Found, data: Uint8Array): void {
+export function write({ holder, name, place: [form, role] }: Found, data: Uint8Array): void {
   if (form === "base64") return void (holder[name] = toBase64(data));
   if (role === "reason") return void (holder[name] = new TextDecoder().decode(data));
   try {

@@ -2,10 +2,12 @@
 import { type Call, Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Reply } from "../api/transport.js";
 import type { FollowItem } from "../client/follow.js";
-import { toBase64 } from "../core/codec.js";
+import { fromBase64 } from "../core/codec.js";
 import { isRefused } from "../core/errors.js";
 import { decodeAnswer, encodeRequest, needsEncoding, read as bytesOf } from "./calls.js";
+import { canonical, isSame } from "./canonical.js";
 import { checked, type Codec, isSet } from "./envelope.js";
+import { ownerOf } from "./notes.js";
 import { ANSWERS, type Holder, REQUESTS, valuesIn } from "./places.js";
 
 interface Duplicate {
@@ -37,7 +39,7 @@ export class CodedConnection extends Connection {
     const { operation = "", body = "{}", path } = call;
     if (needsEncoding(codec, operation, body)) {
       const actor = decodeURIComponent(/^\/v1\/actors\/([^/]+)/.exec(path)?.[1] ?? "");
-      call = { ...call, body: JSON.stringify(await encodeRequest(codec, operation, body, actor)) };
+      call = { ...call, body: JSON.stringify(await encodeRequest(codec, ownerOf(this), operation, body, actor)) };
     }
     const sent = super.send(call, read);
     if (isSet(codec) && operation.startsWith("create_execution")) return this.#compared(sent, body);
@@ -86,7 +88,8 @@ export class CodedConnection extends Connection {
     if (!payload || !found?.differs?.includes("payload")) return;
     // Its key need not read payloads. The server's verdict then stands.
     const [stored] = await Promise.allSettled([this.call("read_execution_context", { execution_id: found.id! })]);
-    if (stored.status === "rejected" || stored.value.input_payload !== toBase64(bytesOf(payload))) return;
+    if (stored.status === "rejected") return;
+    if (!isSame(canonical(fromBase64(stored.value.input_payload)), canonical(bytesOf(payload)))) return;
     found.differs = found.differs.filter((part) => part !== "payload");
     if (found.differs.length > 0) return;
     item.Duplicate = found;
@@ -106,7 +109,7 @@ export class CodedConnection extends Connection {
     const { idempotency_key = crypto.randomUUID() } = create;
     const body = JSON.stringify({ ...create, idempotency_key });
     if (!needsEncoding(this.codec, "create_execution", body)) return create;
-    const { payload, input_payload } = await encodeRequest(this.codec, "create_execution", body);
+    const { payload, input_payload } = await encodeRequest(this.codec, ownerOf(this), "create_execution", body);
     return { ...create, payload, input_payload };
   }
 }

@@ -45,6 +45,7 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
   if (!own) throw new TypeError(`current must be the name of a key: ${[...known.keys()].join(", ")}`);
   return {
     name: "aes-256-gcm",
+    current,
     async encode(data, salt) {
       const { cipher, nonceOf } = await own();
       // The engine recognises a repeat by its bytes. A nonce returns only with the same content, which is safe.

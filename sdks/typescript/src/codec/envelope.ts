@@ -1,16 +1,14 @@
 // Puts one value into envelopes, and takes it out again.
 import { fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { CodecError, messageOf, refuseUnknown, Unreachable } from "../core/errors.js";
-import type { Store } from "./stores.js";
+import { noteOf, type Owner, USED } from "./notes.js";
+import { isName, type Store } from "./stores.js";
 
 export const MARK = '{"$leasehold":{';
 export const MARK_BASE64 = "eyIkbGVhc2Vob2xkIjp7";
 
 /** Begins the reason of a park. Operators must read it, so it is never encoded. */
 export const UNDECODED = "a value cannot be decoded: ";
-
-/** The name of an object in a store. */
-export const NAME = /[0-9a-f]{64}-[0-9a-f]{16}/g;
 
 const INLINE_BYTES_MAX = 32 << 10;
 const LAYER_BYTES = 256;
@@ -23,6 +21,8 @@ export type Members = Record<string, string>;
 export interface Layer {
   /** The `codec` of its envelopes, by which a reader finds the layer. */
   readonly name: string;
+  /** The name of the key with which it writes, if its keys rotate. It must write that name as the member `key`. */
+  readonly current?: string;
   /** Returns the members of the envelope. The same data and salt must give the same members. */
   encode(data: Uint8Array, salt: Uint8Array): Members | Promise<Members>;
   /** Reverses `encode`. The message of an error is shown to operators. */
@@ -43,6 +43,13 @@ export interface CodecOptions {
   public?: Record<string, readonly string[]>;
 }
 
+interface Placement {
+  /** Keeps it out of the store. */
+  inline?: boolean;
+  /** Names the engine that owns its object. */
+  owner?: Owner;
+}
+
 export const toText = (data: Uint8Array): string =>
   new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(data);
 
@@ -51,8 +58,6 @@ const begins = (data: Uint8Array, ascii: string) =>
 
 /** Returns false for nearly all values that are no envelope, without a look at their whole content. */
 export const hasMark = (data: Uint8Array): boolean => begins(data, MARK);
-
-export const isName = (name: string): boolean => name.match(NAME)?.[0] === name;
 
 export const sha256 = async (data: Uint8Array): Promise<Uint8Array> =>
   new Uint8Array(await crypto.subtle.digest("SHA-256", data));
@@ -65,18 +70,29 @@ function envelope(codec: string, members: Members): Uint8Array {
   return utf8(JSON.stringify({ $leasehold: { codec, ...Object.fromEntries(sorted) } }));
 }
 
-/** Returns those of a well-formed envelope. Anything else is a user's value. */
 function membersOf(data: Uint8Array): Members | undefined {
   try {
-    const members = (JSON.parse(toText(data)) as { $leasehold: Members }).$leasehold;
-    const { codec } = members;
-    const values = Object.values(members);
-    const needed = codec === "plain" ? "data" : codec === "stored" ? "name" : "codec";
-    const isWhole = needed in members && values.length > 1 && values.every((one) => typeof one === "string");
-    return isWhole ? members : undefined;
+    return wellFormed((JSON.parse(toText(data)) as { $leasehold: unknown }).$leasehold);
   } catch {
     return undefined;
   }
+}
+
+/** Returns the content of `$leasehold` if it makes an envelope. Anything else is a user's value. */
+export function wellFormed(content: unknown): Members | undefined {
+  if (typeof content !== "object" || content === null) return undefined;
+  const members = content as Members;
+  const values = Object.values(members);
+  const needed = members.codec === "plain" ? "data" : members.codec === "stored" ? "name" : "codec";
+  const isWhole = needed in members && values.length > 1 && values.every((one) => typeof one === "string");
+  return isWhole ? members : undefined;
+}
+
+const isEmpty = (data: Uint8Array) => data.length === 0 || (data.length === 4 && begins(data, "null"));
+
+/** Wraps a user's value that would pass for an envelope. */
+export function escaped(codec: Codec, data: Uint8Array): Uint8Array {
+  return hasMark(data) && (isSet(codec) || membersOf(data)) ? envelope("plain", { data: toBase64(data) }) : data;
 }
 
 /** Encrypts values, and keeps large ones outside the engine's store. Give the same one to each client and worker. */
@@ -99,10 +115,9 @@ export class Codec {
   }
 
   /** Returns a value as the engine gets it. Throws `Unreachable` if the store fails. */
-  async encode(data: Uint8Array, salt = "", { inline = false } = {}): Promise<Uint8Array> {
-    if (data.length === 0 || (data.length === 4 && begins(data, "null"))) return data;
-    // A user's value must not pass for an envelope.
-    if (hasMark(data) && (isSet(this) || membersOf(data))) data = envelope("plain", { data: toBase64(data) });
+  async encode(data: Uint8Array, salt = "", { inline, owner }: Placement = {}): Promise<Uint8Array> {
+    if (isEmpty(data)) return data;
+    data = escaped(this, data);
     let part = "layer";
     try {
       for (const layer of this.layers) data = envelope(layer.name, await layer.encode(data, utf8(salt)));
@@ -110,6 +125,9 @@ export class Codec {
       // With the salt, new work does not take up an old object that is just being removed.
       const name = `${await hexDigest(data)}-${(await hexDigest(utf8(salt))).slice(0, 16)}`;
       part = "store";
+      const id = await owner?.();
+      // The note comes first, so that a removal which deletes this name notices the write.
+      if (id) await this.store.put(noteOf(name, id), utf8(USED));
       await this.store.put(name, data);
       return envelope("stored", { name });
     } catch (cause) {
@@ -119,18 +137,42 @@ export class Codec {
 
   /** Returns the value in an envelope, and any other unchanged. Throws `CodecError`. */
   async decode(data: Uint8Array): Promise<Uint8Array> {
+    return (await this.open(data)).data;
+  }
+
+  /** Decodes a value. It is *stale* if it lacks one of the layers, or that layer's current key. */
+  async open(data: Uint8Array): Promise<{ data: Uint8Array; isStale: boolean }> {
+    const keys = new Map<string, string | undefined>();
+    while (hasMark(data) && !keys.has("plain")) {
+      const members = membersOf(data);
+      if (!members && this.#isNamedIn(data)) throw new CodecError(`${UNDECODED}its envelope is damaged`);
+      if (!members) break;
+      keys.set(members.codec!, members.key);
+      data = await this.#content(members);
+    }
+    const isCurrent = this.layers.every(
+      ({ name, current }) => keys.has(name) && (!current || current === keys.get(name)),
+    );
+    return { data, isStale: !isCurrent && !isEmpty(data) };
+  }
+
+  /** Returns the name of the key that an envelope needs, for which it fetches a large value. Throws `CodecError`. */
+  async keyOf(members: Members): Promise<string | undefined> {
+    if (members.codec === "plain") return undefined;
+    if (members.key !== undefined) return members.key;
+    const data = await this.#content(members);
+    const inner = hasMark(data) ? membersOf(data) : undefined;
+    return inner && this.keyOf(inner);
+  }
+
+  /** Opens one envelope. */
+  async #content({ codec, ...members }: Members): Promise<Uint8Array> {
     try {
-      while (hasMark(data)) {
-        const { codec, ...members } = membersOf(data) ?? {};
-        if (codec === undefined && this.#isNamedIn(data)) throw new Error("its envelope is damaged");
-        if (codec === undefined) break;
-        if (codec === "plain") return fromBase64(members.data!);
-        const layer = this.layers.find(({ name }) => name === codec);
-        if (codec === "stored") data = await this.#fetch(members.name ?? "");
-        else if (layer) data = await layer.decode(members);
-        else throw new Error(`it needs a codec with ${JSON.stringify(codec.slice(0, 64))}; ${REMEDY}`);
-      }
-      return data;
+      if (codec === "plain") return fromBase64(members.data!);
+      if (codec === "stored") return await this.#fetch(members.name!);
+      const layer = this.layers.find(({ name }) => name === codec);
+      if (!layer) throw new Error(`it needs a codec with ${JSON.stringify(codec!.slice(0, 64))}; ${REMEDY}`);
+      return await layer.decode(members);
     } catch (cause) {
       throw new CodecError(UNDECODED + messageOf(cause), { cause });
     }

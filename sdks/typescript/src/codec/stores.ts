@@ -1,7 +1,12 @@
 // Keeps large values in a folder or in a bucket.
 import { builtin } from "../core/node.js";
 
-/** Objects by name. */
+/** The name of an object in a store. */
+export const NAME = /[0-9a-f]{64}-[0-9a-f]{16}/g;
+
+export const isName = (name: string): boolean => name.match(NAME)?.[0] === name;
+
+/** Objects by name. A name has up to 128 lower-case letters, digits, dashes and dots. */
 export interface Store {
   /** Resolves once the whole object is durable. It renews the time of one that exists. */
   put(name: string, data: Uint8Array): Promise<void>;
@@ -19,7 +24,7 @@ export function folderStore(path: string): Store {
   const root = builtin("node:path").resolve(path);
   return {
     async put(name, data) {
-      // The draft has the form of a name, so `removeUnused` finds one that a crash has left.
+      // The draft has the form of a name, so one that a crash has left counts as an object without an owner.
       const draft = `${root}/${name.slice(0, 64)}-${builtin("node:crypto").randomBytes(8).toString("hex")}`;
       try {
         await fs.writeFile(draft, data, { flag: "wx", flush: true });

@@ -1,84 +1,122 @@
-// Removes the large values that nothing in the engine names.
-import { type Call, type Connection, route, segment, textOf } from "../api/connection.js";
-import type { Answer, Operation } from "../api/types.js";
+// Removes the large values that nothing in the engine names. One call marks an object, and a later one deletes it.
 import { type Client, link } from "../client/client.js";
-import { isRefused, refuseUnknown } from "../core/errors.js";
+import { utf8 } from "../core/codec.js";
+import { refuseUnknown } from "../core/errors.js";
 import { type Duration, toMs } from "../core/time.js";
-import { isName, NAME } from "./envelope.js";
+import { type Listed, listing, noteOf, storeId, UNUSED, USED } from "./notes.js";
+import { Reader } from "./reader.js";
+import { NAME, type Store } from "./stores.js";
+
+type Verdict = "keep" | "unowned" | "foreign" | "noteUsed" | "mark" | "dropNote" | "delete";
 
 /**
- * Removes the objects of the codec's store that are so old and have no use, and returns their names.
+ * Deletes the objects that an earlier call has marked `olderThan` ago, and returns their names.
+ * It marks this engine's objects that are so old and have no use. `adopt` takes over those without an owner.
  * It reads all executions, actors and schedules, so it needs an unconfined key with `read` and `payloads`.
  */
 export async function removeUnused(
   client: Client,
-  { olderThan, dryRun, ...rest }: { olderThan: Duration; dryRun?: boolean },
+  { olderThan, dryRun, adopt = false, ...rest }: { olderThan: Duration; dryRun?: boolean; adopt?: boolean },
 ): Promise<string[]> {
   refuseUnknown(rest, "removeUnused");
-  const { connection } = client[link];
+  const { connection, logger } = client[link];
   const { store } = connection.codec;
   const before = Date.now() - toMs(olderThan ?? {}, "olderThan");
   if (!store) throw new TypeError("The client's codec has no store");
-  const old = async () => {
-    const names = [];
-    for await (const { name, time } of store.list()) if (time.getTime() <= before && isName(name)) names.push(name);
-    return names;
-  };
-  const unused = new Set(await old());
-  // The engine may copy a name to a place that the first pass has left behind.
-  for (let pass = 0; pass < 2 && unused.size > 0; pass++) {
-    await readEverything(connection, (text) => {
-      const hidden = Array.from(
-        text.matchAll(/"(?:input_payload|\w+_base64)":"([A-Za-z0-9+/]*)/g),
-        ([, data]) => data!,
-      );
-      const texts = [text, ...hidden.map((data) => atob(data.slice(0, data.length & ~3)))];
-      for (const name of texts.join().match(NAME) ?? []) unused.delete(name);
-    });
+  const reader = await Reader.open(connection);
+  // It asks anew, because another engine may have taken the address.
+  const owner = await storeId(connection);
+  if (!owner) {
+    if (adopt) throw new TypeError("adopt needs a server that names its store; upgrade it to 0.4.0");
+    logger.warn("No object is removed, because the server does not name its store; upgrade it to 0.4.0.");
+    return [];
   }
-  const names = (await old()).filter((name) => unused.has(name)).sort();
-  for (const name of dryRun ? [] : names) await store.delete(name);
-  return names;
+  const sweep = new Sweep(store, owner, before, await usedNames(reader), adopt);
+  const verdicts = new Map<string, Verdict>();
+  for (const [name, listed] of await listing(store)) verdicts.set(name, await sweep.judge(name, listed));
+  const namesOf = (wanted: Verdict) => [...verdicts.keys()].filter((name) => verdicts.get(name) === wanted);
+  const unowned = namesOf("unowned").length;
+  const foreign = namesOf("foreign").length;
+  if (unowned)
+    logger.warn(`${unowned} objects have no owner, and stay; if only this engine uses them, adopt them once.`);
+  if (foreign) logger.warn(`${foreign} objects belong to another engine, and stay; check the address and the folder.`);
+  if (dryRun) return namesOf("delete").sort();
+  for (const name of namesOf("noteUsed")) await store.put(noteOf(name, owner), utf8(USED));
+  for (const name of namesOf("mark")) await store.put(noteOf(name, owner), utf8(UNUSED));
+  const due = new Set([...namesOf("dropNote"), ...namesOf("delete")]);
+  const removed = [];
+  // The first list may be old by now. It would give an old time to a mark that another call has just put.
+  for (const [name, listed] of await listing(store)) {
+    if (due.has(name) && (await sweep.remove(name, await sweep.judge(name, listed)))) removed.push(name);
+  }
+  return removed.sort();
 }
 
-async function readEverything(connection: Connection, see: (text: string) => void): Promise<void> {
-  /** The codec leaves an answer alone that is read as text. */
-  async function read(call: Call): Promise<string> {
-    const text = await connection.send(call, textOf).catch((error: unknown) => {
-      const isRemoved = call.operation === "read_execution_context" && isRefused(error, "invalid_input");
-      if (!isRemoved && !isRefused(error, "execution_not_found", "result_not_found")) throw error;
-      return "{}";
-    });
-    see(text);
-    return text;
+/** Returns all that looks like the name of an object. One too many only keeps that object. */
+async function usedNames(reader: Reader): Promise<Set<string>> {
+  const used = new Set<string>();
+  const see = (text: string) => {
+    const hidden = Array.from(text.matchAll(/"(?:input_payload|\w+_base64)":"([A-Za-z0-9+/]*)/g), ([, data]) => data!);
+    const texts = [text, ...hidden.map((data) => atob(data.slice(0, data.length & ~3)))];
+    // A match alone would keep the whole answer in memory.
+    for (const name of texts.join().match(NAME) ?? []) used.add(structuredClone(name));
+  };
+  // The engine may copy a name to a place that the first pass has left behind.
+  for (let pass = 0; pass < 2; pass++) {
+    for await (const { answer } of reader.schedules()) see(answer);
+    for await (const { answer } of reader.states()) see(answer);
+    for await (const id of reader.executions()) {
+      for await (const answer of reader.values(id)) see(answer);
+    }
+  }
+  return used;
+}
+
+class Sweep {
+  constructor(
+    private readonly store: Store,
+    private readonly owner: string,
+    private readonly before: number,
+    private readonly used: Set<string>,
+    private readonly adopts: boolean,
+  ) {}
+
+  async judge(name: string, { writtenAt, notes }: Listed): Promise<Verdict> {
+    const notedAt = notes.get(this.owner);
+    const isOwn = notedAt !== undefined;
+    if (notes.size === 0 && !this.adopts) return "unowned";
+    if (this.used.has(name)) return !isOwn || (await this.#isMarked(name)) ? "noteUsed" : "keep";
+    if (notes.size > 0 && !isOwn) return "foreign";
+    if (Math.max(writtenAt ?? 0, notedAt ?? 0) > this.before) return isOwn ? "keep" : "noteUsed";
+    // A write clears the mark also if it puts no note, as one of version 0.3.0 does.
+    if (!isOwn || (writtenAt ?? 0) > notedAt || !(await this.#isMarked(name))) return "mark";
+    return writtenAt !== undefined && notes.size === 1 ? "delete" : "dropNote";
   }
 
-  async function* pages<Name extends Operation>(name: Name, args: object, cursor = "cursor") {
-    for (let next: unknown; next !== null;) {
-      const page = JSON.parse(await read(route(name, { ...args, [cursor]: next }))) as Record<string, unknown>;
-      yield page as NonNullable<Answer<Name>>;
-      next = page.next ?? page.next_cursor ?? null;
-    }
+  /** Returns true if the object is gone. Of one that another engine owns too, only the note goes. */
+  async remove(name: string, verdict: Verdict): Promise<boolean> {
+    const isDeleted = verdict === "delete" && (await this.#delete(name));
+    if (isDeleted || verdict === "dropNote") await this.store.delete(noteOf(name, this.owner));
+    return isDeleted;
   }
 
-  // Refuses a key without `payloads`, for which other reads would leave the values out.
-  await read(route("read_actor", { name: "any", key: "any" }));
-  for await (const { items } of pages("list_schedules", {})) {
-    for (const { name, namespace } of items) await read(route("get_schedule", { name, namespace }));
+  async #isMarked(name: string): Promise<boolean> {
+    return new TextDecoder().decode(await this.store.get(noteOf(name, this.owner))) === UNUSED;
   }
-  for await (const { items } of pages("list_actors", {})) {
-    for (const { name, key, namespace, has_state } of items) {
-      if (has_state) await read(route("read_actor", { name, key, namespace }));
+
+  /**
+   * Puts the object back if it was written again meanwhile.
+   * A writer puts its note first. So either the second look sees that note, or its object follows the delete.
+   */
+  async #delete(name: string): Promise<boolean> {
+    const data = await this.store.get(name);
+    let isUnused = false;
+    try {
+      await this.store.delete(name);
+      isUnused = await this.#isMarked(name);
+    } finally {
+      if (!isUnused) await this.store.put(name, data);
     }
-  }
-  const { partitions } = await connection.call("read_stats", {});
-  for (let partition = 0; partition < partitions; partition++) {
-    for await (const { executions } of pages("list_executions", { partition })) {
-      for (const execution_id of executions) {
-        await read(route("read_execution_context", { execution_id }));
-        await read({ method: "GET", path: `/v1/executions/${segment(execution_id, "id")}/result`, repeatable: true });
-        for await (const page of pages("list_steps", { execution_id }, "after")) void page;
-      }
-    }
+    return isUnused;
   }
 }

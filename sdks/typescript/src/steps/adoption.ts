@@ -18,7 +18,8 @@ export async function checkAdoption({ host, task }: Lease, { name, child_id }: E
     .catch(() => undefined);
   if (!child?.input_payload) return;
   const payload = fromBase64(child.input_payload);
-  if (hasMark(payload) || new TextDecoder().decode(payload) === "null") return;
+  const text = new TextDecoder().decode(payload);
+  if (text === "null" || (hasMark(payload) && !text.includes('"digests":["sha256:'))) return;
   host.warnOnce(
     `${task.execution_kind} goes on with the earlier child of the step ${JSON.stringify(name)}, which keeps its ` +
       "payload from before the encryption. Rename the step if that has changed.",

@@ -1,8 +1,9 @@
 // Passes a task and the calls under its lease through the worker's codec.
 import { olderCodecMessage } from "../api/older.js";
 import type { Wire } from "../api/types.js";
-import { decodeAnswer, encodeRequest, needsEncoding } from "../codec/calls.js";
+import { decodeAnswer, encodeRequest, needsEncoding, STORED } from "../codec/calls.js";
 import { type Codec, hasMark, isSet, MARK, toText } from "../codec/envelope.js";
+import { ownerOf } from "../codec/notes.js";
 import { type Holder, type Places, WORKERS_ENTRY, WORKERS_SUSPENSION } from "../codec/places.js";
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
 import { CodecError, hasFault, messageOf } from "../core/errors.js";
@@ -16,7 +17,8 @@ export class UndecodedSignal extends CodecError {}
 
 /** Sends the JSON of a call with its values encoded, and decodes those of the answer. */
 export async function coded<T>(lease: Lease, operation: string, body: string, send: (body: string) => Promise<T>) {
-  const encode = () => encodeRequest(lease.codec, operation, body, lease.task.actor?.name);
+  const encode = () =>
+    encodeRequest(lease.codec, ownerOf(lease.host.connection), operation, body, lease.task.actor?.name);
   const answer = await send(
     needsEncoding(lease.codec, operation, body) ? JSON.stringify(await patiently(lease, encode)) : body,
   );
@@ -38,7 +40,8 @@ export async function complete(lease: Lease, result: Encoded): Promise<unknown> 
   const isText = typeof result === "string";
   if (result !== undefined && (isSet(lease.codec) || (isText ? result.startsWith(MARK) : hasMark(result)))) {
     const data = typeof result === "string" ? utf8(result) : result;
-    const encoded = await patiently(lease, () => lease.codec.encode(data, lease.task.handle));
+    const owner = ownerOf(lease.host.connection);
+    const encoded = await patiently(lease, () => lease.codec.encode(data, lease.task.handle, { owner }));
     return lease.complete(isText ? toText(encoded) : encoded);
   }
   return lease.complete(result);
@@ -76,12 +79,14 @@ export async function openTask(lease: Lease): Promise<void> {
     if (task.suspension) await decodeAnswer(codec, task.suspension, WORKERS_SUSPENSION);
   }
   const { actor } = task;
+  lease.hasStaleState = codec.layers.length > 0;
   if (actor?.stored?.includes("$leasehold")) {
     const { state, ...rest } = JSON.parse(actor.stored) as Holder;
     const data = utf8(JSON.stringify(state));
     // The state stays text, so that a number beyond JavaScript's range is noticed.
-    const opened = await codec.decode(data);
-    if (opened !== data) actor.stored = withValue(rest, toText(opened), "state", "");
+    const opened = await codec.open(data);
+    lease.hasStaleState = opened.isStale;
+    if (opened.data !== data) actor.stored = withValue(rest, toText(opened.data), "state", "");
   }
   if (actor?.followers?.includes("$leasehold")) actor.followers = await openFollowers(codec, actor.followers);
 }
@@ -103,7 +108,7 @@ async function openParts(codec: Codec, payload: Uint8Array): Promise<Uint8Array>
 async function openFollowers(codec: Codec, text: string): Promise<string> {
   const opened = [];
   for (const follower of JSON.parse(text) as Holder[]) {
-    if (JSON.stringify(follower.payload).startsWith(`${MARK}"codec":"stored"`)) break;
+    if (JSON.stringify(follower.payload).startsWith(STORED)) break;
     const [{ status }] = await Promise.allSettled([decodeAnswer(codec, follower, { payload: ["json", "value"] })]);
     if (status === "rejected" || follower.payload === undefined) break;
     opened.push(follower);

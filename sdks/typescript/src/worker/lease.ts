@@ -82,6 +82,8 @@ export class Lease {
   /** The calls in flight that outlast a lapse. */
   openCalls = 0;
   isDecoded = false;
+  /** True if the state of its actor must be written again under the current key. */
+  hasStaleState = false;
   /** True once the execution is known to be cancelled or expired. */
   hasEnded = false;
   /** True if the server may wait for this lease to be given back: with undos, a retry, a mailbox or a quota's slot. */

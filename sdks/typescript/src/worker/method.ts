@@ -3,7 +3,7 @@ import { Activation, type Ended } from "../actors/activation.js";
 import { type AnyActor, laneOf, type Method, type Methods, taskOf } from "../actors/actor.js";
 import type { Members } from "../actors/defaults.js";
 import { type Me, meOf } from "../actors/me.js";
-import { checkNumbers, Draft, type Stored, storedOf, Unreadable } from "../actors/state.js";
+import { checkNumbers, Draft, STATE_BYTES_MAX, type Stored, storedOf, Unreadable } from "../actors/state.js";
 import type { Wire } from "../api/types.js";
 import { decode, type Encoded, sizeOf, withValue } from "../core/codec.js";
 import { isRejection, Permanent } from "../core/errors.js";
@@ -56,6 +56,12 @@ function drawnDefaults(journal: Journal): Members | undefined {
   return step?.kind === "result" && typeof step.value === "string" ? (JSON.parse(step.value) as Members) : undefined;
 }
 
+/** The server takes no state with rejections alone, and no plain one that is too large once it is encrypted. */
+function needsNewKey(lease: Lease, ends: Ended[]): boolean {
+  if (!lease.hasStaleState || ends.every(({ isRejected }) => isRejected)) return false;
+  return lease.codec.size(sizeOf(ends.at(-1)!.stored?.text)) <= STATE_BYTES_MAX;
+}
+
 export class MessageRun {
   #front?: Activation;
   #count = 0;
@@ -96,7 +102,7 @@ export class MessageRun {
     if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Wire["Follower"][]);
     this.#count = ends.length;
     const after = ends.at(-1)!.stored;
-    const changed = after === before ? undefined : after;
+    const changed = after === before && !needsNewKey(this.lease, ends) ? undefined : after;
     const fields = {
       execution_id: id,
       handle,
@@ -141,7 +147,8 @@ export class MessageRun {
     } catch (error) {
       if (!method.pure || !isRejection(error) || this.lease.reason) throw error;
       const { reason, category } = failure(error.message, error.category, true);
-      return { message: JSON.stringify({ execution_id, rejected: { reason, category } }), stored, items: 0 };
+      const message = JSON.stringify({ execution_id, rejected: { reason, category } });
+      return { message, stored, items: 0, isRejected: true };
     }
   }
 

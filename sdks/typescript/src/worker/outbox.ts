@@ -5,6 +5,7 @@ import type { Reply } from "../api/transport.js";
 import { withValue } from "../core/codec.js";
 import { isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
 import { performance } from "../core/timers.js";
+import { keepingTexts } from "../core/verbatim.js";
 import { type Answered, type Completion, pack, unpack } from "./exchange.js";
 
 /** The time on the older routes, after a server or a proxy has lacked the exchange. */
@@ -98,27 +99,4 @@ export async function withValueTexts<T>(reply: Reply): Promise<T> {
   return parseWithValueTexts(await textOf(reply)) as T;
 }
 
-function parseWithValueTexts(text: string): unknown {
-  const key = /(?<!\\)"(?:value|stored|followers)":/g;
-  let quoted = "";
-  let done = 0;
-  while (key.test(text)) {
-    const at = key.lastIndex;
-    const end = endOfValue(text, at);
-    quoted += text.slice(done, at) + JSON.stringify(text.slice(at, end));
-    done = key.lastIndex = end;
-  }
-  return JSON.parse(quoted + text.slice(done));
-}
-
-function endOfValue(json: string, at: number): number {
-  for (let depth = 0; at < json.length; at++) {
-    const char = json[at];
-    if (char === '"') {
-      for (at++; at < json.length && json[at] !== '"'; at++) if (json[at] === "\\") at++;
-    } else if (char === "{" || char === "[") depth++;
-    else if (depth === 0 && (char === "," || char === "}")) break;
-    else if (char === "}" || char === "]") depth--;
-  }
-  return at;
-}
+const parseWithValueTexts = keepingTexts("value", "stored", "followers");

@@ -5,6 +5,7 @@ import type { Wire } from "../api/types.js";
 import type { Schedule } from "../client/schedule.js";
 import { encodeRequest } from "../codec/calls.js";
 import type { Codec } from "../codec/envelope.js";
+import { ownerOf } from "../codec/notes.js";
 import { isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
 import { type Logger, warnOfChanges } from "../core/log.js";
 import { pause } from "../core/time.js";
@@ -57,6 +58,7 @@ export class Presence {
         const plain = { owner, namespace: this.worker.namespace, schedules };
         const args = await encodeRequest<typeof plain>(
           this.host.plan.codec,
+          ownerOf(connection),
           "declare_schedules",
           JSON.stringify(plain),
         );

@@ -13,7 +13,7 @@ from .. import _older
 from .._values import Json, Misfit, Verbatim, decode, dumps, fitted, members_of
 from ..codec.calls import STORED, Coder, encode_request
 from ..codec.envelope import MARK
-from ..codec.places import ANSWERS, ENTRY, REQUESTS, SUSPENSION
+from ..codec.places import ENTRY, REQUESTS, SUSPENSION
 from ..errors import CodecError, LeaseholdError, Refused, Unreachable
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
     pause, actor = 0.0, lease.mailbox.get("name")
     while True:
         try:
-            request = await encode_request(lease.codec, operation, arguments, actor)
+            request = await encode_request(lease.codec, lease.store_id, operation, arguments, actor)
         except Unreachable as error:
             if lease.is_lost or lease.has_lapsed:
                 error._lease_call = operation
@@ -71,7 +71,7 @@ async def open_task(lease: Lease) -> None:
         lease.task |= await Coder.run(lease.codec, lambda coder: _task(coder, lease.task, lease.payload))
         lease.is_decoded = True
     if lease.mailbox:
-        lease.mailbox |= await Coder.run(lease.codec, lambda coder: _mailbox(coder, lease.mailbox))
+        lease.mailbox |= await Coder.run(lease.codec, lambda coder: _mailbox(coder, lease))
 
 
 def _task(coder: Coder, task: Json, data: bytes) -> Json:
@@ -108,10 +108,15 @@ def _results(coder: Coder, data: bytes) -> bytes:
     return dumps(whole | {"results": results} | ({"results_base64": binary} if binary else {}))
 
 
-def _mailbox(coder: Coder, part: Json) -> Json:
-    opened = Json()
+def _mailbox(coder: Coder, lease: Lease) -> Json:
+    """Adds `is_stale`, which is true if the state must be written again under the current key."""
+    part = lease.mailbox
+    opened = Json(is_stale=bool(lease.codec._layers))
     if "$leasehold" in part.get("stored", ""):
-        opened["stored"] = json.dumps(coder.answer(json.loads(part["stored"]), ANSWERS["read_actor"]))
+        snapshot = json.loads(part["stored"])
+        if (data := dumps(snapshot["state"])).startswith(MARK):
+            state, opened["is_stale"] = coder.opened(data)
+            opened["stored"] = dumps(snapshot | {"state": Verbatim(state)}).decode(errors="replace")
     if "$leasehold" in part.get("followers", ""):
         followers = []
         with suppress(CodecError, Misfit):  # A follower that is large or unreadable runs as the next front.
@@ -132,7 +137,7 @@ async def check_adoption(lease: Lease, spawn: Json) -> None:
     except LeaseholdError as error:  # A worker's key need not read payloads.
         lease.log.debug("the payload of %s cannot be checked: %s", spawn["child_id"], error)
         return
-    if payload not in (b"", b"null") and not payload.startswith(MARK):
+    if payload not in (b"", b"null") and (not payload.startswith(MARK) or b'"digests":["sha256:' in payload):
         fault = "which keeps its payload from before the encryption; rename the step if that has changed"
         lease.warn_once("", f"%s goes on with the earlier child of step %r, {fault}", spawn["name"])
 

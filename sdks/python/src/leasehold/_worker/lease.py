@@ -124,6 +124,9 @@ class Lease:
         """Reads about another execution, without the codec. No refusal ends this lease."""
         return await self._batcher.alone(operation, {"execution_id": execution_id})
 
+    async def store_id(self) -> str | None:
+        return await self._batcher._transport.store_id()
+
     def warn_once(self, key: object, text: str, *arguments: object) -> None:
         """Logs a warning once for this kind and key. Its first `%s` is the execution."""
         if self._warned.is_new((self.task["execution_kind"], text, key)):

@@ -15,7 +15,7 @@ from .. import _older
 from .._values import Composed, Json, Verbatim, present
 from ..actors.activation import Activation, Ended, current
 from ..actors.definition import Method
-from ..actors.state import Stored
+from ..actors.state import STATE_BYTES_MAX, Stored
 from ..context import Context, SyncContext
 from ..errors import Permanent
 from ..steps.run import Run
@@ -71,7 +71,7 @@ class MethodHandler(Handler):
         if self.method.is_pure:
             await _follow(run, ends, json.loads(part.get("followers", "[]")), handlers)
         finish = present(version=snapshot.get("version"), pure=self.method.is_pure or None)
-        if (after := ends[-1].stored) != before:
+        if (after := ends[-1].stored) != before or _needs_new_key(lease, ends):
             finish |= {"state": Verbatim(after.data), "schema": after.schema} if after.data else {"delete": True}
         finish["messages"] = [end.message for end in ends]
         size = lease.codec._size(len(after.data or b"")) + sum(_size(run, end) for end in ends)
@@ -113,6 +113,15 @@ class MethodHandler(Handler):
         arguments, _ = self._arguments(self._decode(to_json(payload)), None, None)
         value = self.function(run.activation.state.actor, *arguments)
         return await value if inspect.isawaitable(value) else value
+
+
+def _needs_new_key(lease: Lease, ends: list[Ended]) -> bool:
+    """The server takes no state with rejections alone, and no plain one that is too large once it is encrypted."""
+    if not (lease.mailbox.get("is_stale") and (state := ends[-1].stored.data)):
+        return False
+    return lease.codec._size(len(state)) <= STATE_BYTES_MAX and any(
+        "rejected" not in end.message.members for end in ends
+    )
 
 
 def _size(run: Run, end: Ended) -> int:

@@ -298,7 +298,8 @@ class Service:
         for (owner, namespace), schedules in self._worker._schedules.items():
             declaration = present(owner=owner, namespace=namespace, schedules=[one._body for one in schedules])
             try:
-                declaration = await encode_request(self._worker._codec, "declare_schedules", declaration)
+                codec, store_id = self._worker._codec, self._transport.store_id
+                declaration = await encode_request(codec, store_id, "declare_schedules", declaration)
                 answer = await self._transport.call("declare_schedules", declaration, repeat=True, deadline=10)
                 warnings = _schedule_warnings(owner, answer)
                 for warning in warnings:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from .._values import Json, Verbatim, dumps, fitted, members_of
@@ -14,6 +15,9 @@ from .envelope import INLINE_BYTES_MAX, MARK, MARK_BASE64, UNDECODED, Codec
 from .places import REQUESTS, Place, changed
 
 T = TypeVar("T")
+
+Owner = Callable[[], Awaitable[str | None]]
+"""Returns the id of the engine's store, which owns the objects that a call writes."""
 
 STORED = MARK + b'"codec":"stored"'
 
@@ -28,22 +32,25 @@ class _Slow(Exception):
 class Coder:
     """One pass over the values of a call."""
 
-    def __init__(self, codec: Codec, *, may_block: bool) -> None:
+    def __init__(self, codec: Codec, *, may_block: bool, owner: str | None = None) -> None:
         self._codec, self._may_block, self._count = codec, may_block, 0
+        self._owner = owner
 
     @classmethod
-    async def run(cls, codec: Codec, work: Callable[[Coder], T], *, may_block: bool = False) -> T:
-        """Begins again in a thread when it meets a large value."""
-        try:
-            return work(cls(codec, may_block=may_block))
-        except _Slow:
-            return await asyncio.to_thread(work, cls(codec, may_block=True))
+    async def run(
+        cls, codec: Codec, work: Callable[[Coder], T], *, owner: Owner | None = None, may_block: bool = False
+    ) -> T:
+        """Begins again when it meets a large value: with the owner of new objects, and off the event loop."""
+        with suppress(_Slow):
+            return work(cls(codec, may_block=False))
+        coder = cls(codec, may_block=True, owner=await owner() if owner and codec._store is not None else None)
+        return work(coder) if may_block else await asyncio.to_thread(work, coder)
 
     def request(self, arguments: Json, places: Json, actor: str | None = None) -> Json:
         def encode(holder: Json, name: str, place: Place) -> Json | None:
             if not (self._codec._is_set or _is_marked(holder[name])) or holder.get("mode") == "summary":
                 return None
-            data = _read(holder, name, place)
+            data = read(holder, name, place)
             if (new := self._encode(data, place, self._salt(arguments, holder, place))) is data:
                 return None
             if place.role == "state" and (public := self._codec._public.get(actor or holder.get("name", ""))):
@@ -75,14 +82,23 @@ class Coder:
             return new
         if not self._may_block and codec._inline_size(len(data)) > INLINE_BYTES_MAX:
             raise _Slow
+        inline = codec._inline(data, salt)
+        if place.role == "inline":
+            return inline
+        if not self._may_block and codec._is_large(inline):  # A layer may add more than the estimate.
+            raise _Slow
         if place.role == "payload" and salt:  # That of a schedule has none, and is compared with no repeat.
-            return codec._payload(data, salt)
-        return codec._inline(data, salt) if place.role == "inline" else codec.encode(data, salt)
+            return codec._payload(data, inline, salt, self._owner)
+        return codec._placed(inline, salt, self._owner)
 
     def value(self, data: bytes) -> bytes:
+        return self.opened(data)[0]
+
+    def opened(self, data: bytes) -> tuple[bytes, bool]:
+        """Returns a value, and true if the codec would now write it under another key or layer."""
         if not self._may_block and data.startswith(STORED):
             raise _Slow
-        return self._codec.decode(data)
+        return self._codec._opened(data)
 
     def answer(self, answer: Any, places: Json, *, for_worker: bool = False) -> Any:
         """A worker has the `value` of an entry as its text. A client gets the cause for an unreadable reason."""
@@ -93,7 +109,7 @@ class Coder:
             if for_worker and name == "value":
                 return {name: self.value(old.encode())}
             try:
-                new = self.value(_read(holder, name, place))
+                new = self.value(read(holder, name, place))
             except CodecError as error:
                 # An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
                 if place.role == "reason" and (holder.get("kind") == "kept" or holder.get("outcome") == "cancelled"):
@@ -106,8 +122,8 @@ class Coder:
         return changed(answer, places, decode)
 
 
-async def encode_request(codec: Codec, operation: str, arguments: Json, actor: str | None = None) -> Json:
-    return await Coder.run(codec, lambda coder: coder.request(arguments, REQUESTS[operation], actor))
+async def encode_request(codec: Codec, owner: Owner, operation: str, arguments: Json, actor: str | None = None) -> Json:
+    return await Coder.run(codec, lambda coder: coder.request(arguments, REQUESTS[operation], actor), owner=owner)
 
 
 def _is_marked(value: object) -> bool:
@@ -119,7 +135,7 @@ def _is_marked(value: object) -> bool:
     return isinstance(value, dict) and "$leasehold" in value
 
 
-def _read(holder: Json, name: str, place: Place) -> bytes:
+def read(holder: Json, name: str, place: Place) -> bytes:
     value = holder[name]
     if place.form == "json":
         return value.data if isinstance(value, Verbatim) else dumps(value)

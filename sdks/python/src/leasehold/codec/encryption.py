@@ -27,7 +27,9 @@ class Encryption:
                 raise ValueError(f"the key {name!r} must have 64 hex digits; make one with `openssl rand -hex 32`")
         if current not in keys:
             raise ValueError(f"current must be the name of a key: {', '.join(keys)}")
-        self._current, self._nonce_key = current, _derived(keys[current], b"nonce")
+        self.current = current
+        """The name of the key with which it writes."""
+        self._nonce_key = _derived(keys[current], b"nonce")
         self._ciphers = {name: AESGCM(_derived(key, b"cipher")) for name, key in keys.items()}
         self._digest_keys = [_derived(keys[name], b"digest") for name in [current, *sorted(keys.keys() - {current})]]
 
@@ -35,8 +37,8 @@ class Encryption:
         """Encrypts a value under the current key."""
         # The engine recognises a repeat by its bytes. A nonce returns only with the same content, which is safe.
         nonce = hmac.digest(self._nonce_key, hashlib.sha256(salt).digest() + data, "sha256")[:12]
-        sealed = nonce + self._ciphers[self._current].encrypt(nonce, data, None)
-        return {"data": base64.b64encode(sealed).decode(), "key": self._current}
+        sealed = nonce + self._ciphers[self.current].encrypt(nonce, data, None)
+        return {"data": base64.b64encode(sealed).decode(), "key": self.current}
 
     def digests(self, data: bytes, salt: bytes) -> list[str]:
         """Returns a digest of a payload under each key, the current one first, so that a repeat survives a rotation."""

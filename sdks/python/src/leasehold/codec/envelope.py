@@ -11,6 +11,8 @@ from typing import Protocol
 
 from .._values import dumps
 from ..errors import CodecError, Unreachable
+from .canonical import canonical, released_spelling
+from .notes import USED, note_of
 from .stores import NAME, Store
 
 MARK = b'{"$leasehold":{'
@@ -24,11 +26,15 @@ INLINE_BYTES_MAX = 32 << 10
 _LAYER_BYTES = 256
 _DAMAGED = "its envelope is damaged"
 
+Members = dict[str, str]
+"""The content of an envelope, with its `codec`."""
+
 
 class Layer(Protocol):
     """One reversible change of a value. It runs on the event loop, so it must not wait for a network.
 
-    One with keys that rotate also needs the method `digests`, as `Encryption` has it.
+    It needs the method `digests`, as `Encryption` has it, or the engine compares its payloads byte by byte.
+    One with keys that rotate also needs the attribute `current`, and must write that name as the member `key`.
     """
 
     name: str
@@ -62,23 +68,39 @@ class Codec:
 
     def encode(self, data: bytes, salt: bytes = b"") -> bytes:
         """Returns a value as the engine gets it. Raises `Unreachable` if the store fails."""
-        data = self._inline(data, salt)
-        if self._store is None or len(data) <= INLINE_BYTES_MAX:
+        return self._placed(self._inline(data, salt), salt, owner=None)
+
+    def _is_large(self, data: bytes) -> bool:
+        return self._store is not None and len(data) > INLINE_BYTES_MAX
+
+    def _placed(self, data: bytes, salt: bytes, owner: str | None) -> bytes:
+        """Moves a value that has passed the layers to the store, if it is large. `owner` is the engine's store id."""
+        if self._store is None or not self._is_large(data):
             return data
         # With the salt, new work does not take up an old object that is just being removed.
         name = f"{hashlib.sha256(data).hexdigest()}-{hashlib.sha256(salt).hexdigest()[:16]}"
         try:
+            if owner:  # The note comes first, so that a removal which deletes this name notices the write.
+                self._store.put(note_of(name, owner), USED)
             self._store.put(name, data)
         except Exception as error:
             raise Unreachable(f"the codec's store does not take a value: {error}") from error
         return _envelope("stored", {"name": name})
 
-    def _payload(self, data: bytes, salt: bytes) -> bytes:
-        """Encodes a payload, and adds the digests by which the engine recognises a repeat under another key."""
-        encoded = self.encode(data, salt)
-        same = _sorted_json(data) if self._layers else data
-        digests = [one for layer in self._layers if hasattr(layer, "digests") for one in layer.digests(same, salt)]
-        return b'%s,"digests":%s}' % (encoded[:-1], dumps(digests)) if digests and encoded is not data else encoded
+    def _payload(self, data: bytes, inline: bytes, salt: bytes, owner: str | None) -> bytes:
+        """Places the `inline` form of a payload, and adds the digests by which the engine recognises a repeat."""
+        encoded = self._placed(inline, salt, owner)
+        if encoded is data:
+            return data
+        # A digest without a key would let anybody test guesses, so only a codec without layers writes one.
+        is_only_stored = not self._layers and encoded is not inline
+        digests = [_unkeyed_digest(inline)] if is_only_stored else self._keyed_digests(data, salt)
+        return b'%s,"digests":%s}' % (encoded[:-1], dumps(digests)) if digests else encoded
+
+    def _keyed_digests(self, data: bytes, salt: bytes) -> list[str]:
+        digesters = [layer.digests for layer in self._layers if hasattr(layer, "digests")]
+        spellings = dict.fromkeys([canonical(data), released_spelling(data)] if digesters else [])
+        return [digest for spelling in spellings for digests in digesters for digest in digests(spelling, salt)]
 
     def _inline(self, data: bytes, salt: bytes) -> bytes:
         if data in (b"", b"null"):
@@ -94,18 +116,44 @@ class Codec:
 
     def decode(self, data: bytes) -> bytes:
         """Returns the value in an envelope, and any other unchanged. Raises `CodecError`."""
+        return self._opened(data)[0]
+
+    def _opened(self, data: bytes) -> tuple[bytes, bool]:
+        """Returns the value, and true if it is *stale*: it lacks one of the layers, or that layer's current key."""
+        keys: dict[str, str | None] = {}
+        while data.startswith(MARK):
+            if not (members := _members(data)):
+                if self._is_named_in(data):
+                    raise CodecError(UNDECODED + _DAMAGED)
+                break
+            keys[members["codec"]] = members.get("key")
+            data = self._content(members)
+            if members["codec"] == "plain":
+                break
+        is_current = all(
+            layer.name in keys and getattr(layer, "current", None) in (None, keys[layer.name]) for layer in self._layers
+        )
+        return data, not is_current and data not in (b"", b"null")
+
+    def _key_of(self, envelope: Members) -> str | None:
+        """Returns the name of a value's key, for which it fetches a large one. Raises `CodecError`."""
+        members: Members | None = envelope
+        while members and members["codec"] != "plain":
+            if "key" in members:
+                return members["key"]
+            data = self._content(members)
+            members = _members(data) if data.startswith(MARK) else None
+        return None
+
+    def _content(self, envelope: Members) -> bytes:
+        """Opens one envelope. Raises `CodecError`."""
+        members = dict(envelope)
         try:
-            while data.startswith(MARK):
-                if not (members := _members(data)):
-                    if self._is_named_in(data):
-                        raise ValueError(_DAMAGED)
-                    break
-                if (name := members.pop("codec")) == "plain":
-                    return base64.b64decode(members["data"], validate=True)
-                data = self._fetch(members["name"]) if name == "stored" else self._layer(name).decode(members)
+            if (name := members.pop("codec")) == "plain":
+                return base64.b64decode(members["data"], validate=True)
+            return self._fetch(members["name"]) if name == "stored" else self._layer(name).decode(members)
         except Exception as error:
             raise CodecError(f"{UNDECODED}{_DAMAGED if isinstance(error, KeyError) else error}") from error
-        return data
 
     def _is_named_in(self, data: bytes) -> bool:
         """Tells a damaged envelope of this codec from a user's value that only begins like an envelope."""
@@ -148,20 +196,19 @@ def checked(codec: Codec | None) -> Codec:
     return codec or Codec()
 
 
-def _sorted_json(data: bytes) -> bytes:
-    """Returns JSON without spaces and with sorted members, and other bytes as they are."""
-    try:
-        return json.dumps(json.loads(data.decode()), sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
-    except (ValueError, RecursionError):
-        return data
+def _unkeyed_digest(data: bytes) -> str:
+    return "sha256:" + base64.b64encode(hashlib.sha256(canonical(data)).digest()).decode()
 
 
-def _members(data: bytes) -> dict[str, str] | None:
-    """Returns those of a well-formed envelope. Anything else is a user's value."""
+def _members(data: bytes) -> Members | None:
     try:
-        members = json.loads(data)["$leasehold"]
+        return well_formed(json.loads(data)["$leasehold"])
     except (ValueError, RecursionError):
         return None
+
+
+def well_formed(members: object) -> Members | None:
+    """Returns the content of `$leasehold` if it makes an envelope. Anything else is a user's value."""
     if not (isinstance(members, dict) and len(members) > 1 and all(isinstance(one, str) for one in members.values())):
         return None
     return members if {"plain": "data", "stored": "name"}.get(members.get("codec", ""), "codec") in members else None

@@ -14,7 +14,10 @@ NAME = r"[0-9a-f]{64}-[0-9a-f]{16}"
 
 
 class Store(Protocol):
-    """Objects by name. Its calls may block, and may come from several threads."""
+    """Objects by name. Its calls may block, and may come from several threads.
+
+    A name has up to 128 lower-case letters, digits, dashes and dots.
+    """
 
     def put(self, name: str, data: bytes) -> None:
         """Returns once the whole object is durable. It renews the time of one that exists."""
@@ -36,8 +39,8 @@ class Folder(Store):
         self._path = Path(path).absolute()
 
     def put(self, name: str, data: bytes) -> None:
-        # The draft has the form of a name, so `remove_unused` finds one that a crash has left.
         """Writes and syncs a file. No reader sees a part of it."""
+        # The draft has the form of a name, so one that a crash has left counts as an object without an owner.
         draft = self._path / f"{name[:64]}-{secrets.token_hex(8)}"
         try:
             with draft.open("xb") as file:

@@ -14,6 +14,7 @@ from .._transport import Transport
 from .._values import Json, dumps
 from ..errors import CodecError, LeaseholdError, Refused
 from .calls import Coder
+from .canonical import canonical
 from .envelope import Codec, checked
 from .places import ANSWERS, REQUESTS
 
@@ -31,10 +32,14 @@ class CodedTransport(Transport):
     async def _coded(self, work: Callable[[Coder], T]) -> T:
         return await Coder.run(self.codec, work, may_block=self._io is BlockingIo)
 
+    async def _encoded(self, operation: str, arguments: Json) -> Json:
+        def work(coder: Coder) -> Json:
+            return coder.request(arguments, REQUESTS[operation])
+
+        return await Coder.run(self.codec, work, owner=self.store_id, may_block=self._io is BlockingIo)
+
     async def call(self, operation: str, arguments: Json, **options: Any) -> Any:
-        sent = arguments
-        if operation in REQUESTS:
-            sent = await self._coded(lambda coder: coder.request(arguments, REQUESTS[operation]))
+        sent = await self._encoded(operation, arguments) if operation in REQUESTS else arguments
         try:
             answer = await super().call(operation, sent, **options)
         except Refused as refusal:
@@ -73,7 +78,7 @@ class CodedTransport(Transport):
             with suppress(LeaseholdError):  # Its key need not read payloads. The server's verdict then stands.
                 id = duplicate.get("id") or duplicate["execution_id"]
                 stored = await self.call("read_execution_context", {"execution_id": id})
-                if base64.b64decode(stored["input_payload"]) == _payload(create):
+                if canonical(base64.b64decode(stored["input_payload"])) == canonical(_payload(create)):
                     duplicate["differs"] = [part for part in duplicate["differs"] if part != "payload"]
 
     async def events(self, operation: str, arguments: Json, **options: Any) -> AsyncGenerator[Json]:
@@ -84,7 +89,7 @@ class CodedTransport(Transport):
     async def for_inbox(self, request: Request, body: Json) -> Request:
         """Encodes the payload of a create that no call carries."""
         keyed = {"idempotency_key": uuid4().hex} | body
-        encoded = await self._coded(lambda coder: coder.request(keyed, REQUESTS["create_execution"]))
+        encoded = await self._encoded("create_execution", keyed)
         return replace(request, payload=replace(request.payload, data=_payload(encoded)))
 
 

@@ -1,0 +1,44 @@
+"""Records which engine owns an object, and since when that engine has had no use for it.
+
+A *note* is a small object of the same store. Its name is that of the object, a dot, and the id of the engine's store.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from .stores import NAME, Store
+
+USED = b"used"
+UNUSED = b"unused"
+
+
+def note_of(name: str, owner: str) -> str:
+    return f"{name}.{owner}"
+
+
+@dataclass
+class Listed:
+    """The times of an object and of its notes."""
+
+    written_at: datetime | None = None
+    """Absent if only notes are left."""
+    notes: dict[str, datetime] = field(default_factory=dict)
+    """By owner."""
+
+
+def listing(store: Store) -> dict[str, Listed]:
+    """Returns the objects by name, without the files of other programs."""
+    found: dict[str, Listed] = {}
+    for entry, time in store.list():
+        name, dot, owner = entry.partition(".")
+        if not re.fullmatch(NAME, name):
+            continue
+        listed = found.setdefault(name, Listed())
+        if dot:
+            listed.notes[owner] = time
+        else:
+            listed.written_at = time
+    return found

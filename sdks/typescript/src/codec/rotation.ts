@@ -1,0 +1,113 @@
+// Writes states and schedules again under the current key. Unlike executions, they never expire.
+import { jsonOf, route } from "../api/connection.js";
+import type { Operation, Wire } from "../api/types.js";
+import { type Client, link } from "../client/client.js";
+import { utf8 } from "../core/codec.js";
+import { CodecError, isRefused } from "../core/errors.js";
+import { keepingTexts } from "../core/verbatim.js";
+import { addPublic, read, write } from "./calls.js";
+import type { CodedConnection } from "./connection.js";
+import { toText } from "./envelope.js";
+import { ownerOf } from "./notes.js";
+import { ANSWERS, type Holder, valuesIn } from "./places.js";
+import { type Address, Reader } from "./reader.js";
+
+/** The members of a schedule's view that `put_schedule` takes. */
+const DEFINITION = [
+  ...["name", "namespace", "cron", "time_zone", "every_ms", "jitter_ms", "starts_at", "ends_at"],
+  ...["overlap", "replace_unclaimed", "catch_up", "catch_up_window_ms"],
+];
+
+/** No value is parsed on its way, because that would round the large numbers of other languages. */
+const withTexts = keepingTexts("state", "payload");
+
+/** The outcome of `reencrypt`. */
+export interface Reencrypted {
+  /** The number of states that it has written. */
+  states: number;
+  /** The number of schedules that it has written. */
+  schedules: number;
+  /** The places that it has left: unreadable ones, declared schedules, and states that are busy or too large. */
+  skipped: string[];
+}
+
+type Outcome = "current" | "written" | "skipped";
+
+/**
+ * Encrypts each state and schedule under the current key, if it is plain or has another. Repeat it at will.
+ * It needs a key with `read`, `payloads`, `operate` and `submit`. A confined one reaches only its own namespace.
+ */
+export async function reencrypt(client: Client): Promise<Reencrypted> {
+  const { connection } = client[link];
+  if (connection.codec.layers.length === 0) throw new TypeError("The client's codec has no encryption");
+  const reader = await Reader.open(connection);
+  const done: Reencrypted = { states: 0, schedules: 0, skipped: [] };
+  const count = async (kind: "states" | "schedules", place: string, rewrite: Promise<Outcome>) => {
+    const outcome = await rewrite.catch((error: unknown) => {
+      if (error instanceof CodecError) return "skipped";
+      throw error;
+    });
+    if (outcome === "written") done[kind]++;
+    if (outcome === "skipped") done.skipped.push(place);
+  };
+  for await (const { place, address, answer } of reader.states()) {
+    await count("states", place, rewriteState(connection, address, answer));
+  }
+  for await (const { place, answer } of reader.schedules()) {
+    await count("schedules", place, rewriteSchedule(connection, answer));
+  }
+  return done;
+}
+
+/** Returns the bytes that a worker would get: an envelope has no spaces, whoever has stored it. */
+function storedBytes(text: string): Uint8Array {
+  return utf8(/^\{\s*"\$leasehold"/.test(text) ? JSON.stringify(JSON.parse(text)) : text);
+}
+
+/** A call without its operation passes the codec unchanged. */
+function sendEncoded(connection: CodedConnection, operation: Operation, args: object): Promise<unknown> {
+  return connection.send({ ...route(operation, args), operation: undefined }, jsonOf);
+}
+
+async function rewriteState(connection: CodedConnection, address: Address, answer: string): Promise<Outcome> {
+  const { codec } = connection;
+  const stored = withTexts(answer) as { state?: string; schema: number; version: string };
+  const { data, isStale } = await codec.open(storedBytes(stored.state ?? "null"));
+  if (!isStale) return "current";
+  const encoded = await codec.encode(data, stored.version, { owner: ownerOf(connection) });
+  const state = JSON.parse(toText(encoded)) as Holder;
+  addPublic(codec, address.name, JSON.parse(toText(data)) as Holder, state);
+  try {
+    await sendEncoded(connection, "put_actor", {
+      ...address,
+      state,
+      schema: stored.schema,
+      if_version: stored.version,
+    });
+    return "written";
+  } catch (error) {
+    // It has changed, or a method has begun on it, or it is too large once it is encrypted.
+    if (isRefused(error, "invalid_input", "payload_too_large")) return "skipped";
+    throw error;
+  }
+}
+
+async function rewriteSchedule(connection: CodedConnection, text: string): Promise<Outcome> {
+  const { codec } = connection;
+  const answer = JSON.parse(text) as Wire["ScheduleAnswer"];
+  const values = [];
+  const texts = valuesIn(withTexts(text), ANSWERS.get_schedule).filter(({ holder, name }) => holder[name] !== "null");
+  for (const found of texts) {
+    values.push(await codec.open(found.name === "payload" ? storedBytes(found.holder.payload as string) : read(found)));
+  }
+  if (!values.some(({ isStale }) => isStale)) return "current";
+  // Only its workers may declare it again.
+  if (answer.schedule!.owner) return "skipped";
+  for (const [at, found] of valuesIn(answer, ANSWERS.get_schedule).entries()) {
+    write(found, await codec.encode(values[at]!.data, "", { owner: ownerOf(connection) }));
+  }
+  const definition = Object.entries(answer.schedule!).filter(([name]) => DEFINITION.includes(name));
+  const { execution, flow } = answer;
+  await sendEncoded(connection, "put_schedule", { ...Object.fromEntries(definition), execution, flow });
+  return "written";
+}
