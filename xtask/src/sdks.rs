@@ -36,7 +36,9 @@ const PYTHON: Lane = (
 const TYPESCRIPT: Lane =
     (languages::TYPESCRIPT, &["npm run lint", "npm run typecheck", "npm test", "../../examples/check.sh typescript"]);
 
-/// The TypeScript SDK with Jest, three ORMs and the Vercel AI SDK. It takes minutes, so it runs only by name.
+/// The TypeScript SDK with Jest, three ORMs and all twins of the Vercel AI SDK.
+///
+/// It takes minutes, so it runs only by name.
 const INTEROP: Lane = ("sdks/typescript/interop", &["npm ci --ignore-scripts --no-audit --no-fund", "npm test"]);
 
 /// The slow checks of the Python SDK's adapters for agents. They run with [`INTEROP`].
@@ -66,6 +68,16 @@ const SITE: Lane = (
     ],
 );
 
+/// The provider and the judge of the twins. The tests of each SDK play their rows.
+const TWINS: Lane = (
+    "tests/twins",
+    &[
+        "ruff check --no-cache .",
+        "ruff format --no-cache --check .",
+        "mypy --strict --cache-dir ../../target/tmp/mypy-twins .",
+    ],
+);
+
 /// Installs the tools, and runs all checks or one part of them.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let words: Vec<_> = args.iter().map(String::as_str).collect();
@@ -74,8 +86,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         part => (None, part),
     };
     let (lanes, scenarios): (&[Lane], _) = match part {
-        [] => (&[PYTHON, TYPESCRIPT, PEERS, SITE], Some(part)),
-        ["python"] => (&[PYTHON, SITE], None),
+        [] => (&[PYTHON, TYPESCRIPT, PEERS, SITE, TWINS], Some(part)),
+        ["python"] => (&[PYTHON, SITE, TWINS], None),
         ["typescript"] => (&[TYPESCRIPT, PEERS], None),
         ["interop"] => (&[INTEROP, AGENTS], None),
         ["programs", ..] | ["s3"] => (&[], None),

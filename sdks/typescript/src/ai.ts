@@ -1,31 +1,47 @@
-// The package `leasehold/ai`: makes an agent of the Vercel AI SDK durable. It only sets hooks, so it imports none of it.
+// The package `leasehold/ai`: makes an agent of the Vercel AI SDK durable. It only sets hooks of that library.
 import { type AgentOptions, Calls, checkOptions } from "./agents/calls.js";
-import { durableModel, type Model } from "./agents/model.js";
-import { Delay, messageOf, Transient } from "./core/errors.js";
+import { dataOf } from "./agents/context.js";
+import { durableModel, type Model, type Rules } from "./agents/model.js";
+import { digest } from "./agents/names.js";
+import { type Approval, type Maybe, type Repair, type Tool, Tools } from "./agents/tools.js";
+import { Permanent } from "./core/errors.js";
+import { currentContext } from "./worker/current.js";
 
 export type { AgentOptions };
 
-type Maybe<T> = T | PromiseLike<T>;
-type Status = string | { type: string; reason?: string } | undefined;
-type Call = { toolCallId: string; abortSignal?: AbortSignal; context?: unknown; toolContext?: unknown };
-type Policy<T> = T | ((input: unknown, call: Call) => Maybe<T>);
-type ToolCall = { toolName: string; toolCallId: string; input: unknown };
-
-interface Tool {
-  execute?: (input: unknown, call: Call) => unknown;
-  needsApproval?: Policy<boolean>;
-}
+type Timeout = number | { firstChunkMs?: number; chunkMs?: number };
 
 /** The settings of a call that are read or replaced here. */
 interface Settings {
   id?: string;
   prompt?: unknown;
   messages?: unknown;
+  instructions?: unknown;
+  system?: unknown;
+  options?: unknown;
+  maxRetries?: number;
+  timeout?: Timeout;
   tools?: Record<string, Tool>;
-  toolApproval?: Record<string, Policy<Status>> | ((request: { toolCall: ToolCall }) => Maybe<Status>);
+  toolsContext?: unknown;
+  toolApproval?: Approval;
+  repairToolCall?: Repair;
+  experimental_repairToolCall?: Repair;
+  experimental_transform?: unknown;
+  experimental_steering?: unknown;
+  include?: { requestBody?: boolean; responseBody?: boolean; rawChunks?: boolean };
+  onChunk?: (event: { chunk: { type: string; text?: string } }) => unknown;
   prepareStep?: (step: { model: Model }) => Maybe<{ model?: Model } | undefined>;
   prepareCall?: (call: Settings) => Maybe<Settings>;
 }
+
+/** The settings of an agent's call that its `prepareCall` does not get. They travel under this key. */
+const CALL = Symbol("call");
+
+type Call = Settings & { [CALL]?: Settings };
+type Agent = { settings?: Settings } & Record<"generate" | "stream", (call: Call) => unknown>;
+
+/** The library's other functions, which have no hooks. */
+const UNSUPPORTED = /^((generate|stream)(Object|Image|Speech|Video)|embed|embedMany|rerank|transcribe)$/;
 
 /**
  * Returns a `ToolLoopAgent`, `generateText` or `streamText` that runs each call of a model or a tool as a step of the
@@ -36,74 +52,104 @@ export function durable<T extends { readonly settings: object } | ((settings: ne
   options: AgentOptions = {},
 ): T {
   checkOptions(options);
-  const begin = ({ id, prompt, messages }: Settings) => Calls.begin({ name: id, ...options }, prompt ?? messages);
-  if (typeof agent === "function")
-    return ((call: Settings) => agent(hooked(begin(call), call) as never)) as unknown as T;
-  const settings: Settings = agent.settings;
-  const prepareCall = async (call: Settings) => hooked(begin(call), (await settings.prepareCall?.(call)) ?? call);
-  const Agent = agent.constructor as new (settings: Settings) => T & { settings?: Settings };
-  const copy = new Agent({ ...settings, prepareCall });
-  if (copy.settings?.prepareCall === prepareCall) return copy;
-  throw new TypeError("durable takes generateText, streamText, or an agent whose constructor takes its settings");
+  if (typeof agent !== "function") return durableAgent(agent as unknown as Agent, options) as unknown as T;
+  if (UNSUPPORTED.test(agent.name)) throw new TypeError(`durable cannot wrap ${agent.name}; call it in steps.run`);
+  const wrapped = (call: Settings) => {
+    const calls = begin(call, options);
+    return agent((calls ? hooked(calls, call) : call) as never);
+  };
+  return wrapped as unknown as T;
 }
 
-function hooked(calls: Calls | undefined, settings: Settings): Settings {
-  if (!calls) return settings;
-  const { tools, toolApproval = {}, prepareStep } = settings;
-  const eachTool = <T>(make: (name: string, tool: Tool) => T) =>
-    tools && Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, make(name, tool)]));
+function durableAgent(agent: Agent, options: AgentOptions): Agent {
+  const settings = agent.settings!;
+  const prepareCall = async ({ [CALL]: own, ...call }: Call) => {
+    const calls = begin(call, options);
+    const prepared = (await settings.prepareCall?.(call)) ?? call;
+    return calls ? hooked(calls, { ...prepared, ...own }, hasOwnStream(agent)) : prepared;
+  };
+  const copy = new (agent.constructor as new (settings: Settings) => Agent)({ ...settings, prepareCall });
+  if (copy.settings?.prepareCall !== prepareCall) {
+    throw new TypeError("durable takes generateText, streamText, or an agent whose constructor takes its settings");
+  }
+  for (const way of ["generate", "stream"] as const) {
+    const method = copy[way].bind(copy);
+    copy[way] = (call) => {
+      if (!currentContext()) return method(call);
+      const { timeout, experimental_transform, experimental_steering } = call;
+      const own = { experimental_transform, experimental_steering, ...(timeout !== undefined && { timeout }) };
+      return method({ ...call, timeout: withoutChunks(timeout), [CALL]: own });
+    };
+  }
+  return copy;
+}
+
+/** The library gets a response only once it is stored, so the model's step applies the limits on chunks. */
+function withoutChunks(timeout: Timeout | undefined): Timeout | undefined {
+  return typeof timeout === "object" ? { ...timeout, firstChunkMs: undefined, chunkMs: undefined } : timeout;
+}
+
+/** Returns true for a subclass with its own `stream`, which may add a transform. */
+function hasOwnStream(agent: object): boolean {
+  let count = 0;
+  for (let at: object | null = agent; at; at = Reflect.getPrototypeOf(at)) count += Number(Object.hasOwn(at, "stream"));
+  return count > 1;
+}
+
+function begin(call: Settings, options: AgentOptions): Calls | undefined {
+  return Calls.begin({ name: call.id, ...options }, () => ({
+    prompt: digest(JSON.stringify(call.prompt ?? call.messages ?? null)),
+    settings: digest(dataOf([call.instructions ?? call.system, call.options, call.toolsContext])),
+  }));
+}
+
+function refuseUnsupported(calls: Calls, { experimental_steering, tools = {}, include = {} }: Settings): void {
+  const refusal = (feature: string, remedy: string) =>
+    new Permanent(`a durable agent does not support ${feature}; ${remedy}`, { category: "step_refused" });
+  if (experimental_steering) throw refusal("experimental_steering", "take messages with steps.receive in prepareStep");
+  if (Object.values(tools).some((tool) => tool.experimental_toolCaller?.type === "local")) {
+    throw refusal("code mode (experimental_toolCallers)", "let the model call those tools directly");
+  }
+  for (const name of ["requestBody", "responseBody", "rawChunks"] as const) {
+    if (include[name]) calls.warnOnce(`sets include.${name}, but a durable agent stores no raw requests or responses`);
+  }
+}
+
+function hooked(calls: Calls, settings: Settings, mayTransform = false): Settings {
+  refuseUnsupported(calls, settings);
+  const { prepareStep, timeout, experimental_repairToolCall, repairToolCall = experimental_repairToolCall } = settings;
+  const tools = new Tools(calls, settings.tools ?? {});
+  const { firstChunkMs, chunkMs } = typeof timeout === "object" ? timeout : {};
+  const isChecked = mayTransform || [settings.experimental_transform ?? []].flat().length > 0;
+  const rules: Rules = { isChecked, firstChunkMs, chunkMs, onResponse: (response) => tools.recall(response) };
   return {
     ...settings,
-    tools: eachTool((name, tool) => durableTool(calls, name, tool)),
-    toolApproval:
-      typeof toolApproval === "function"
-        ? (request) => decide(calls, request.toolCall, () => toolApproval(request))
-        : eachTool((toolName, { needsApproval }) => (input: unknown, call: Call) => {
-            const policy = toolApproval[toolName] ?? needsApproval;
-            const bound =
-              typeof policy === "function" ? () => policy(input, { ...call, context: call.toolContext }) : policy;
-            return decide(calls, { toolName, toolCallId: call.toolCallId, input }, bound, !toolApproval[toolName]);
-          }),
+    // The steps are retried, and the library must not repeat one that has failed for good.
+    maxRetries: 0,
+    timeout: withoutChunks(timeout),
+    tools: settings.tools && tools.all,
+    toolApproval: tools.approval(settings.toolApproval),
+    repairToolCall: repairToolCall && tools.repair(repairToolCall),
+    ...(isChecked && { onChunk: publishing(calls, settings.onChunk) }),
     prepareStep: async (step) => {
+      tools.forget();
       const prepared = await prepareStep?.(step);
-      return { ...prepared, model: durableModel(calls, prepared?.model ?? step.model) };
+      return { ...prepared, model: await durableModel(calls, prepared?.model ?? step.model, rules) };
     },
   };
 }
 
-/** Asks a person where the policy wants one. A function's verdict is stored, so a later run cannot skip the vote. */
-async function decide(
-  calls: Calls,
-  { toolName, toolCallId, input }: ToolCall,
-  policy: Status | boolean | (() => Maybe<Status | boolean>),
-  isFlag = false,
-): Promise<Status> {
-  const verdict =
-    typeof policy === "function" ? await calls.run(`${toolName}/${toolCallId}/policy`, async () => policy()) : policy;
-  if (!verdict) return undefined;
-  if (!isFlag && (typeof verdict === "object" ? verdict.type : verdict) !== "user-approval") return verdict as Status;
-  const isApproved = await calls.isApproved(toolName, toolCallId, input);
-  return isApproved ? "approved" : { type: "denied", reason: "A person has not approved this call." };
-}
-
-function durableTool(calls: Calls, name: string, tool: Tool): Tool {
-  const body = async (input: unknown, call: Call): Promise<{ output?: unknown; error?: string }> => {
-    try {
-      const result = await tool.execute!(input, { ...call, abortSignal: calls.signal(call.abortSignal) });
-      if (!(Symbol.asyncIterator in Object(result))) return { output: result };
-      let output: unknown;
-      for await (output of result as AsyncIterable<unknown>);
-      return { output };
-    } catch (error) {
-      if (error instanceof Transient || error instanceof Delay) throw error;
-      // The library shows an error to the model, so it is the outcome of the call.
-      return { error: messageOf(error) };
+/** Writes each text to the execution's stream once it has left the transforms. */
+function publishing(calls: Calls, onChunk: Settings["onChunk"]): Settings["onChunk"] {
+  let text = "";
+  return async (event) => {
+    if (event.chunk.type === "text-delta") {
+      text += event.chunk.text;
+    } else {
+      const passed = text;
+      text = "";
+      await calls.publish(passed).catch((error: Error) => (calls.failure = error));
     }
+    await onChunk?.(event);
   };
-  const execute = async (input: unknown, call: Call) => {
-    const { output, error } = await calls.run(`${name}/${call.toolCallId}`, () => body(input, call));
-    if (error !== undefined) throw new Error(error);
-    return output;
-  };
-  return tool.execute ? { ...tool, execute } : tool;
 }

@@ -1,14 +1,25 @@
-// Turns the calls of an agent into steps, whatever its library.
-import { fitted, sizeOf } from "../core/codec.js";
+// Turns the calls of one run of an agent into steps, and counts their tokens.
+import { sizeOf } from "../core/codec.js";
 import { Permanent, refuseUnknown } from "../core/errors.js";
-import { builtin } from "../core/node.js";
+import type { RunOptions } from "../steps/run.js";
+import type { State } from "../steps/state.js";
 import type { Steps } from "../steps/steps.js";
 import { Wait } from "../steps/wait.js";
 import { type Context, reserve } from "../worker/context.js";
-import { type Current, current, currentSteps } from "../worker/current.js";
+import { type Current, current, currentStep, currentSteps } from "../worker/current.js";
+import { Words } from "../worker/words.js";
+import { judged, revive } from "./failures.js";
+import { Inner } from "./inner.js";
+import { labelOf, Names } from "./names.js";
+import { type Input, Runs } from "./runs.js";
 
-const LABEL_BYTES_MAX = 120;
 const SUBJECT_BYTES_MAX = 4096;
+
+/** With the default backoff, they last ten minutes. */
+const MODEL_RETRIES = 15;
+
+/** The least pauses of an inner agent, whose outer step has only three retries. */
+const INNER_PAUSES_MS = [1000, 30_000, 300_000];
 
 /** The options of `durable`. */
 export interface AgentOptions {
@@ -22,7 +33,10 @@ export interface AgentOptions {
   approval?: Wait;
   /** Shows a tool's arguments in the subject of its approval, which is never encrypted. The default is true. */
   showArguments?: boolean;
-  /** Sends the model's text to the execution's stream. The default is true. */
+  /**
+   * By default the model's text goes to the execution's stream once it has passed the agent's transforms. With true it
+   * goes there unchecked, and with false not at all.
+   */
   stream?: boolean;
 }
 
@@ -32,116 +46,143 @@ export function checkOptions(options: AgentOptions): void {
   if (!(reserve >= 1)) throw new RangeError("reserve must be at least 1, or a spent budget would stop nothing");
 }
 
-const digest = (text: string) => builtin("node:crypto").createHash("sha256").update(text).digest("hex").slice(0, 16);
-
-class Names extends Map<string, number> {
-  /** Returns a name that is new and valid. A model chooses the ids in a label, and may repeat them. */
-  take(given: string): string {
-    const clean = fitted(given, LABEL_BYTES_MAX - 17).replaceAll("#", "_");
-    const label = clean === given ? given : `${clean}~${digest(given)}`;
-    const count = (this.get(label) ?? 0) + 1;
-    this.set(label, count);
-    return count === 1 ? label : `${label}#${count}`;
-  }
-}
+/** Makes one call of a model. It reports the tokens of each response, and writes its text if it gets `words`. */
+export type Ask<T> = (count: (tokens: number) => void, words?: Words) => Promise<T>;
 
 /** The state that all agents in one run of a handler share. An execution suspends for one approval at a time. */
-const shared = new WeakMap<Context, { names: Names; asking: Promise<unknown> }>();
+const shared = new WeakMap<Context, { runs: Runs; asking: Promise<unknown> }>();
 
-/** One run of an agent. In the body of a step, its calls belong to that step and only their usage counts. */
+/** One run of an agent. */
 export class Calls {
+  /** An error of the engine that the library has swallowed. The next call of the model throws it. */
+  failure?: Error;
+  /** True if 0.3.0 has stored the latest response. It bound no vote to its arguments. */
+  isLegacy = false;
+  /** Resolves once this run knows the names of its steps. */
+  readonly claimed?: Promise<unknown>;
   readonly #names = new Names();
-  readonly #name: string;
+  readonly #state: State;
   readonly #steps?: Steps;
+  readonly #inner?: Inner;
+  #name: string;
+  /** True if the text of the latest response has not been written, because it must pass a check first. */
+  #isHeld = false;
 
   private constructor(
-    private readonly handler: Current,
-    private readonly options: AgentOptions,
-    private readonly prompt: string,
+    readonly handler: Current,
+    readonly options: AgentOptions,
+    private readonly input: Input,
   ) {
-    if (!shared.has(handler.ctx)) shared.set(handler.ctx, { names: new Names(), asking: Promise.resolve() });
-    const steps = currentSteps();
-    const { name = "agent" } = options;
-    this.#name = steps ? shared.get(handler.ctx)!.names.take(name) : name;
-    this.#steps = steps?.scope(this.#name);
+    this.#state = handler.lease.parking as State;
+    this.#name = labelOf(options.name ?? "agent");
+    this.#steps = currentSteps();
+    if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Runs(this.#state), asking: Promise.resolve() });
+    const { runs } = shared.get(handler.ctx)!;
+    if (this.#steps) this.claimed = runs.claim(this.#name, input).then((name) => (this.#name = name));
+    else this.#inner = new Inner(this.#state, currentStep()!, JSON.stringify([this.#name, input]));
   }
 
   /** Returns none outside a handler. Refuses a handler that cannot store the calls. */
-  static begin(options: AgentOptions, prompt: unknown): Calls | undefined {
+  static begin(options: AgentOptions, input: () => Input): Calls | undefined {
     const handler = current();
     if (handler && !handler.steps) {
       throw new Permanent("a durable agent needs a handler with the parameter steps", { category: "step_refused" });
     }
-    return handler && new Calls(handler, options, digest(JSON.stringify(prompt ?? null)));
+    return handler && new Calls(handler, options, input());
   }
 
-  get streams(): boolean {
-    return !!this.#steps && (this.options.stream ?? true);
+  warnOnce(message: string): void {
+    this.handler.lease.host.warnOnce(`${this.handler.ctx.kind} ${message}.`);
   }
 
-  /** Adds the signal of the running body to that of the agent's caller. */
-  signal(own: AbortSignal | undefined): AbortSignal {
-    return AbortSignal.any([this.handler.ctx.signal, ...(own ? [own] : [])]);
+  /** Adds the signal of the running body to others. */
+  signal(...others: (AbortSignal | undefined)[]): AbortSignal {
+    return AbortSignal.any([this.handler.ctx.signal, ...others.filter((other) => other !== undefined)]);
   }
 
-  run<T>(label: string, body: () => Promise<T>): Promise<T> {
-    return (this.#steps?.run<unknown>(this.#names.take(label), body) as Promise<T> | undefined) ?? body();
+  /** Returns true if the next step with this label has ended in an earlier run. */
+  isStored(label: string): boolean {
+    const kind = this.#state.journal.steps.get(`${this.#name}/${this.#names.next(label)}`)?.kind;
+    return !!this.#steps && (kind === "result" || kind === "failed");
   }
 
-  /** Stores the response of `ask`, which also returns its tokens. A stored call is not counted again. */
-  async model<T>(ask: () => Promise<[T, number]>): Promise<T> {
-    const stored = await this.run("model", async () => {
-      return { prompt: this.prompt, response: await this.#counted(ask) };
+  async run<T>(label: string, body: () => Promise<T>, options?: RunOptions<unknown>): Promise<T> {
+    const name = this.#names.take(label);
+    if (this.#inner) return this.#inner.run(name, body);
+    await this.claimed;
+    return (await this.#steps!.run<unknown>([this.#name, name], body, options)) as T;
+  }
+
+  /** Runs the code of a tool as a step with its own idempotency key. */
+  tool<T>(name: string, id: string, argumentsText: () => string, body: () => Promise<T>): Promise<T> {
+    const run = () => this.run(`${name}/${id}`, body);
+    return this.#inner ? this.#inner.keyed(name, argumentsText(), run) : run();
+  }
+
+  /** Stores the response of `ask`. With `isChecked` its text is left to `publish`, unless the options say otherwise. */
+  async model<T>(ask: Ask<T>, isChecked: boolean): Promise<T> {
+    if (this.failure) throw this.failure;
+    const { stream } = this.options;
+    const isShown = !!this.#steps && stream !== false;
+    const isHeld = isShown && isChecked && !stream;
+    const body = async () => {
+      const words = isShown && !isHeld ? new Words(this.handler.lease) : undefined;
+      return { ...this.input, isHeld: isHeld || undefined, response: await this.#counted(ask, words) };
+    };
+    const options = { retries: this.#state.settings.stepDefaults?.retries ?? MODEL_RETRIES };
+    const stored = await this.run("model", body, options).catch(async (error: unknown) => {
+      await this.#state.hold(revive(error));
+      throw error;
     });
-    if (stored.prompt !== this.prompt) {
-      const { lease, ctx } = this.handler;
-      const remedy = "make the prompt from steps, and start agents in the same order";
-      lease.host.warnOnce(`${ctx.kind} gives the agent "${this.#name}" responses to another prompt; ${remedy}.`);
+    if (stored.prompt !== this.input.prompt) {
+      const remedy = "make the prompt from steps, and give each parallel run its own name";
+      this.warnOnce(`gives the agent "${this.#name}" responses to another prompt; ${remedy}`);
     }
+    this.isLegacy = stored.settings === undefined;
+    this.#isHeld = !!stored.isHeld;
     return stored.response;
   }
 
-  async #counted<T>(ask: () => Promise<[T, number]>): Promise<T> {
-    const { budget, reserve: tokens = 1 } = this.options;
-    const { lease, ctx } = this.handler;
-    if (budget === undefined) return (await ask())[0];
-    const reserved = await reserve(lease, budget, { tokens });
+  async #counted<T>(ask: Ask<T>, words?: Words): Promise<T> {
+    const { budget, reserve: least = 1 } = this.options;
+    const reserved = budget === undefined ? undefined : await reserve(this.handler.lease, budget, { tokens: least });
+    let tokens = 0;
     try {
-      const [response, tokens] = await ask();
-      await reserved.settlePaid({ tokens });
-      if (!tokens)
-        lease.host.warnOnce(`${ctx.kind} calls a model that reports no usage, so its budget limits nothing.`);
+      const response = await ask((more) => (tokens += more), words);
+      if (reserved && !tokens) this.warnOnce("calls a model that reports no usage, so its budget limits nothing");
       return response;
+    } catch (error) {
+      const retryCount = this.#inner && Math.min(this.#inner.outer.retryCount, INNER_PAUSES_MS.length - 1);
+      throw judged(error, this.input, retryCount === undefined ? 0 : INNER_PAUSES_MS[retryCount]!);
     } finally {
-      await reserved[Symbol.asyncDispose]();
+      if (tokens > 0) await reserved?.settlePaid({ tokens });
+      await reserved?.[Symbol.asyncDispose]();
     }
   }
 
-  /** Splits a text that would not fit into a frame. */
-  async emit(text: string): Promise<void> {
-    for (const [piece] of text.matchAll(/.{1,8192}/gsu)) await this.handler.ctx.emit(piece);
+  /** Writes text of the latest response that has passed the agent's checks, unless that response has written its own. */
+  async publish(text: string): Promise<void> {
+    if (this.#isHeld && text) await this.run("text", () => new Words(this.handler.lease).write(text));
   }
 
   async isApproved(tool: string, id: string, input: unknown): Promise<boolean> {
     const steps = this.#steps;
-    const state = shared.get(this.handler.ctx)!;
-    const { approval = Wait.approval() } = this.options;
+    const { approval = Wait.approval(), showArguments } = this.options;
     if (!steps) {
       const remedy = "give that tool to the outer agent, or run the inner one from the handler";
       const reason = `${tool} needs approval inside a step, which cannot wait; ${remedy}`;
       throw new Permanent(reason, { category: "wait_refused" });
     }
-    const { showArguments } = this.options;
-    const { lease, ctx } = this.handler;
-    if (showArguments === undefined && lease.codec.layers.length > 0 && !("subject" in approval.rules)) {
+    if (showArguments === undefined && this.handler.lease.codec.layers.length > 0 && !("subject" in approval.rules)) {
       const remedy = "give the agent showArguments: false, or true to accept that";
-      lease.host.warnOnce(`${ctx.kind} stores the arguments of "${tool}" unencrypted for its voters; ${remedy}.`);
+      this.warnOnce(`stores the arguments of "${tool}" unencrypted for its voters; ${remedy}`);
     }
-    const name = this.#names.take(`${tool}/${id}/approval`);
+    const name = [this.#name, this.#names.take(`${tool}/${id}/approval`)] as const;
     const whole = showArguments === false ? tool : `${tool} ${JSON.stringify(input)}`;
     const subject = sizeOf(whole) > SUBJECT_BYTES_MAX ? `(cut from ${sizeOf(whole)} bytes) ${whole}` : whole;
-    const resumed = state.asking.then(() => steps.wait(name, { ...approval, rules: { subject, ...approval.rules } }));
-    state.asking = Promise.allSettled([resumed]);
+    const turn = shared.get(this.handler.ctx)!;
+    const resumed = turn.asking.then(() => steps.wait(name, { ...approval, rules: { subject, ...approval.rules } }));
+    turn.asking = Promise.allSettled([resumed]);
     return (await resumed).isApproved;
   }
 }

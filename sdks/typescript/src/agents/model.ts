@@ -1,26 +1,15 @@
 // Makes each call of a language model of the Vercel AI SDK a step. Streamed or not, it stores the whole response.
-import { toBase64 } from "../core/codec.js";
 import { messageOf, Permanent, Transient } from "../core/errors.js";
+import { within } from "../core/time.js";
+import { performance } from "../core/timers.js";
+import type { Words } from "../worker/words.js";
 import type { Calls } from "./calls.js";
+import { errorOf } from "./failures.js";
+import { Joined, type Part, partsOf, type Response, revived, storable, textOf, tokensOf } from "./responses.js";
+import { isPlain } from "./values.js";
 
-/** A piece of a response or of its stream. It may have further members, which are kept. */
-interface Part {
-  type: string;
-  id?: string;
-  text?: string;
-  delta?: string;
-  error?: unknown;
-  providerMetadata?: object;
-  data?: { data?: Uint8Array | string; url?: URL | string };
-}
-
-interface Response {
-  content: Part[];
-  usage?: Record<"inputTokens" | "outputTokens", { total?: number }>;
-  warnings: unknown[];
-  request?: unknown;
-  response?: { id?: string; modelId?: string; timestamp?: Date };
-}
+/** The doubtful streams after which a model that has never sent a sound one gets no more. */
+const DOUBTS_MAX = 2;
 
 interface Request {
   abortSignal?: AbortSignal;
@@ -36,30 +25,42 @@ export interface Model {
   doStream(request: Request): PromiseLike<{ stream: ReadableStream<Part> }>;
 }
 
-export function durableModel(calls: Calls, model: Model): Model {
-  const { specificationVersion, provider, modelId, supportedUrls } = model;
+/** What the settings of a run mean for its calls. */
+export interface Rules {
+  /** True if the library's stream may pass through a transform. */
+  isChecked: boolean;
+  firstChunkMs?: number;
+  chunkMs?: number;
+  /** Gets each response before the library does. */
+  onResponse(response: Response): void;
+}
+
+/** The doubtful streams of each model, by worker. */
+const doubts = new WeakMap<object, Map<string, number>>();
+
+export async function durableModel(calls: Calls, model: Model, rules: Rules): Promise<Model> {
+  const { specificationVersion, provider, modelId } = model;
   if (specificationVersion !== "v4") {
     const remedy = "use version 7 of the package ai, and let prepareStep return such a model and no name";
     throw new Permanent(`a durable agent needs a model of specification v4; ${remedy}`, { category: "step_refused" });
   }
-  const ask = async (given: Request): Promise<[Response, number]> => {
-    const request = { ...given, abortSignal: calls.signal(given.abortSignal) };
-    try {
-      const streams = calls.streams && request.responseFormat?.type !== "json";
-      const whole = await (streams ? gather((await model.doStream(request)).stream, calls) : model.doGenerate(request));
-      return [storable(whole), (whole.usage?.inputTokens.total ?? 0) + (whole.usage?.outputTokens.total ?? 0)];
-    } catch (cause) {
-      const { isRetryable, statusCode } = Object(cause) as { isRetryable?: boolean; statusCode?: number };
-      if (isRetryable === undefined && !given.abortSignal?.aborted) throw cause;
-      const category = statusCode ? `model_error:${statusCode}` : "model_error";
-      throw new (isRetryable ? Transient : Permanent)(messageOf(cause), { category, cause });
-    }
+  await calls.claimed;
+  // The library downloads the files of a prompt that the model cannot, and their addresses may have expired.
+  const supportedUrls = calls.isStored("model") ? { "*/*": [/^/] } : model.supportedUrls;
+  const respond = async (request: Request, isStream: boolean) => {
+    const stored = await calls.model(async (count, words) => {
+      const isText = request.responseFormat?.type !== "json";
+      const call = new Call(calls, model, request, isStream ? rules : undefined, count, isText ? words : undefined);
+      return storable(await call.make());
+    }, isStream && rules.isChecked);
+    rules.onResponse(stored);
+    return revived(stored);
   };
-  const doGenerate = async (request: Request) => revived(await calls.model(() => ask(request)));
+  const doGenerate = (request: Request) => respond(request, false);
   // A failure breaks the stream. The library would only log a thrown one, and end with the text so far.
   const doStream = (request: Request) => {
     const start = async (stream: ReadableStreamDefaultController<Part>) => {
-      for (const part of partsOf(await doGenerate(request))) stream.enqueue(part);
+      for (const part of partsOf(await respond(request, true))) stream.enqueue(part);
       stream.close();
     };
     return Promise.resolve({ stream: new ReadableStream<Part>({ start }) });
@@ -67,51 +68,96 @@ export function durableModel(calls: Calls, model: Model): Model {
   return { specificationVersion, provider, modelId, supportedUrls, doGenerate, doStream };
 }
 
-/** Joins the parts of a stream, and emits its text meanwhile. */
-async function gather(stream: ReadableStream<Part>, calls: Calls): Promise<Response> {
-  const whole: Response = { content: [], warnings: [] };
-  const open: Map<string, Part> = new Map<string, Part>();
-  for await (const { type, ...members } of stream) {
-    const [, kind, phase] = /^(text|reasoning)-(start|delta|end)$/.exec(type) ?? [];
-    if (kind) {
-      const { id, delta = "", providerMetadata, ...rest } = members;
-      const part = (phase !== "start" && open.get(kind + id)) || { type: kind };
-      if (part.text === undefined) whole.content.push(part);
-      Object.assign(part, rest, providerMetadata && { providerMetadata }, { text: (part.text ?? "") + delta });
-      open.set(kind + id, part);
-      if (kind === "text") await calls.emit(delta);
-    } else if (type === "error") throw members.error;
-    else if (type === "stream-start" || type === "finish") Object.assign(whole, members);
-    else if (type === "response-metadata") whole.response = { ...whole.response, ...members };
-    else if (!/^(tool-input-|raw$|ping$)/.test(type)) whole.content.push({ type, ...members });
+/** One try of a model's step. It has `streamRules` if the library has asked for a stream. */
+class Call {
+  constructor(
+    private readonly calls: Calls,
+    private readonly model: Model,
+    private readonly request: Request,
+    private readonly streamRules: Rules | undefined,
+    private readonly count: (tokens: number) => void,
+    private readonly words: Words | undefined,
+  ) {}
+
+  async make(): Promise<Response> {
+    const { calls, model, streamRules, words } = this;
+    const { host } = calls.handler.lease;
+    const seen = doubts.get(host) ?? new Map<string, number>();
+    doubts.set(host, seen);
+    const key = `${model.provider}/${model.modelId}`;
+    const isHopeless = (seen.get(key) ?? 0) >= DOUBTS_MAX;
+    // A provider's model is of a class, and one with middleware is not. Middleware may guard only one of the methods.
+    const isWrapped = isPlain(model);
+    const streams = isWrapped ? streamRules : (streamRules ?? words) && calls.options.stream !== false && !isHopeless;
+    if (!streams) return this.#generate();
+
+    const first = await this.#stream();
+    const lacksUsage = calls.options.budget !== undefined && !isWrapped && tokensOf(first) === 0;
+    if (hasEnded(first) && !lacksUsage) {
+      seen.set(key, -Infinity);
+      return first;
+    }
+    if (isHopeless) return first;
+    // Some servers end every stream like this, so the call is repeated only once.
+    words?.withdraw();
+    const second = await (isWrapped ? this.#stream() : this.#generate());
+    if (isWrapped && !hasEnded(second) && seen.get(key) === -Infinity) {
+      throw new Transient("the model's stream has ended early", { category: "model_error" });
+    }
+    seen.set(key, isWrapped && hasEnded(second) ? -Infinity : (seen.get(key) ?? 0) + 1);
+    return second;
   }
-  if (!whole.usage) throw new Transient("the model's stream has ended early", { category: "model_error" });
-  return whole;
-}
 
-function* partsOf({ content, warnings, response, ...finish }: Response): Generator<Part & Partial<Response>> {
-  yield { type: "stream-start", warnings };
-  yield { type: "response-metadata", ...response };
-  for (const [at, part] of content.entries()) {
-    const id = String(at);
-    const { type, text, ...rest } = part;
-    if (type === "text" || type === "reasoning") {
-      yield { type: `${type}-start`, id };
-      yield { type: `${type}-delta`, id, delta: text };
-      yield { type: `${type}-end`, id, ...rest };
-    } else yield part;
+  async #generate(): Promise<Response> {
+    const { calls, model, request } = this;
+    const whole = await model.doGenerate({ ...request, abortSignal: calls.signal(request.abortSignal) });
+    this.count(tokensOf(whole));
+    await this.words?.write(textOf(whole));
+    return whole;
   }
-  yield { type: "finish", ...finish };
+
+  async #stream(): Promise<Response> {
+    const { calls, model, request, streamRules } = this;
+    const hangUp = new AbortController();
+    const joined = new Joined();
+    try {
+      const abortSignal = calls.signal(request.abortSignal, hangUp.signal);
+      const { stream } = await model.doStream({ ...request, abortSignal });
+      for await (const part of timed(stream, streamRules ?? {})) {
+        if (part.type !== "error") joined.add(part);
+        else if (!/ended without a finish reason/.test(messageOf(part.error))) {
+          throw errorOf(part.error, streamRules ? "AI_StreamProviderError" : "AI_APICallError");
+        }
+        if (part.type === "text-delta") await this.words?.write(part.delta!);
+      }
+      return joined.whole;
+    } catch (error) {
+      hangUp.abort();
+      throw error;
+    } finally {
+      this.count(tokensOf(joined.whole));
+    }
+  }
 }
 
-/** Leaves out the raw request, which repeats the whole history, and the raw response with its headers. */
-function storable({ request, response: { id, modelId, timestamp } = {}, ...rest }: Response): Response {
-  for (const { data } of rest.content) if (data?.data instanceof Uint8Array) data.data = toBase64(data.data);
-  return { ...rest, response: { id, modelId, timestamp: timestamp ?? new Date() } };
+/** Providers have different words for a stream that has ended without a finish reason. */
+function hasEnded({ finishReason }: Response): boolean {
+  const { unified = "interrupted", raw } = finishReason ?? {};
+  return unified !== "interrupted" && !(["other", "error"].includes(unified) && !raw);
 }
 
-function revived(stored: Response): Response {
-  for (const { data } of stored.content) if (data?.url) data.url = new URL(data.url);
-  if (stored.response?.timestamp) stored.response.timestamp = new Date(stored.response.timestamp);
-  return stored;
+/** Applies the library's limits on chunks to the provider's stream. Its own would count the time of the whole step. */
+async function* timed(stream: ReadableStream<Part>, limits: Partial<Rules>): AsyncGenerator<Part> {
+  const reader = stream.getReader();
+  for (let until = performance.now() + (limits.firstChunkMs ?? Infinity); ;) {
+    const next = reader.read();
+    if (until < Infinity && !(await within(until - performance.now(), next))) {
+      throw new DOMException("the model's stream has exceeded firstChunkMs or chunkMs", "TimeoutError");
+    }
+    const { done, value } = await next;
+    if (done) return;
+    yield value;
+    const isOutput = value.delta || ["file", "reasoning-file", "tool-call"].includes(value.type);
+    if (isOutput) until = performance.now() + (limits.chunkMs ?? Infinity);
+  }
 }
