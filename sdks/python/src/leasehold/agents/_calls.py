@@ -14,7 +14,7 @@ from .._values import Json
 from .._worker.frames import Output, Words
 from ..context import Context, SyncContext
 from ..errors import Permanent, StepFailed, Transient
-from ..steps.api import Steps
+from ..steps.api import Name, Steps
 from ..steps.tries import Step, StepOptions
 from ..task import STEP_RETRIES
 from ..wait import Wait
@@ -96,6 +96,20 @@ def shared() -> Shared | None:
     if (ctx or SyncContext.current()) and not Step.current():
         raise Permanent("a durable agent needs an async def handler with the parameter steps", category="step_refused")
     return None
+
+
+class CallbackSteps(Steps):
+    """The current steps of a callback. They note whether it uses them."""
+
+    is_used = False
+
+    def scope(self, id: object) -> Steps:
+        self.is_used = True
+        return super().scope(id)
+
+    def _full(self, name: Name) -> str:
+        self.is_used = True
+        return super()._full(name)
 
 
 class Calls:
@@ -192,16 +206,20 @@ class Calls:
         """
         if not (steps := self.steps):
             return await work()
-        run, is_old, step = steps._run, self.has_step(label), self.names.take(label)
+        is_old, step = self.has_step(label), self.names.take(label)
         with self._watch.tool():
             if is_old:
                 stored = await steps.run(step, lambda _: None)
                 self._watch.repeat(stored[_CHANGES], name)
                 return loaded(stored["result"])
             self._begin_watch(name)
-            called, earlier_runs = set(run.named), tuple(self._shared.finder.scopes)
-            result = await work()
-            if all(other.startswith(earlier_runs) for other in run.named - called):
+            own = CallbackSteps(steps._run, "")
+            outer = _current.steps.set(own)
+            try:
+                result = await work()
+            finally:
+                _current.steps.reset(outer)
+            if not own.is_used:
                 try:
                     stored = {"result": lossless(result), _CHANGES: self._changes(name)}
                 except UNSTORABLE:

@@ -53,7 +53,6 @@ class Runs:
     """The runs of all agents in one run of a handler."""
 
     def __init__(self) -> None:
-        self.scopes: list[str] = []
         self._unclaimed: dict[str, dict[int, _Stored]] = {}
         self._claimed: dict[str, set[int]] = defaultdict(set)
         self._waiting: dict[asyncio.Task[Any] | None, bool | None] = {}
@@ -78,7 +77,6 @@ class Runs:
         number = number or next(free for free in count(1) if free not in claimed and free not in taken)
         claimed.add(number)
         scope, is_new = numbered(name, number), stored.pop(number, None) is None
-        self.scopes.append(f"{scope}/")
         if (is_new and is_beside and own is None) or f"{scope}/{FIRST}" in run.journal.records:
             await steps.run(f"{scope}/{FIRST}", lambda _: digests)
         return scope, digests
