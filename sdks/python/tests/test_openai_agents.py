@@ -3,6 +3,8 @@
 import asyncio
 import sqlite3
 from contextlib import closing
+from dataclasses import dataclass
+from datetime import date
 from itertools import count
 
 import agents
@@ -16,10 +18,16 @@ from openai import AsyncOpenAI
 from provider import Provider
 
 from leasehold import ExecutionFailed, Transcript, Worker
+from leasehold.agents._openai_scope import packed, unpacked
 from leasehold.agents.openai_agents import DurableRunner
 from leasehold.testing import Engine
 
 agents.set_tracing_disabled(True)
+
+
+@dataclass
+class Receipt:
+    cents: int
 
 
 @pytest.fixture(scope="module")
@@ -101,6 +109,42 @@ def test_a_run_goes_on_from_its_own_checkpoint(leasehold):
         return [result.checkpoint_reason, (await DurableRunner().run(agent, result.to_state())).final_output]
 
     assert start(leasehold, handler, rerun=True).result() == ["deadline", "Done"]
+
+
+def test_a_guardrail_runs_once_while_another_branch_starts_an_agent(leasehold):
+    checks = []
+
+    async def handler(steps):
+        is_checking, has_answered = asyncio.Event(), asyncio.Event()
+
+        async def check(context, agent, input):
+            checks.append(input)
+            is_checking.set()
+            await has_answered.wait()
+            return agents.GuardrailFunctionOutput(None, tripwire_triggered=False)
+
+        async def ask(name, **members):
+            await DurableRunner().run(
+                agents.Agent(name, model=ScriptedModel([[assistant_message("A")]]), **members), name
+            )
+
+        async def other():
+            if not checks:
+                await is_checking.wait()
+            await ask("other")
+            has_answered.set()
+
+        await asyncio.gather(ask("shop", input_guardrails=[agents.InputGuardrail(check)]), other())
+        await steps.sleep("pause", 60)
+
+    start(leasehold, handler).result()
+    assert checks == ["shop"]
+
+
+def test_a_result_whose_class_is_gone_is_read_as_json(monkeypatch):
+    stored = packed({"all": [Receipt(5)], "due": date(2030, 1, 2)})
+    monkeypatch.delitem(globals(), "Receipt")
+    assert unpacked(stored) == {"all": [{"cents": 5}], "due": date(2030, 1, 2)}
 
 
 def stored_bytes(path):

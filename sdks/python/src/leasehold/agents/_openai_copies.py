@@ -128,7 +128,7 @@ class Copies:
         if self._owns(handoff):
             return handoff
         scope, handoff = self.scope, original(handoff)
-        target = handoff._agent_ref and handoff._agent_ref()
+        target: Any = handoff._agent_ref and handoff._agent_ref()
 
         async def invoke(context: RunContextWrapper[Any], arguments: str) -> Agent[Any]:
             chosen = target

@@ -40,16 +40,16 @@ def moved_timeout(settings: ModelSettings) -> ModelSettings:
 class Provider(agents.ModelProvider):
     def __init__(self, scope: Scope, provider: agents.ModelProvider) -> None:
         self._scope = scope
-        vars(self)[ORIGINAL] = original(provider)
+        self._provider = vars(self)[ORIGINAL] = original(provider)
 
     def get_model(self, model_name: str | None) -> Any:
-        return durable_model(self._scope, original(self).get_model(model_name))
+        return durable_model(self._scope, self._provider.get_model(model_name))
 
 
 def durable_model(scope: Scope, model: Model | str | None) -> Model | str | None:
     """Returns a copy whose calls are steps. The `Provider` does that for a name."""
     if not isinstance(model := original(model), Model):
-        return model  # type: ignore[no-any-return]
+        return model
     if type(model)._cleanup_on_run_end is not Model._cleanup_on_run_end:
         reason = f"{type(model).__name__} keeps a response open across calls, which no step can store"
         raise Permanent(f"{reason}; use handoffs or agents as tools", category="step_refused")
@@ -82,7 +82,8 @@ class _Call:
         self._timeout: float | None = extra.pop(_TIMEOUT, None)
         if self._timeout:
             settings = replace(settings, extra_args=extra or None, timeout=self._timeout)
-        self._settings, self._named = settings, named | {"model_settings": settings}
+        self._settings = settings
+        self._named: Json = named | {"model_settings": settings}
         remote = agents.HostedMCPTool | agents.ProgrammaticToolCallingTool
         self._has_effects = bool(named["conversation_id"]) or any(isinstance(tool, remote) for tool in named["tools"])
 
@@ -143,7 +144,7 @@ class _Call:
             raise Doubtful(usage.total_tokens)
         # A provider marks a response after which the model wants another turn.
         mark = getattr(end, "_agents_control", None)
-        turn = {name: getattr(mark, name, None) for name in ("checkpoint_reason", "end_turn")}
+        turn: Json = {name: getattr(mark, name, None) for name in ("checkpoint_reason", "end_turn")}
         if getattr(mark, "rejected", False) or not (end.type == "response.completed" or turn["checkpoint_reason"]):
             error = agents.ModelBehaviorError(f"The model's stream has ended with `{end.type}`.")
             error._terminal_usage = usage

@@ -10,17 +10,19 @@ import inspect
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, TypeVar
 
 import agents
 from pydantic_core import to_jsonable_python
 
 from .. import _current
 from .._values import Json
-from ..steps.api import Name, Steps
-from ._calls import Calls
+from ..steps.api import Steps
+from ._calls import CallbackSteps, Calls
 from ._context import Watch, is_stored
 from ._typed import UNSTORABLE, dumped, loaded
+
+T = TypeVar("T")
 
 ORIGINAL = "_leasehold_original"
 """The member of a copy that has the application's own object."""
@@ -39,8 +41,9 @@ _RESULTS: dict[str, Any] = {
 _inner: ContextVar[tuple[Scope, str] | None] = ContextVar("inner", default=None)
 
 
-def original(part: Any) -> Any:
-    return getattr(part, "__dict__", {}).get(ORIGINAL, part)
+def original(part: T) -> T:
+    found: T = getattr(part, "__dict__", {}).get(ORIGINAL, part)
+    return found
 
 
 async def called(callback: Callable[..., Any], /, *arguments: Any, **named: Any) -> Any:
@@ -86,20 +89,6 @@ def _untyped(typed: Any) -> Any:
     if kind == "dict":
         return {str(_untyped(key)): _untyped(member) for key, member in content}
     return content if ":" in kind else list(map(_untyped, content))
-
-
-class CallbackSteps(Steps):
-    """The current steps of a callback. They note whether it uses them."""
-
-    is_used = False
-
-    def scope(self, id: object) -> Steps:
-        self.is_used = True
-        return super().scope(id)
-
-    def _full(self, name: Name) -> str:
-        self.is_used = True
-        return super()._full(name)
 
 
 class Scope:

@@ -43,7 +43,8 @@ class Session:
 
     def __init__(self, scope: Scope, session: agents.Session) -> None:
         self._scope, self._calls = scope, scope.calls
-        self._session = vars(self)[ORIGINAL] = original(session)
+        self._session: Any = original(session)
+        vars(self)[ORIGINAL] = self._session
         self._has_added = False
 
     @property  # type: ignore[misc]

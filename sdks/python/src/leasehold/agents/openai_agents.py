@@ -15,10 +15,10 @@ from pydantic_core import to_json
 
 from .._values import Json
 from ..steps.api import Steps
-from ._calls import REJECTION, AgentOptions, Calls, Shared, checked, shared
+from ._calls import REJECTION, AgentOptions, CallbackSteps, Calls, Shared, checked, shared
 from ._openai_copies import COPIES, Copies, refusal
 from ._openai_errors import unwrapped
-from ._openai_scope import CallbackSteps, Scope, as_json, original
+from ._openai_scope import Scope, as_json, original
 from ._openai_sessions import id_of
 
 __all__ = ["AgentOptions", "DurableRunner"]
