@@ -83,7 +83,7 @@ pub use leasehold_contract::{
     CursorRolledBack, CursorTooOld, EventCursor, EventFamily, EventStream, EventView, Notice, Subscribe,
 };
 pub use leasehold_contract::{EngineError, Task};
-pub use leasehold_contract::{FollowItem, Frame};
+pub use leasehold_contract::{FollowItem, Frame, Transcript};
 pub use leasehold_core::backoff::FailureClass;
 pub use leasehold_core::flow::OnSatisfied;
 pub use leasehold_core::record::TimeoutBehavior;

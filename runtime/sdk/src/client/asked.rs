@@ -112,7 +112,7 @@ impl<O> Asked<O> {
         self.sent.message.duplicate
     }
 
-    /// Yields its frames, and then its end. A frame of the type `step_retry` retracts those of one step.
+    /// Yields its frames, and then its end. A [`Transcript`](crate::Transcript) folds them into text.
     pub async fn follow(&self) -> EngineResult<Feed<FollowItem>> {
         let feed = self.target.engine().follow_execution(FollowExecution::new(self.id())).await?;
         Ok(self.target.codec().open_feed(feed))

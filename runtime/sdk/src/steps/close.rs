@@ -68,6 +68,8 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
                 Some(other) => return Err(Blocked::other(last, other)),
             }
         }
+        let takers = journal.messages_of(topic).map(taker).filter(|name| journal.stored(name).is_some());
+        state.named.extend(takers.map(Name::from));
         let is_taken = |seq: &u64| matches!(journal.stored(&taker(*seq)), Some(Stored::Result { of: Some(_), .. }));
         Ok(journal.messages_of(topic).filter(is_taken).map(|seq| journal.message(seq)).collect())
     })

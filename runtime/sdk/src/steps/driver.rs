@@ -140,6 +140,9 @@ impl Driver<'_> {
             }
             let is_idle = self.is_idle();
             let is_quiet = is_idle && self.turns.settle().await && self.is_idle() && !self.turns.is_woken();
+            if is_quiet && run.has_given_up && (self.turns.awaits_more() == Some(false) || !run.expects_timer()) {
+                run.state().lift_unreplaced();
+            }
             let next = run.state().plan(is_quiet);
             let flow = match next {
                 Move::End(stop) => Break(stop),

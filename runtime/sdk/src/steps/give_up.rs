@@ -3,9 +3,11 @@
 use super::failed::StepFailed;
 use super::holds::PATIENCE;
 use super::journal::{GivenUp, Stored};
+use super::method::DEFAULTS;
 use super::order::Place;
 use super::site::{Blocked, Site};
 use super::state::{Dropped, Hold, Need, State};
+use super::suspend::SAVED_WAIT;
 use leasehold_core::steps::{EntryKind, FORGET_NAMES_MAX, NewEntry};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,21 +41,26 @@ impl Site {
         if self.run.has_given_up {
             let given_up = self.run.state().journal.given_up.get(&self.name).cloned();
             if let Some(given_up) = given_up {
-                return awaiting.end(Box::pin(self.stay_given_up(given_up)).await);
+                return match Box::pin(self.stay_given_up(given_up)).await {
+                    Ok(()) => Ok(awaiting),
+                    Err(failed) => awaiting.end(Err(failed)),
+                };
             }
         }
         Ok(awaiting)
     }
 
-    async fn stay_given_up<T>(&self, given_up: GivenUp) -> Result<T, StepFailed> {
+    /// Waits until the `gave_up` is lifted.
+    async fn stay_given_up(&self, given_up: GivenUp) -> Result<(), StepFailed> {
         if let Some((seq, failure)) = given_up.failure {
             let failed = StepFailed::new(&self.name, &failure.reason, &failure.category);
             return self.deliver(Place::of(seq), Err(failed)).await;
         }
         // No timer that gave the step up is longer than the execution's age at that moment.
         let longest = Duration::from_millis(given_up.at.since(self.run.task.created_at)) + PATIENCE;
-        let _holding = self.run.hold(Hold::Timer((self.run.now() + longest).min(self.run.half_time)));
-        self.until(|_| Err(Blocked::Need(Need::GivenUp(self.name.clone(), self.line)))).await
+        let _holding = self.run.hold(Hold::Timer(self.run.now() + longest));
+        let pending = || Blocked::Need(Need::GivenUp(self.name.clone(), self.line));
+        self.until(|state| if state.journal.given_up.contains_key(&self.name) { Err(pending()) } else { Ok(()) }).await
     }
 }
 
@@ -72,11 +79,28 @@ impl State {
                     "a step was dropped, and this server cannot store that, so a later run may still take it; \
                      upgrade all nodes, and run `leasehold migrate`"
                 );
-            } else if !self.journal.given_up.contains_key(name) {
+            } else if self.journal.given_up.get(name).is_none_or(|given_up| self.lifted.contains(&given_up.seq)) {
                 self.queue.push_back(NewEntry::named(EntryKind::GaveUp, &**name));
                 self.must_write = true;
             }
         }
+    }
+
+    /// Lets the pending steps of an idle run go on, if nothing else can move and no step is stored in their place.
+    ///
+    /// A step that this run has called while they were pending is no fallback for them.
+    pub fn lift_unreplaced(&mut self) {
+        if !self.queue.is_empty() || self.needs().any(|need| self.dead_end(need).is_none()) {
+            return;
+        }
+        let is_uncalled = |name: &str| !self.named.contains(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
+        let fallback = self.journal.last_step_among(is_uncalled);
+        let pending = self.needs().filter_map(|need| match need {
+            Need::GivenUp(name, _) => self.journal.given_up.get(name),
+            _ => None,
+        });
+        self.lifted = pending.map(|given_up| given_up.seq).filter(|seq| *seq > fallback).collect();
+        self.queue.extend(self.lifted.iter().copied().map(lift_entry));
     }
 
     /// Queues the entries that make a replay run these failed steps again, and the steps that they have cut off.
@@ -99,14 +123,16 @@ impl State {
             // The engine would skip the undo of a forgotten result.
             !matches!(journal.stored(name), Some(Stored::Result { .. }))
         });
-        for seq in lifted {
-            let mut entry = NewEntry::new(EntryKind::Forget);
-            entry.of = Some(seq);
-            self.queue.push_back(entry);
-        }
+        self.queue.extend(lifted.into_iter().map(lift_entry));
         let names: Vec<_> = names.into_iter().collect();
         self.queue.extend(names.chunks(FORGET_NAMES_MAX).map(|names| forget_entry(names.to_vec())));
     }
+}
+
+fn lift_entry(seq: u64) -> NewEntry {
+    let mut entry = NewEntry::new(EntryKind::Forget);
+    entry.of = Some(seq);
+    entry
 }
 
 fn forget_entry(names: Vec<String>) -> NewEntry {

@@ -55,6 +55,11 @@ impl Shared {
         fits.then(|| self.hold(Hold::Until(self.patience())))
     }
 
+    /// Returns true if a timer of the handler could still give a pending step up again.
+    pub(super) fn expects_timer(&self) -> bool {
+        self.state().holds.values().any(|hold| matches!(*hold, Hold::Timer(until) if self.now() < until))
+    }
+
     /// Returns true if the run must not park now. `may_wake` says whether anything but a step can wake the handler.
     pub(super) fn is_held(&self, further: Option<Hold>, may_wake: bool) -> bool {
         let lasts = |until| self.now() < until && !self.context.token().is_cancelled();
@@ -62,7 +67,7 @@ impl Shared {
             || self.state().holds.values().chain(&further).any(|hold| match *hold {
                 Hold::Busy => true,
                 Hold::Until(until) => lasts(until),
-                Hold::Timer(until) => may_wake && lasts(until),
+                Hold::Timer(until) => may_wake && lasts(until.min(self.half_time)),
             })
     }
 }

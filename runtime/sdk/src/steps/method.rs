@@ -11,7 +11,7 @@ use leasehold_fleet::HandlerOutcome;
 use std::panic::Location;
 
 /// The name of the `result` that holds the drawn defaults of an actor's state.
-const DEFAULTS: &str = "leasehold.defaults";
+pub(super) const DEFAULTS: &str = "leasehold.defaults";
 
 /// Returns true while the body of a step is polled.
 pub(crate) fn is_in_body() -> bool {

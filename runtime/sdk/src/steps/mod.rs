@@ -96,7 +96,7 @@ pub(crate) use {
     driver::{decline, drive, give_back_if_begun},
     link::engine_time,
     method::{is_in_body, misused},
-    retry_mark::before_frames,
+    retry_mark::append_marked,
     site::Shared,
     unreadable::{give_back, unreadable},
 };

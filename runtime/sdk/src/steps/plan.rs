@@ -116,7 +116,7 @@ impl State {
     }
 
     /// Returns the cause and the remedy if nothing can meet a need.
-    fn dead_end(&self, need: &Need) -> Option<String> {
+    pub fn dead_end(&self, need: &Need) -> Option<String> {
         let is_closed = |(kind, topic): &Source| *kind == EntryKind::Message && self.journal.closed.contains_key(topic);
         match need {
             Need::GivenUp(name, line) => Some(format!(

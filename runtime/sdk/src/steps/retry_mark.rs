@@ -1,12 +1,15 @@
-//! Marks the retry of a step in the stream of a message, so that readers can drop the frames of the failed try.
+//! Labels the frames of a body with its step, and withdraws those that no longer count.
 
-use super::Name;
+use super::current::RUN;
 use super::site::Site;
 use crate::worker::Coded;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{EngineResult, Frame};
+use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame, STEP_RETRY};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+const APPEND_FRAMES_MAX: usize = 256;
+const APPEND_BYTES_MAX: usize = 128 << 10;
 
 tokio::task_local! {
     static TRY: Arc<Try>;
@@ -14,45 +17,89 @@ tokio::task_local! {
 
 /// One try of a body.
 pub(super) struct Try {
-    step: Name,
-    /// True if the end of an earlier attempt may have cut another try off.
-    follows_attempt: bool,
+    label: String,
+    /// True in a later attempt of a message. Its readers may rely on marks alone.
+    owes_mark: bool,
     has_emitted: AtomicBool,
 }
 
 impl Try {
-    /// Observes the frames of a body, if its task is a message.
-    pub fn observe<'a, T: 'a>(site: &Site, body: BoxFuture<'a, T>) -> (Option<Arc<Self>>, BoxFuture<'a, T>) {
-        if site.run.context.actor().is_none() {
-            return (None, body);
-        }
-        let follows_attempt = site.run.task.claimed.attempt_index.0 > 0;
-        let this = Arc::new(Self { step: site.name.clone(), follows_attempt, has_emitted: AtomicBool::new(false) });
-        (Some(this.clone()), TRY.scope(this, body).boxed())
+    /// Observes the frames of a body.
+    pub fn observe<'a, T: 'a>(site: &Site, body: BoxFuture<'a, T>) -> (Arc<Self>, BoxFuture<'a, T>) {
+        let label = site.run.state().journal.label(&site.name);
+        let owes_mark = site.run.context.actor().is_some() && site.run.task.claimed.attempt_index.0 > 0;
+        let this = Arc::new(Self { label, owes_mark, has_emitted: AtomicBool::new(false) });
+        (this.clone(), TRY.scope(this, body).boxed())
     }
 
     /// Announces that another try follows.
     pub async fn retract(&self, site: &Site) {
+        let context = &site.run.context;
         if self.has_emitted.load(Ordering::Relaxed)
-            && let Err(error) = site.as_body(false, self.mark(&site.run.context)).await
+            && let Err(error) = site.as_body(false, append(context, vec![mark(context, &self.label)])).await
         {
             site.warn(&format!("the stream lacks the mark of a retry: {error}"));
         }
     }
-
-    async fn mark(&self, context: &Coded) -> EngineResult<()> {
-        let mut mark = Frame::new(serde_json::json!({ "step": &*self.step }).to_string()).of_type("step_retry");
-        mark.correlation_id = Some(self.step.to_string());
-        context.append_frames(vec![mark]).await.map(drop)
-    }
 }
 
-/// Labels the frames of a body with its step, and writes the mark that a lost worker could not.
-pub(crate) async fn before_frames(context: &Coded, frames: &mut [Frame]) -> EngineResult<()> {
-    let Ok(this) = TRY.try_with(Arc::clone) else { return Ok(()) };
-    for frame in frames {
-        frame.correlation_id.get_or_insert_with(|| this.step.to_string());
+/// Returns a mark. Outside a mailbox it is empty, for readers that join all payloads.
+fn mark(context: &Coded, label: &str) -> Frame {
+    let payload = context.actor().map(|_| serde_json::json!({ "step": label }).to_string());
+    let mut mark = Frame::new(payload.unwrap_or_default()).of_type(STEP_RETRY);
+    mark.correlation_id = Some(label.to_owned());
+    mark
+}
+
+/// Appends a handler's frames, with the labels and the marks that their readers need.
+pub(crate) async fn append_marked(context: &Coded, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
+    let Ok(this) = TRY.try_with(Arc::clone) else { return append(context, frames).await };
+    if !this.has_emitted.swap(true, Ordering::Relaxed) {
+        RUN.try_with(|run| run.state().void_labels.retain(|label| *label != this.label)).unwrap_or_default();
+        if this.owes_mark {
+            append(context, vec![mark(context, &this.label)]).await?;
+        }
     }
-    let is_first = !this.has_emitted.swap(true, Ordering::Relaxed);
-    if is_first && this.follows_attempt { this.mark(context).await } else { Ok(()) }
+    let fitted_before = fitting(&frames)? == frames.len();
+    for frame in &mut frames {
+        frame.correlation_id.get_or_insert_with(|| this.label.clone());
+    }
+    let count = fitting(&frames)?;
+    if fitted_before && (1..frames.len()).contains(&count) {
+        append(context, frames.drain(..count).collect()).await?;
+    }
+    append(context, frames).await
+}
+
+/// Counts the first frames whose bytes fit into one append.
+fn fitting(frames: &[Frame]) -> EngineResult<usize> {
+    let mut bytes = 0;
+    for (count, frame) in frames.iter().enumerate() {
+        bytes += frame.encoding.bytes(&frame.payload)?.len();
+        bytes += frame.frame_type.iter().chain(&frame.correlation_id).map(String::len).sum::<usize>();
+        if bytes > APPEND_BYTES_MAX {
+            return Ok(count);
+        }
+    }
+    Ok(frames.len())
+}
+
+/// Appends frames. The first of an attempt also withdraw the forgotten steps, which may never run again.
+fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<AppendFrameOutcome>> {
+    Box::pin(async move {
+        let count = frames.len() as u64;
+        let outcome = context.append_frames(frames).await?;
+        if outcome.frame_count == count {
+            while let Some(labels) = take_void_labels() {
+                context.append_frames(labels.iter().map(|label| mark(context, label)).collect()).await?;
+            }
+        }
+        Ok(outcome)
+    })
+}
+
+fn take_void_labels() -> Option<Vec<String>> {
+    let run = RUN.try_with(Arc::clone).ok()?;
+    let labels = &mut run.state().void_labels;
+    (!labels.is_empty()).then(|| labels.split_off(labels.len().saturating_sub(APPEND_FRAMES_MAX)))
 }

@@ -369,12 +369,14 @@ impl Site {
         let tried = tried.unwrap_or_else(panicked);
         // The error of a body that was cancelled or misused must not use up a retry.
         let counts = !context.token().is_cancelled() && !matches!(self.run.state().stop, Some(Stop::Misuse(_)));
+        let least_ms = tried.as_ref().err().map_or(0, HandlerError::retry_after_ms);
         let entry = match tried.map_err(IntoOutcome::into_outcome) {
             Ok(entry) => Ok(entry),
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
                 let (mut entry, policy) = (error_entry(Some(step.name()), &reason, &category), options.into_policy());
                 if should_retry(Some(&policy), step.retry_count, Some(class), &category) {
-                    entry.sleep_ms = Some(delay_ms(&policy.backoff, step.retry_count, host.entropy().unit()));
+                    let backoff_ms = delay_ms(&policy.backoff, step.retry_count, host.entropy().unit());
+                    entry.sleep_ms = Some(backoff_ms.max(least_ms));
                 }
                 Ok(entry)
             }
@@ -385,7 +387,10 @@ impl Site {
                 Err(Stop::Leave)
             }
             // A spent budget or `on_error` delays the whole execution.
-            Err(delay) => Err(Stop::Report(delay)),
+            Err(delay) => {
+                Box::pin(observed.retract(self)).await;
+                Err(Stop::Report(delay))
+            }
         };
         let mut entry = match entry {
             Ok(entry) => entry,
@@ -393,7 +398,7 @@ impl Site {
         };
         let (took, backoff) = (self.run.now().saturating_sub(begun), entry.sleep_ms.map(Duration::from_millis));
         entry.took_ms = u64::try_from(took.as_millis()).ok();
-        if let Some(observed) = observed.filter(|_| backoff.is_some()) {
+        if backoff.is_some() {
             Box::pin(observed.retract(self)).await;
         }
         let mut state = self.run.state();

@@ -45,6 +45,7 @@ impl Shared {
         state.has_version_2 = context.steps().is_some_and(|steps| steps.version >= Some(2));
         state.meets_mailboxes = context.actor().is_some();
         if task.claimed.attempt_index.0 > 0 {
+            state.void_labels = state.journal.void_labels();
             state.order.inherited = context.steps().map_or(0, |steps| steps.length);
         }
         Self { context, task, defaults, half_time, has_given_up, is_taken: false.into(), state: Mutex::new(state) }

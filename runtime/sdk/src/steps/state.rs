@@ -34,7 +34,7 @@ pub(super) enum Need {
     All(Arc<[Source]>, usize),
     /// The step wants to suspend the execution, and must be the only wait.
     Suspension(Name),
-    /// An earlier run has given the step up, so it never ends.
+    /// An earlier run has given the step up, so it stays pending.
     GivenUp(Name, &'static Location<'static>),
 }
 
@@ -90,6 +90,8 @@ pub(super) type Ticket = (Option<Name>, u64);
 #[derive(Default)]
 pub(super) struct State {
     pub journal: Journal,
+    /// The steps that were forgotten before this run, and have written no frame in it.
+    pub void_labels: Vec<String>,
     /// The names that this run has used.
     pub named: HashSet<Name>,
     /// The steps that have queued their choice, and have not returned it yet.
@@ -118,6 +120,8 @@ pub(super) struct State {
     pub dropped: Vec<Dropped>,
     /// The number of dropped steps whose `gave_up` was queued.
     pub given_up: usize,
+    /// The `seq` of each `gave_up` that this run has last lifted. That may not be stored yet.
+    pub lifted: Vec<u64>,
     /// The keys of the suspensions whose outcome this run stores or has found.
     pub waited: HashSet<String>,
     /// The call that has last begun to wait.

@@ -88,9 +88,11 @@ fn resumed(last: Option<SuspensionView>, step: &Step) -> Option<Resumed> {
     Resumed::of(last.filter(|last| last.continuation_metadata_pointer == Some(step.key()))?)
 }
 
+pub(super) const SAVED_WAIT: &str = "leasehold.wait/";
+
 /// Returns the name under which the outcome of a suspension waits for the step with this key.
 fn saved_name(key: &str) -> String {
-    format!("leasehold.wait/{key}")
+    format!("{SAVED_WAIT}{key}")
 }
 
 /// Queues the outcome of a suspension whose step new code has not reached yet. The next suspension would replace it.

@@ -17,9 +17,10 @@ impl Frames {
     }
 
     /// Appends from 1 to 256 frames in one commit, at most 131,072 bytes together.
-    pub async fn send_all(&self, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
-        crate::steps::before_frames(&self.0, &mut frames).await?;
-        self.0.append_frames(frames).await
+    ///
+    /// A step adds its name to each frame, and takes a second commit if only those names exceed the limit.
+    pub async fn send_all(&self, frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
+        crate::steps::append_marked(&self.0, frames).await
     }
 }
 

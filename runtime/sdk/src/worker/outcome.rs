@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::error::Error;
 use std::fmt::Write;
+use std::time::Duration;
 
 tokio::task_local! {
     static RAISED: Cell<Raised>;
@@ -131,6 +132,7 @@ pub struct HandlerError {
     class: FailureClass,
     /// The time at which the handler runs again, in place of a failure.
     retry_at: Option<TimestampMs>,
+    retry_after_ms: u64,
     raises: Raised,
 }
 
@@ -138,7 +140,7 @@ impl HandlerError {
     /// Returns a failure of any class. [`Self::transient`] and [`Self::permanent`] cover the usual two.
     pub fn new(message: impl Into<String>, class: FailureClass) -> Self {
         let category = Cow::Borrowed(category::HANDLER_ERROR);
-        Self { message: message.into(), category, class, retry_at: None, raises: Raised::default() }
+        Self { message: message.into(), category, class, retry_at: None, retry_after_ms: 0, raises: Raised::default() }
     }
 
     /// Returns a failure that is retried, if the step or the execution has a retry left.
@@ -156,6 +158,19 @@ impl HandlerError {
     pub fn with_category(mut self, category: impl Into<Cow<'static, str>>) -> Self {
         self.category = category.into();
         self
+    }
+
+    /// Sets the least pause before a step's next try, such as a provider's `Retry-After`.
+    ///
+    /// The try still uses a retry. Outside the body of a step, the task's own backoff applies.
+    #[must_use]
+    pub fn with_retry_after(mut self, pause: Duration) -> Self {
+        self.retry_after_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
+        self
+    }
+
+    pub(crate) const fn retry_after_ms(&self) -> u64 {
+        self.retry_after_ms
     }
 
     /// Changes the class.

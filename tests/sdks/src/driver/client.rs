@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use leasehold_sdk::contract::{DeliverApproval, Suspension, WaitpointName};
 use leasehold_sdk::ids::{ExecutionId, LaneId};
 use leasehold_sdk::{
-    DEFAULT_LANE, EngineError, FollowItem, OnSatisfied, RemoteClient, RemoteError, Schedule, Submission,
+    DEFAULT_LANE, EngineError, FollowItem, OnSatisfied, RemoteClient, RemoteError, Schedule, Submission, Transcript,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -72,6 +72,7 @@ async fn other(client: &RemoteClient, name: &str, call: &Value) -> Result<Value,
         }
         "steps" => return Ok(client.steps(id()).await?.iter().map(|entry| entry.kind.as_str()).collect()),
         "follow" => return frames(client, id()).await,
+        "text" => return final_text(client, id()).await,
         "flow" => return flow(client, member(call, "members")).await,
         "send" => {
             let message = client.send(id(), text("topic"), &call["value"]);
@@ -180,4 +181,13 @@ async fn frames(client: &RemoteClient, id: ExecutionId) -> Result<Value, EngineE
         }
     }
     Ok(attempts.into_values().collect())
+}
+
+async fn final_text(client: &RemoteClient, id: ExecutionId) -> Result<Value, EngineError> {
+    let mut feed = client.follow(id).await?;
+    let mut transcript = Transcript::default();
+    while let Some(item) = feed.next().await {
+        transcript.add(&item?)?;
+    }
+    Ok(transcript.text().into())
 }

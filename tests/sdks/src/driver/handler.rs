@@ -337,7 +337,8 @@ impl Driver {
             self.ask(json!({"gate": gate})).await;
         }
         self.inner(Some(steps.clone()), &body.inner).await?;
-        judge(effect, count, [body.refuses, body.fails, body.throws])?;
+        let pause = Duration::from_millis(body.retry_after_ms);
+        judge(effect, count, [body.refuses, body.fails, body.throws]).map_err(|error| error.with_retry_after(pause))?;
         let text = || body.bytes.map_or_else(|| format!("{effect}#{count}"), |bytes| "x".repeat(bytes)).into();
         Ok(serde_json::from_value(body.value.clone().unwrap_or_else(text))?)
     }

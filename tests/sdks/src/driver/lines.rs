@@ -77,6 +77,8 @@ pub struct Body {
     pub fails: u64,
     #[serde(default)]
     pub throws: u64,
+    #[serde(default)]
+    pub retry_after_ms: u64,
     #[serde(default, deserialize_with = "present")]
     pub value: Option<Value>,
     pub bytes: Option<usize>,

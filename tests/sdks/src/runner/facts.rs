@@ -91,9 +91,9 @@ pub async fn compare(stage: &Stage<'_>, executions: &Executions, expected: &Expe
             return Err(format!("{path}: {part} is not in {answer}"));
         }
     }
-    for (call, expected) in [("result", &expected.result), ("follow", &expected.frames)] {
+    for (call, expected) in [("result", &expected.result), ("follow", &expected.frames), ("text", &expected.text)] {
         let Some(expected) = expected else { continue };
-        // Both calls would wait for the end.
+        // These calls would wait for the end.
         same("state", "completed", state(id).await?)?;
         let members = Members::from_iter([("execution".into(), id.into()), ("timeout_ms".into(), 60_000.into())]);
         let answer = stage.wait(call, stage.call(call, members)).await?;

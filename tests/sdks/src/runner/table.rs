@@ -138,6 +138,7 @@ pub struct Expected {
     pub children: Option<BTreeMap<String, String>>,
     pub explain: Option<String>,
     pub frames: Option<Value>,
+    pub text: Option<Value>,
     pub items: Option<Members>,
     pub reads: Option<Members>,
 }

@@ -9,7 +9,7 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_sdk::contract::Suspension;
 use leasehold_sdk::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use leasehold_sdk::time::TimestampMs;
-use leasehold_sdk::{HandlerError, Json, Payload, Steps, Wait, Waits, WorkerRuntime};
+use leasehold_sdk::{HandlerError, Json, Payload, Steps, Transcript, Wait, Waits, WorkerRuntime};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -32,6 +32,23 @@ fn names_of_limits_have_these_ids() {
         let name: String = cell(&row, "name");
         assert_eq!(BudgetId::resolve(&name).ok(), cell::<Option<_>>(&row, "budget"), "{name}");
         assert_eq!(QuotaPolicyId::resolve(&name).ok(), cell::<Option<_>>(&row, "quota"), "{name}");
+    }
+}
+
+#[test]
+fn items_fold_into_these_texts() {
+    let defaults = json!({
+        "type": "frame", "id": "1-1", "ts": 1, "attempt_index": 0, "frame_type": "stdout", "mode": "durable",
+        "fenced": false, "encoding": "utf8", "payload": "",
+    });
+    for row in rows("transcripts") {
+        let mut transcript = Transcript::default();
+        for (members, text) in cell::<Vec<(Map<String, Value>, String)>>(&row, "items") {
+            let mut item = defaults.clone();
+            item.as_object_mut().unwrap().extend(members);
+            transcript.add(&serde_json::from_value(item).unwrap()).unwrap();
+            assert_eq!(transcript.text(), text, "{}", row["name"]);
+        }
     }
 }
 

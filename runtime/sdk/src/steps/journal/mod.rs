@@ -9,12 +9,15 @@ use crate::worker::category::STEP_TIMEOUT;
 use bytes::Bytes;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
-use leasehold_core::steps::{EntryKind, StepEntry};
+use leasehold_core::steps::{EntryKind, NAME_BYTES_MAX, StepEntry};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The memory that an entry takes beside its texts and its value, roughly.
 const ENTRY_BYTES: usize = 128;
+
+/// The most forgotten steps whose frames are withdrawn at once. More marks would push text out of the stream.
+const VOID_MAX: usize = 1000;
 
 /// The state of one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +107,8 @@ pub(super) struct Journal {
     records: HashMap<Name, Record>,
     /// The `seq` of each name's last forgotten result.
     forgotten: HashMap<Name, u64>,
+    /// The bodies that were forgotten, and have not run again.
+    void: BTreeSet<Name>,
     /// The names of open children, by the `seq` of their spawn.
     spawns: HashMap<u64, Name>,
     /// The timers that have not ended.
@@ -153,9 +158,25 @@ impl Journal {
         self.record(name).map(|record| &record.stored)
     }
 
+    /// Returns the `seq` of the last stored step whose name matches, or 0.
+    pub fn last_step_among(&self, matches: impl Fn(&str) -> bool) -> u64 {
+        self.records.iter().filter(|(name, _)| matches(name)).map(|(_, record)| record.seq).max().unwrap_or(0)
+    }
+
     /// Returns the `seq` that a step's key includes.
     pub fn generation(&self, name: &str) -> u64 {
         self.forgotten.get(name).copied().unwrap_or(self.restart)
+    }
+
+    /// Returns the `correlation_id` of a step's frames. After a restart, a name stands for another step.
+    pub fn label(&self, name: &str) -> String {
+        let mut label = if self.restart == 0 { name.to_owned() } else { format!("{}:{name}", self.restart) };
+        label.truncate(label.floor_char_boundary(NAME_BYTES_MAX));
+        label
+    }
+
+    pub fn void_labels(&self) -> Vec<String> {
+        self.void.iter().take(VOID_MAX).map(|name| self.label(name)).collect()
     }
 
     /// Returns the end of a sleep or a backoff that is not over.
@@ -253,6 +274,7 @@ impl Journal {
                 let (record, generation) = self.undone.remove(&entry.undoes?)?;
                 self.forgotten.insert(name.into(), generation);
                 self.records.insert(name.into(), record);
+                self.void.remove(name);
             }
             (EntryKind::GaveUp, Some(name)) => {
                 let failure = match self.record(name) {
@@ -304,6 +326,7 @@ impl Journal {
 
     fn store(&mut self, name: &str, entry: &StepEntry, stored: Stored) -> Name {
         let errors = self.remove(name).map_or(0, |record| record.errors) + u32::from(entry.kind == EntryKind::Error);
+        self.void.remove(name);
         let name = Name::from(name);
         match &stored {
             Stored::Result { of: Some(of), .. } => {
@@ -337,6 +360,9 @@ impl Journal {
 
     /// Makes a step run again. A result gives up its key and its message.
     fn forget(&mut self, name: &str) {
+        if matches!(self.stored(name), Some(Stored::Result { of: None, .. } | Stored::Failed(_))) {
+            self.void.insert(name.into());
+        }
         match self.remove(name) {
             Some(Record { seq, stored: Stored::Result { of, .. }, .. }) => {
                 self.forgotten.insert(name.into(), seq);

@@ -267,3 +267,42 @@ async fn a_body_that_was_cut_off_beside_a_stored_failure_runs_again_and_is_undon
     rig.pass(Duration::from_secs(1)).await;
     assert_eq!(world.effects(), ["flight", "undo"]);
 }
+
+#[tokio::test]
+async fn a_step_that_an_error_has_dropped_goes_on_unless_a_fallback_ran() {
+    // `book` is dropped with a stored result, or during its body.
+    for (book_ms, falls_back) in [(200, true), (200, false), (900, false)] {
+        let (rig, world, worker) = World::start().await;
+        let handler = move |world: Data<World>, steps: Steps| async move {
+            let is_down = world.effects().is_empty();
+            let check = async {
+                world.act(&steps, "check", 200).await?;
+                if is_down { Err(HandlerError::permanent("down")) } else { Ok(()) }
+            };
+            let book = async { Ok(world.act(&steps, "book", book_ms).await?) };
+            let unrelated = async {
+                world.act(&steps, "render", 400).await?;
+                steps.close::<u8>("close", "notes").await
+            };
+            let (joined, _) = futures::join!(async { futures::try_join!(check, book) }, unrelated);
+            if joined.is_err() && falls_back {
+                world.act(&steps, "fallback", 0).await?;
+            }
+            joined.map(drop)
+        };
+        worker.on("job", handler).start().await.unwrap();
+        let id = begin(&rig, "job").await;
+        rig.client.send(id, "notes", &7).await.unwrap();
+        assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
+        assert_eq!(entries(&rig, id, EntryKind::GaveUp).await.len(), 1);
+        rig.client.replay(id, "mended").await.unwrap();
+        rig.pass(Duration::from_millis(100)).await;
+        if falls_back {
+            assert!(misuse(&rig, id).await.contains("gave it up"));
+        } else {
+            assert_eq!(entries(&rig, id, EntryKind::Error).await, []);
+            assert!(rig.outcome(id).await.is_success());
+            assert_eq!(world.effects().iter().filter(|effect| *effect == "book").count(), 1);
+        }
+    }
+}
