@@ -1,9 +1,8 @@
 // A page of another origin: it follows an execution or an actor with a read token, and can change nothing.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import { launch, logIn, tab } from "./chromium.js";
-import { durableServer, proxy, ROOT_KEY, serve, server, until } from "./servers.js";
+import { durableServer, proxy, ROOT_KEY, sdkModule, serve, server, until } from "./servers.js";
 import { ask, Cart, carts, LANES, waitingMedia, workers } from "./shop.js";
 
 const browser = await launch();
@@ -15,11 +14,8 @@ async function application(t, run, options) {
     if (url === "/token") {
       app.tokens++;
       response.end(JSON.stringify(await run.readToken(options)));
-    } else if (url.startsWith("/sdk/")) {
-      const module = readFileSync(new URL(`../../sdks/typescript/dist/${url.slice(5)}`, import.meta.url));
-      response.writeHead(200, { "content-type": "text/javascript" }).end(module);
     } else {
-      response.writeHead(200, { "content-type": "text/html" }).end("<!doctype html><title>Shop</title><body>");
+      sdkModule(url, response);
     }
   });
   return Object.assign(app, { tokens: 0 });

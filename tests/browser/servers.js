@@ -1,7 +1,7 @@
 // Starts the servers of a test on loopback. Each ends with its test.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -97,6 +97,16 @@ export async function serve(t, listener) {
   t.after(() => void made.close().closeAllConnections());
   await once(made, "listening");
   return Object.assign(made, { url: `http://127.0.0.1:${made.address().port}` });
+}
+
+/** Responds with a module of the SDK for a path below `/sdk/`, and with an empty page for any other. */
+export function sdkModule(path, response) {
+  if (path.startsWith("/sdk/")) {
+    const module = readFileSync(new URL(`../../sdks/typescript/dist/${path.slice(5)}`, import.meta.url));
+    response.writeHead(200, { "content-type": "text/javascript" }).end(module);
+  } else {
+    response.writeHead(200, { "content-type": "text/html" }).end("<!doctype html><title>Shop</title><body>");
+  }
 }
 
 /** Starts a proxy. While it is down it answers 502, as nginx does during a restart of the server behind it. */

@@ -37,6 +37,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
             .push(Step::new("build", || execute(&mut workspace.build("debug", "--bin leasehold --example dashboard"))));
     }
     steps.push(Step::new("install", || tools.install_typescript().and_then(|()| tools.install_node_modules(FOLDER))));
+    steps.push(Step::new("install the chat example", || tools.install_python()));
     if part.is_empty() {
         steps.push(Step::new("linter", || shown(&mut tools.command(FOLDER, "npm run lint"))));
     }

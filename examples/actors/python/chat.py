@@ -1,6 +1,6 @@
 """A chat. Its turns never mix, and a reply that is stored is not bought again."""
 
-from leasehold import Actor, Execution, Steps
+from leasehold import Actor, Execution, Steps, Transcript
 
 import mocks
 
@@ -16,7 +16,4 @@ class Chat(Actor, name="chat"):
 
 def listen(turn: Execution[str]) -> str:
     """Gathers the tokens of a submitted `say` as they come, and drops half an answer when the step begins anew."""
-    shown = ""
-    for item in turn.follow():
-        shown = "" if item.retried_step else shown + item.text
-    return shown
+    return Transcript(turn.follow()).text

@@ -5,18 +5,30 @@
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::output::{self, printable};
-use leasehold_contract::{EngineError, FollowExecution, FollowItem, Reads, StreamFrame, StreamMode, Streams};
+use leasehold_contract::{
+    EngineError, FollowExecution, FollowItem, Reads, STEP_RETRY, StreamFrame, StreamMode, Streams, Transcript,
+};
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::search::is_end;
 use leasehold_core::state::PublicState;
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, IsTerminal, Write};
 
-const SEVERAL: &str = "the output goes on with another attempt; --last-attempt writes only the last one";
+const SEVERAL: &str =
+    "the output goes on with another attempt; --text writes only the final text, and --last-attempt only that attempt";
+
+/// The part of the output that is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Choice {
+    All,
+    LastAttempt,
+    Text,
+}
 
 /// Follows an execution to its end. Any end but `completed` is an error, and so is a gap among durable payloads.
-pub(crate) async fn follow(connection: &Connection, id: ExecutionId, only_last: bool) -> Result<(), CliError> {
+pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Choice) -> Result<(), CliError> {
     let (engine, mut args) = (connection.server()?.for_feeds(), FollowExecution::new(id));
-    if only_last {
+    if choice == Choice::LastAttempt {
         // Any attempt but the last may be followed by another, and output cannot be taken back.
         loop {
             let execution = engine.describe_execution(id).await?.ok_or_else(EngineError::execution_not_found)?;
@@ -30,18 +42,13 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, only_last: 
     }
     let mut feed = engine.follow_execution(args).await?;
     let (mut out, mut mid_line) = (std::io::stdout(), false);
-    let (is_terminal, mut screen, mut written) = (out.is_terminal(), Screen::default(), Written::default());
+    let is_terminal = out.is_terminal();
+    let mut view = View::new(choice, is_terminal);
     while let Some(followed) = feed.next().await.transpose()? {
-        let (bytes, note) = match &followed.item {
-            _ if connection.json => (format!("{}\n", serde_json::json!(followed)).into_bytes(), None),
-            FollowItem::Frame(frame) if frame.mode != StreamMode::Summary => {
-                if written.count(frame) {
-                    output::note(SEVERAL);
-                }
-                (if is_terminal { screen.show(&frame.bytes()?).into_bytes() } else { frame.bytes()? }, None)
-            }
-            item @ (FollowItem::Closed { .. } | FollowItem::Ended(_)) => (screen.rest().into_bytes(), remark(item)),
-            item => (Vec::new(), remark(item)),
+        let (bytes, note) = if connection.json {
+            (format!("{}\n", serde_json::json!(followed)).into_bytes(), None)
+        } else {
+            view.show(&followed.item)?
         };
         mid_line = bytes.last().map_or(mid_line, |last| is_terminal && *last != b'\n');
         match out.write_all(&bytes).and_then(|()| out.flush()) {
@@ -60,11 +67,83 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, only_last: 
             return Err(CliError::EndedOtherwise { execution_id: id.to_string(), public_state });
         }
     }
-    match written.missing {
+    match view.written.missing {
         0 => Ok(()),
         count => Err(CliError::Failed(format!(
             "the output lacks {count} durable frames that were trimmed; stream_policy.retention_maxlen keeps more"
         ))),
+    }
+}
+
+/// Turns items into output and notes.
+#[derive(Default)]
+struct View {
+    is_live: bool,
+    /// Absent for a pipe or a file.
+    screen: Option<Screen>,
+    /// Present if the end may write the final text.
+    transcript: Option<Transcript>,
+    /// The payloads that were written as they came: their size, and their steps.
+    live_bytes: usize,
+    live_steps: BTreeSet<String>,
+    written: Written,
+}
+
+impl View {
+    fn new(choice: Choice, is_terminal: bool) -> Self {
+        let is_live = choice != Choice::Text;
+        let transcript = (is_terminal || !is_live).then(Transcript::default);
+        Self { is_live, screen: is_terminal.then(Screen::default), transcript, ..Self::default() }
+    }
+
+    fn show(&mut self, item: &FollowItem) -> Result<(Vec<u8>, Option<String>), EngineError> {
+        if let Some(transcript) = &mut self.transcript {
+            transcript.add(item)?;
+        }
+        let bytes = match item {
+            FollowItem::Frame(frame) if frame.mode != StreamMode::Summary => return self.frame(frame),
+            FollowItem::Closed { .. } => self.rest(),
+            FollowItem::Ended(_) => [self.rest(), self.final_text(), self.rest()].concat(),
+            _ => Vec::new(),
+        };
+        Ok((bytes, remark(item)))
+    }
+
+    fn frame(&mut self, frame: &StreamFrame) -> Result<(Vec<u8>, Option<String>), EngineError> {
+        let is_another = self.written.count(frame);
+        if !self.is_live {
+            return Ok((Vec::new(), None));
+        }
+        if is_another {
+            output::note(SEVERAL);
+        }
+        if frame.frame_type == STEP_RETRY {
+            let step = frame.correlation_id.as_ref().and_then(|step| self.live_steps.take(step));
+            let note = step.map(|step| format!("the output of step {step:?} is withdrawn; --text leaves it out"));
+            return Ok((self.rest(), note));
+        }
+        let bytes = frame.bytes()?;
+        self.live_bytes += bytes.len();
+        self.live_steps.extend(frame.correlation_id.clone());
+        Ok((self.escaped(bytes), None))
+    }
+
+    /// Returns the final text, unless all of it and nothing else has been written.
+    fn final_text(&mut self) -> Vec<u8> {
+        let text = self.transcript.as_ref().map(Transcript::bytes).filter(|text| text.len() != self.live_bytes);
+        let heading = if self.is_live { "--- the final text ---\n" } else { "" };
+        text.map(|text| self.escaped([heading.as_bytes(), &text].concat())).unwrap_or_default()
+    }
+
+    fn escaped(&mut self, bytes: Vec<u8>) -> Vec<u8> {
+        match &mut self.screen {
+            Some(screen) => screen.show(&bytes).into_bytes(),
+            None => bytes,
+        }
+    }
+
+    fn rest(&mut self) -> Vec<u8> {
+        self.screen.as_mut().map(Screen::rest).unwrap_or_default().into_bytes()
     }
 }
 
@@ -141,6 +220,28 @@ fn remark(item: &FollowItem) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use super::{Choice, View};
+    use serde_json::json;
+
+    #[test]
+    fn a_terminal_gets_the_final_text_only_after_a_withdrawal() {
+        let shown = |frames: &[(&str, &str)]| {
+            let frames = frames.iter().map(|(frame_type, payload)| {
+                json!({
+                    "type": "frame", "id": "1-1", "ts": 1, "attempt_index": 0, "mode": "durable", "fenced": false,
+                    "encoding": "utf8", "correlation_id": "talk", "frame_type": frame_type, "payload": payload,
+                })
+            });
+            let end = json!({"type": "ended", "public_state": "completed", "encoding": "utf8"});
+            let mut view = View::new(Choice::All, true);
+            let output =
+                frames.chain([end]).flat_map(|item| view.show(&serde_json::from_value(item).unwrap()).unwrap().0);
+            String::from_utf8(output.collect()).unwrap()
+        };
+        assert_eq!(shown(&[("stdout", "a")]), "a");
+        assert_eq!(shown(&[("stdout", "a"), ("step_retry", "{}"), ("stdout", "b")]), "ab--- the final text ---\nb");
+    }
+
     #[test]
     fn a_frame_keeps_its_lines_and_cannot_steer_a_terminal() {
         assert_eq!(super::harmless("a\tb\n\u{1b}[2J\r\n"), "a\tb\n\\u{1b}[2J\\r\n");

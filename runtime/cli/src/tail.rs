@@ -3,6 +3,7 @@
 use crate::connection::{Connection, execution_id};
 use crate::error::{CliError, invalid};
 use crate::fields::typed;
+use crate::frames::Choice;
 use crate::server::Server;
 use crate::{output, render};
 use clap::Args;
@@ -25,6 +26,9 @@ pub struct TailArgs {
     /// Wait for the end of that execution, and print only the frames of its last attempt.
     #[arg(long, requires = "id")]
     last_attempt: bool,
+    /// Wait for the end of that execution, and print its text without failed tries and lost attempts.
+    #[arg(long, requires = "id", conflicts_with = "last_attempt")]
+    text: bool,
     /// Begin at `now`, at `start` or after a cursor. The default is `now`, or `start` with --no-follow.
     #[arg(long, alias = "cursor")]
     from: Option<String>,
@@ -57,7 +61,13 @@ pub struct TailArgs {
 impl TailArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         if let Some(id) = &self.id {
-            return crate::frames::follow(&self.connection, execution_id(id)?, self.last_attempt).await;
+            let choice = match (self.text, self.last_attempt) {
+                (true, _) if self.connection.json => return Err(invalid("--text", "it cannot be used with --json")),
+                (true, _) => Choice::Text,
+                (_, true) => Choice::LastAttempt,
+                _ => Choice::All,
+            };
+            return crate::frames::follow(&self.connection, execution_id(id)?, choice).await;
         }
         let mut cursor: EventCursor =
             self.from.as_deref().unwrap_or(if self.no_follow { "start" } else { "now" }).parse()?;

@@ -6,11 +6,30 @@
   const KEPT = 262144;
   let following;
 
-  function append(block, className, textContent) {
+  /** Returns the spans of a step that still count. The step "" stands for all frames outside steps. */
+  const spansOf = (step) => [...following.block.children].filter((span) => span.step === step && !span.className);
+
+  function withdraw(step) {
+    for (const span of spansOf(step)) span.className = "withdrawn";
+  }
+
+  /** Applies an event by the rules of the SDKs' `Transcript`. Withdrawn text is only hidden. */
+  function apply(name, { text, attempt, step, isMark, hasFailed, isCompleted }) {
+    following.hasFailed = hasFailed ?? following.hasFailed;
+    if (isCompleted && following.hasFailed) withdraw("");
+    if (name === "text") {
+      if (attempt !== following.attempt) withdraw("");
+      following.attempt = attempt;
+      if (isMark || spansOf(step).some((span) => span.attempt !== attempt)) withdraw(step);
+    }
+    if (text) append(following.block, text, name === "text" ? { step, attempt } : { className: "remark" });
+  }
+
+  function append(block, textContent, fields) {
     const isAtEnd = block.scrollHeight - block.scrollTop - block.clientHeight < 40;
-    const last = block.lastElementChild;
-    if (!className && last && !last.className && last.textContent.length < 4096) last.firstChild.appendData(textContent);
-    else block.append(Object.assign(document.createElement("span"), { className, textContent }));
+    const last = (fields.step && spansOf(fields.step).at(-1)) || block.lastElementChild;
+    if (last && !last.className && last.step === fields.step && last.textContent.length < 4096) last.firstChild.appendData(textContent);
+    else block.insertBefore(Object.assign(document.createElement("span"), fields, { textContent }), last?.nextSibling ?? null);
     following.size += textContent.length;
     while (following.size > KEPT && block.childElementCount > 1) {
       following.size -= block.firstElementChild.textContent.length;
@@ -32,11 +51,10 @@
     mine.source = new EventSource(address);
     for (const name of ["text", "remark", "end"]) {
       mine.source.addEventListener(name, ({ data, lastEventId }) => {
-        const text = JSON.parse(data);
         // The feed begins at the first attempt, and replaces what the page brought.
         if (!mine.cursor && name !== "end") block.replaceChildren();
         mine.cursor = lastEventId;
-        if (text) append(block, name === "text" ? "" : "remark", text);
+        apply(name, JSON.parse(data));
         if (name === "end") (mine.hasEnded = true), mine.source.close();
       });
     }

@@ -5,16 +5,23 @@ use crate::prelude::*;
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures::StreamExt;
-use leasehold_contract::{FollowExecution, FollowItem, ReadStream, ReadSummary, StreamFrame, StreamMode};
+use leasehold_contract::{
+    FollowEnd, FollowExecution, FollowItem, ReadStream, ReadSummary, STEP_RETRY, StreamCloseReason, StreamFrame,
+    StreamMode, Transcript,
+};
+use leasehold_core::ids::AttemptIndex;
+use leasehold_core::state::PublicState;
+use serde_json::{Value, json};
 use std::convert::Infallible;
 
-/// The most bytes and frames that the page itself has.
+/// The most bytes, attempts and frames of each attempt that the page itself has.
 const SHOWN_BYTES: usize = 64 * 1024;
+const SHOWN_ATTEMPTS: u32 = 8;
 const SHOWN_FRAMES: u32 = 1000;
 
-/// Joins the contents of frames. Patches of the summary are no output.
+/// Joins the contents of frames. Marks and patches of the summary are no output.
 pub(super) fn joined(frames: &[StreamFrame]) -> EngineResult<Vec<u8>> {
-    let output = frames.iter().filter(|frame| frame.mode != StreamMode::Summary);
+    let output = frames.iter().filter(|frame| frame.mode != StreamMode::Summary && frame.frame_type != STEP_RETRY);
     Ok(output.map(StreamFrame::bytes).collect::<EngineResult<Vec<_>>>()?.concat())
 }
 
@@ -27,16 +34,33 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
     card("Output", switch, body)
 }
 
+/// Returns the start of the text, and true if there is more.
+async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, bool)> {
+    let mut transcript = Transcript::default();
+    let mut has_more = false;
+    for attempt in last.saturating_sub(SHOWN_ATTEMPTS - 1)..=last {
+        let mut args = ReadStream::new(subject.id, attempt);
+        args.limit = Some(SHOWN_FRAMES);
+        let page = cx.engine.read_stream(args).await?;
+        has_more |= page.has_more;
+        let reason = page.closed_reason.filter(|_| !page.frames.is_empty());
+        for frame in page.frames {
+            transcript.add(&FollowItem::Frame(frame))?;
+        }
+        if let Some(reason) = reason {
+            transcript.add(&FollowItem::Closed { attempt_index: AttemptIndex(attempt), reason, fenced: false })?;
+        }
+    }
+    if subject.state() == PublicState::Completed {
+        transcript.add(&FollowItem::Ended(FollowEnd::new(PublicState::Completed, None, None)))?;
+    }
+    let text = transcript.text();
+    Ok((text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned(), has_more || text.len() > SHOWN_BYTES))
+}
+
 async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
     let (id, attempt) = (subject.id, subject.status.info.current_attempt_index.0);
-    let mut args = ReadStream::new(id, attempt);
-    args.limit = Some(SHOWN_FRAMES);
-    let read = async {
-        let page = cx.engine.read_stream(args).await?;
-        let bytes = joined(&page.frames)?;
-        let start = String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES)]).into_owned();
-        Ok((start, page.has_more || bytes.len() > SHOWN_BYTES))
-    };
+    let read = folded(cx, subject, attempt);
     let kept = cx.cached(&format!("output {id} {attempt} {}", subject.state()), SHARED_MS, read).await?;
     let summary = cx.engine.read_summary(ReadSummary::new(id, attempt)).await?.summary;
     let page = cx.links.execution(id);
@@ -54,6 +78,7 @@ async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
         }
         @if subject.snapshot.total_attempt_count > 0 {
             div.foot {
+                label.check.show-withdrawn hx-morph-skip { input type="checkbox"; "Show withdrawn text" }
                 a.link.end href=(page.at("download").at("output").with("attempt", attempt)) download {
                     "Download the output of attempt " (u64::from(attempt) + 1)
                 }
@@ -63,34 +88,55 @@ async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
     })
 }
 
-/// Sends the events `text` and `remark`, and at last `end`. The data of each is a JSON string.
+/// Sends the events `text` and `remark`, and at last `end`.
+///
+/// The data of each has a `text`, and the facts with which script applies the rules of [`Transcript`].
 pub(super) async fn follow(cx: &Cx) -> Answer {
     let mut args = FollowExecution::new(id(cx).ok_or_else(EngineError::execution_not_found)?);
     let resumed = cx.headers.get("last-event-id").and_then(|value| value.to_str().ok());
     args.cursor = resumed.or(cx.query.get("cursor")).map(str::to_owned);
-    let event = |name, text: &str| Event::default().event(name).data(serde_json::Value::from(text).to_string());
+    let event = |name, data: Value| Event::default().event(name).data(data.to_string());
     let mut unfinished = Vec::new();
     let events = cx.engine.follow_execution(args).await?.map(move |item| {
         let shown = item.and_then(|followed| {
-            let (name, text) = match followed.item {
-                FollowItem::Frame(frame) => ("text", decoded(&mut unfinished, &joined(&[frame])?)),
-                FollowItem::Skipped { count } => ("remark", format!("Trimmed: {}.", plural(count, "frame"))),
-                FollowItem::Closed { attempt_index, fenced, .. } => {
-                    let how = if fenced { "was cut off" } else { "ended" };
-                    ("remark", format!("Attempt {} {how}.", u64::from(attempt_index.0) + 1))
-                }
-                FollowItem::Ended(_) => ("end", String::new()),
-                _ => ("text", String::new()),
-            };
-            Ok(event(name, &text).id(followed.cursor))
+            let (name, data) = described(followed.item, &mut unfinished)?;
+            Ok(event(name, data).id(followed.cursor))
         });
         Ok::<_, Infallible>(shown.unwrap_or_else(|error| {
             // The browser connects again after any end but this event.
             let is_final = Denial::of(&error).is_some() || !error.is_retryable();
-            if is_final { event("end", &sentence(&error)) } else { Event::default().comment("interrupted") }
+            if is_final {
+                event("end", json!({"text": sentence(&error)}))
+            } else {
+                Event::default().comment("interrupted")
+            }
         }))
     });
     Ok(Reply::Raw(Sse::new(events).keep_alive(KeepAlive::default()).into_response()))
+}
+
+/// Returns the name and the data of an item's event.
+fn described(item: FollowItem, unfinished: &mut Vec<u8>) -> EngineResult<(&'static str, Value)> {
+    Ok(match item {
+        FollowItem::Frame(frame) => {
+            let is_mark = frame.frame_type == STEP_RETRY;
+            if is_mark {
+                unfinished.clear();
+            }
+            let text = decoded(unfinished, &joined(std::slice::from_ref(&frame))?);
+            let step = frame.correlation_id.unwrap_or_default();
+            ("text", json!({"text": text, "attempt": frame.attempt_index.0, "step": step, "isMark": is_mark}))
+        }
+        FollowItem::Skipped { count } => ("remark", json!({"text": format!("Trimmed: {}.", plural(count, "frame"))})),
+        FollowItem::Closed { attempt_index, fenced, reason } => {
+            unfinished.clear();
+            let how = if fenced { "was cut off" } else { "ended" };
+            let text = format!("Attempt {} {how}.", u64::from(attempt_index.0) + 1);
+            ("remark", json!({"text": text, "hasFailed": reason != StreamCloseReason::AttemptSuccess}))
+        }
+        FollowItem::Ended(end) => ("end", json!({"isCompleted": end.public_state == PublicState::Completed})),
+        _ => ("remark", json!({})),
+    })
 }
 
 /// Decodes the next bytes. The start of a character at their end waits in `unfinished` for its rest.

@@ -87,17 +87,33 @@ async fn output_arrives_as_it_is_written_and_resumes_at_its_cursor() {
     let mut feed = root.open(root.request(Method::GET, &address, &[])).await.into_body().into_data_stream();
     let mut next = async || String::from_utf8(feed.next().await.unwrap().unwrap().into()).unwrap();
     let first = next().await;
-    assert!(first.starts_with("event: text\ndata: \"Hello\\r\\n\"\nid: "), "{first}");
+    assert!(first.starts_with("event: text\n") && first.contains(r#""text":"Hello\r\n""#), "{first}");
     emit(&run, "world").await;
-    assert!(next().await.contains("data: \"world\""));
+    assert!(next().await.contains(r#""text":"world""#));
     run.complete("1").await;
 
     let mut request = root.request(Method::GET, &address, &[]);
     request.headers_mut().insert("last-event-id", first.split("id: ").nth(1).unwrap().trim().parse().unwrap());
     let rest = axum::body::to_bytes(root.open(request).await.into_body(), usize::MAX).await.unwrap();
-    let lines: Vec<_> = str::from_utf8(&rest).unwrap().lines().filter(|line| line.starts_with(['e', 'd'])).collect();
-    let ended = "data: \"Attempt 1 ended.\"";
-    assert_eq!(lines, ["event: text", "data: \"world\"", "event: remark", ended, "event: end", "data: \"\""]);
+    let values =
+        |field: &'static str| str::from_utf8(&rest).unwrap().lines().filter_map(move |line| line.strip_prefix(field));
+    assert_eq!(values("event: ").collect::<Vec<_>>(), ["text", "remark", "end"]);
+    let texts = values("data: ").map(|data| serde_json::from_str::<serde_json::Value>(data).unwrap()["text"].take());
+    assert_eq!(texts.take(2).collect::<Vec<_>>(), ["world", "Attempt 1 ended."]);
+}
+
+#[tokio::test]
+async fn the_page_lacks_withdrawn_text_and_the_download_lacks_the_mark() {
+    let site = Site::new().await;
+    let (run, root) = (Run::new(&site, "chat").await, site.root().await);
+    let mut frames = [Frame::new("first;"), Frame::new("{}").of_type("step_retry"), Frame::new("second;")];
+    for frame in &mut frames {
+        frame.correlation_id = Some("talk".into());
+    }
+    site.engine.append_frame(AppendFrame::new(run.id, run.fence, frames)).await.unwrap();
+    let page = root.get(&(path(run.id) + "?tab=output")).await;
+    assert_eq!(page.text(".output"), "second;");
+    assert_eq!(root.get(&page.link("Download the output")).await.body, "first;second;");
 }
 
 #[tokio::test]

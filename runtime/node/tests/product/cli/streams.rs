@@ -1,10 +1,11 @@
 //! Frames and summaries.
 
 use crate::cli::Server;
-use leasehold::{Frame, Frames, HandlerError};
+use leasehold::{Frame, Frames, HandlerError, OnError, Steps};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pipe_gets_the_payloads_unchanged_and_the_exit_code_tells_the_end() {
@@ -41,6 +42,35 @@ async fn the_last_attempt_can_be_written_alone() {
     let all = server.run(&["tail", &id]).await;
     all.says(0, "--last-attempt");
     assert_eq!(all.data, "run 0;run 1;");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_text_lacks_a_delayed_try_and_a_pipe_gets_a_note_of_it() {
+    let server = Server::start().await;
+    let tries = Arc::new(AtomicU32::new(0));
+    let handler = move |steps: Steps, frames: Frames| {
+        let tries = tries.clone();
+        async move {
+            let (frames, tries) = (&frames, &tries);
+            // These fill an append without their labels.
+            let full = || vec![Frame::new("x".repeat(64 << 10)); 2];
+            steps.run("fill", |_| async move { frames.send_all(full()).await.map(drop) }).await?;
+            let talking = steps.run("talk", |_| async move {
+                let count = tries.fetch_add(1, Ordering::Relaxed);
+                frames.send(format!("try {count};")).await?;
+                if count == 0 { Err(HandlerError::transient("again")) } else { Ok(()) }
+            });
+            talking.on_error(|_| OnError::Delay(Duration::from_millis(100))).await?;
+            Ok::<_, HandlerError>(())
+        }
+    };
+    let _worker = server.node.worker("talker").on("talk", handler).start().await.unwrap();
+    let id = server.submit(&["talk"]).await;
+    let text = server.run(&["tail", &id, "--text"]).await;
+    assert_eq!((text.code, text.data.split_at(128 << 10).1), (Some(0), "try 1;"));
+    let all = server.run(&["tail", &id]).await;
+    all.says(0, "the output of step \"talk\" is withdrawn");
+    assert_eq!(all.data.trim_start_matches('x'), "try 0;try 1;");
 }
 
 #[tokio::test(flavor = "multi_thread")]
