@@ -17,7 +17,8 @@ async def fallback_model(twin):
 
     judged = {"fallback_on": is_rude} if twin.given.get("judges") else {}
     model = FallbackModel(model_of(twin), model_of(twin, "second"), **judged)
-    return (await agent_of(twin, model=model, tools=tools_of(twin)).run(twin.prompt)).output
+    agent = agent_of(twin, model=model, tools=tools_of(twin), output_type=int if twin.given.get("is_typed") else str)
+    return (await agent.run(twin.prompt)).output
 
 
 async def fallback_capability(twin):
