@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::invocation::{Invocation, mut_leaves};
 use crate::modes::{self, ModalCommand};
 use crate::profile::choice;
-use crate::{ClientCommand, Command, Program, help, replay};
+use crate::{ClientCommand, Command, Program, codec, help, replay};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
 
 const OPEN: &str = "open";
@@ -89,6 +89,9 @@ pub(crate) fn apply(invocation: Invocation, command: Command) -> Command {
 
 fn aim(invocation: &Invocation, connection: &mut Connection) {
     if let Some(target) = choice::target(invocation) {
+        if let Some(Err(error)) = target.codec.as_ref().map(codec::choose) {
+            invocation.refuse(&error);
+        }
         (connection.url, connection.token, connection.ca_file) = (target.url, Some(target.token), target.ca_file);
     }
 }

@@ -24,6 +24,7 @@ mod bulk;
 mod caller;
 mod cancel;
 mod cluster;
+mod codec;
 mod connection;
 mod dashboard;
 mod demo;
@@ -352,7 +353,7 @@ pub async fn run_configured(
     configured: impl FnOnce(Option<&Path>) -> Configured,
 ) -> ExitCode {
     let ended = match command.connection().complete(configured) {
-        Ok(()) => Box::pin(carry_out(&mut command)).await,
+        Ok(()) => Box::pin(carry_out(&mut command)).await.and_then(|()| codec::check_all_read()),
         Err(error) => Err(error),
     };
     progress::erase();

@@ -1,7 +1,7 @@
 //! Reads the payload of an execution.
 
 use crate::error::CliError;
-use crate::output;
+use crate::{codec, output};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -11,17 +11,22 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+/// Returns the most bytes of a payload.
+pub(crate) fn bytes_max() -> usize {
+    codec::room(PAYLOAD_BYTES_MAX)
+}
+
 /// The payload from the command line or from a file; `-` is the standard
 /// input. One that is too large is refused before it is sent, so that the
 /// refusal does not depend on how much of it the server reads.
 pub(crate) fn read(text: Option<&str>, file: Option<&Path>) -> Result<Bytes, CliError> {
     let bytes = match (text, file) {
         (Some(text), _) => text.as_bytes().to_vec(),
-        (None, Some(path)) => file_bytes(path, PAYLOAD_BYTES_MAX)?,
+        (None, Some(path)) => file_bytes(path, bytes_max())?,
         (None, None) => Vec::new(),
     };
-    if bytes.len() > PAYLOAD_BYTES_MAX {
-        return Err(EngineError::invalid_input(format!("payload over {PAYLOAD_BYTES_MAX} bytes")).into());
+    if bytes.len() > bytes_max() {
+        return Err(EngineError::invalid_input(format!("payload over {} bytes", bytes_max())).into());
     }
     Ok(bytes.into())
 }

@@ -2,7 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::{CliError, invalid};
-use crate::{output, payload};
+use crate::{codec, output, payload};
 use clap::Args;
 use leasehold_contract::{EngineError, JsonText, SendMessage, Streams};
 use leasehold_core::error::ValidationKind;
@@ -11,8 +11,10 @@ use serde_json::json;
 use serde_json::value::RawValue;
 use std::path::PathBuf;
 
-/// The most bytes of a file that are read. UTF-16 takes twice the bytes of the value.
-const FILE_BYTES_MAX: usize = 4 * MESSAGE_BYTES_MAX;
+/// Returns the most bytes of a file that are read. UTF-16 takes twice the bytes of the value.
+fn file_bytes_max() -> usize {
+    4 * codec::room(MESSAGE_BYTES_MAX)
+}
 
 /// Send a message to an execution that has steps.
 #[derive(Args, Debug)]
@@ -44,7 +46,7 @@ impl SendArgs {
         let (mut args, server) = (SendMessage::new(execution_id(&self.id)?, &self.topic), self.connection.server()?);
         let given = match (&self.value, &self.value_file) {
             (Some(json), _) => Some(json.clone().into_bytes()),
-            (None, Some(path)) => Some(payload::file_bytes(path, FILE_BYTES_MAX)?),
+            (None, Some(path)) => Some(payload::file_bytes(path, file_bytes_max())?),
             (None, None) => self.text.as_ref().map(|text| json!(text).to_string().into_bytes()),
         };
         args.value = given.as_deref().map(value).transpose()?.flatten();
@@ -58,17 +60,18 @@ impl SendArgs {
 
 /// Reads JSON as editors and shells leave it. A message cannot be taken back, so any other text is refused.
 fn value(bytes: &[u8]) -> Result<Option<JsonText>, CliError> {
+    let most = codec::room(MESSAGE_BYTES_MAX);
     let too_large = || {
-        let detail = format!("value: over {MESSAGE_BYTES_MAX} bytes; store it elsewhere and send a reference");
+        let detail = format!("value: over {most} bytes; store it elsewhere and send a reference");
         Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail).into())
     };
-    if bytes.len() > FILE_BYTES_MAX {
+    if bytes.len() > file_bytes_max() {
         return too_large();
     }
     let text = leasehold_input::text(bytes).map_err(|error| invalid("value", error))?;
     let json = serde_json::from_str::<&RawValue>(&text)
         .map_err(|error| invalid("value", format!("not JSON ({error}); send a plain text with --text")))?;
-    if json.get().len() > MESSAGE_BYTES_MAX { too_large() } else { Ok(JsonText::new(json.get().to_owned())) }
+    if json.get().len() > most { too_large() } else { Ok(JsonText::new(json.get().to_owned())) }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Calls a server through the typed client, and keeps the server's own words of a refusal.
 
+use crate::codec;
 use crate::error::CliError;
 use crate::refusal::{ClientError, Refusal};
 use crate::watch::Watch;
@@ -63,7 +64,8 @@ impl Server {
             CAUSE.try_with(note).unwrap_or_default();
             error
         });
-        Self { clients, patient: engine.clone().patience(FEED_PATIENCE), engine, watch }
+        let patient = codec::applied(engine.clone().patience(FEED_PATIENCE));
+        Self { clients, engine: codec::applied(engine), patient, watch }
     }
 
     /// Trusts the authorities in this file, if one is given, instead of the system's.

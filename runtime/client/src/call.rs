@@ -26,7 +26,7 @@ pub struct Call {
     pub(crate) deadline: Option<Duration>,
     method: Method,
     path: String,
-    body: Option<(&'static str, Bytes)>,
+    pub(crate) body: Option<(&'static str, Bytes)>,
     pub(crate) wait: Duration,
     fault: Option<String>,
 }

@@ -22,6 +22,7 @@ mod call;
 mod client;
 mod engine;
 mod error;
+mod filter;
 mod message;
 mod rounds;
 mod servers;
@@ -34,6 +35,8 @@ pub use engine::HttpEngine;
 #[doc(hidden)]
 pub use engine::Routes;
 pub use error::Error;
+#[doc(hidden)]
+pub use filter::Filter;
 pub use hyper::{Method, StatusCode};
 pub use message::{DEADLINE_DEFAULT, Download, Request, Response};
 pub use servers::Cause;

@@ -88,7 +88,9 @@ impl NodeBuilder {
     #[cfg(feature = "memory")]
     #[must_use]
     pub fn memory(self) -> Self {
-        self.memory_store(leasehold_memory::MemoryStore::new())
+        // A codec tells the objects of two engines apart by it.
+        let identity = SystemEntropy::default().uuid();
+        self.memory_store(leasehold_memory::MemoryStore::with_identity(identity))
     }
 
     /// In a store in memory that outlives the node.

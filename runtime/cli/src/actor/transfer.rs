@@ -9,10 +9,10 @@ use crate::error::CliError;
 use crate::refusal::ClientError;
 use crate::rows::{self, Layout, unbuffered};
 use crate::server::Server;
-use crate::{output, payload, progress};
+use crate::{codec, output, payload, progress};
 use clap::Args;
 use encoding_rs::Encoding;
-use leasehold_contract::{ExportActors, ExportedActor, ImportActors, Streams, TRANSFER_BYTES};
+use leasehold_contract::{ExportActors, ExportedActor, ImportActors, JsonText, Streams, TRANSFER_BYTES};
 use leasehold_core::ids::Namespace;
 use serde::Serialize;
 use serde_json::json;
@@ -176,7 +176,8 @@ impl Import {
         let mut count = 0_u64;
         let mut first_namespace = None;
         let mut source = payload::open(&self.file)?;
-        let read = Layout::json_lines(self.encoding).read(&self.file, &mut *source, &mut |number, line| {
+        let read = Layout::json_lines(self.encoding).read(&self.file, &mut *source, &mut |row| {
+            let line = row.payload;
             if !line.starts_with('{') {
                 return Err("expected an object with `name`, `key`, `schema` and `state`".to_owned());
             }
@@ -188,12 +189,18 @@ impl Import {
                 }
                 item.namespace.clone_from(&self.namespace);
             }
+            // The engine's limit does not apply to a state that goes to the folder.
+            if let Some(empty) =
+                JsonText::new("{}").filter(|_| codec::has_folder() && item.state.bytes().starts_with(b"{"))
+            {
+                item.state = empty;
+            }
             item.checked()?;
             count += 1;
             if count.is_multiple_of(1000) {
                 progress::show(&format!("checked {count} lines"));
             }
-            writeln!(copy, "{number} {line}").map_err(|error| unbuffered(error).to_string())
+            writeln!(copy, "{} {line}", row.line).map_err(|error| unbuffered(error).to_string())
         });
         read.map_err(|fault| CliError::Failed(format!("nothing was imported: {}: {fault}", self.file.display())))?;
         copy.rewind().map_err(unbuffered)?;

@@ -5,7 +5,7 @@ mod file;
 mod lenient;
 mod list;
 mod locate;
-mod object;
+pub(crate) mod object;
 mod replay;
 mod show;
 mod steps;

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use std::fmt;
 
 /// The fields of an object in their order, repeated names included.
-pub(super) struct Object<'a>(pub Vec<(String, &'a str)>);
+pub(crate) struct Object<'a>(pub Vec<(String, &'a str)>);
 
 impl<'a> Object<'a> {
     pub fn parse(json: &'a str) -> Option<Self> {
@@ -25,12 +25,12 @@ impl<'a> Object<'a> {
 }
 
 /// Returns the JSON text of each item of a list.
-pub(super) fn items(json: &str) -> Option<Vec<&str>> {
+pub(crate) fn items(json: &str) -> Option<Vec<&str>> {
     Some(serde_json::from_str::<Vec<&RawValue>>(json).ok()?.into_iter().map(RawValue::get).collect())
 }
 
 /// Writes an object from names and JSON texts.
-pub(super) fn written<'a>(fields: impl Iterator<Item = (&'a str, String)>) -> String {
+pub(crate) fn written<'a>(fields: impl Iterator<Item = (&'a str, String)>) -> String {
     let fields: Vec<_> = fields.map(|(name, json)| format!("{}:{json}", Value::from(name))).collect();
     format!("{{{}}}", fields.join(","))
 }

@@ -3,6 +3,7 @@
 //! A profile's token goes only to its address, and the token of another address never goes to a profile's.
 
 use super::file::Profiles;
+use crate::codec;
 use crate::error::CliError;
 use crate::invocation::Invocation;
 use crate::output;
@@ -54,6 +55,7 @@ pub(crate) struct Target {
     /// Empty if there is none.
     pub token: String,
     pub ca_file: Option<PathBuf>,
+    pub codec: Option<codec::Settings>,
 }
 
 /// Exits if `--profile` stands before a command that would ignore it.
@@ -101,6 +103,7 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
     let variable = |id| invocation.text(id).filter(|_| !has_url);
     Ok(Some(Target {
         url: profile.url,
+        codec: profile.codec,
         token: typed("token").or(profile.token).or_else(|| variable("token")).unwrap_or_default(),
         ca_file: typed("ca_file")
             .map(PathBuf::from)

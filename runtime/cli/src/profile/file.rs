@@ -1,5 +1,6 @@
 //! Reads and writes `profiles.toml`.
 
+use crate::codec;
 use crate::error::CliError;
 use crate::output;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,7 @@ pub(super) struct Profile {
     pub ca_file: Option<PathBuf>,
     #[serde(default)]
     pub protected: bool,
+    pub codec: Option<codec::Settings>,
 }
 
 /// The content of the file.
@@ -30,8 +32,13 @@ pub(super) struct Profiles {
 
 /// Returns the place of the file. An account may have no home.
 pub(super) fn path() -> Option<PathBuf> {
-    let given = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|folder| folder.is_absolute());
-    Some(given.or_else(|| Some(std::env::home_dir()?.join(".config")))?.join("leasehold").join("profiles.toml"))
+    Some(folder("XDG_CONFIG_HOME", ".config")?.join("profiles.toml"))
+}
+
+/// Returns our folder below the one that a variable names, or else below its default in the home.
+pub(crate) fn folder(variable: &str, default: &str) -> Option<PathBuf> {
+    let given = std::env::var_os(variable).map(PathBuf::from).filter(|folder| folder.is_absolute());
+    Some(given.or_else(|| Some(std::env::home_dir()?.join(default)))?.join("leasehold"))
 }
 
 impl Profiles {

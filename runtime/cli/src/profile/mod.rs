@@ -3,10 +3,12 @@
 pub(crate) mod choice;
 mod file;
 
+pub(crate) use file::folder;
+
 use crate::error::{CliError, invalid};
-use crate::output;
 use crate::server::Server;
 use crate::table::Table;
+use crate::{codec, output};
 use clap::{Args, Subcommand};
 use file::{Profile, Profiles};
 use serde_json::{Value, json};
@@ -66,6 +68,12 @@ struct Add {
     /// A PEM file with the authorities to trust instead of the system's.
     #[arg(long)]
     ca_file: Option<PathBuf>,
+    /// A key of your codec, as its name and the file that holds it. Repeat it for older keys; the first one encrypts.
+    #[arg(long, value_name = "NAME=FILE")]
+    codec_key_file: Vec<String>,
+    /// The folder in which your codec keeps large values.
+    #[arg(long, value_name = "FOLDER")]
+    codec_folder: Option<PathBuf>,
     /// Ask before each command that changes something.
     #[arg(long)]
     protected: bool,
@@ -123,7 +131,8 @@ impl Add {
         let ca_file = self.ca_file.as_ref().map(std::path::absolute).transpose();
         let ca_file = ca_file.map_err(|error| invalid("ca_file", error))?;
         Server::new(&self.url, token.as_deref())?.trusting(ca_file.as_deref())?;
-        let profile = Profile { url: self.url.trim().to_owned(), token, ca_file, protected: self.protected };
+        let codec = codec::Settings::of(&self.codec_key_file, self.codec_folder.as_deref())?;
+        let profile = Profile { url: self.url.trim().to_owned(), token, ca_file, protected: self.protected, codec };
         Profiles::change(&mut |all| match all.profiles.insert(name.to_owned(), profile.clone()) {
             Some(_) if !self.replace => Err(CliError::Failed(format!("the profile {name} exists; give --replace"))),
             _ => Ok(()),
@@ -155,9 +164,10 @@ fn read_token() -> Result<String, CliError> {
 fn list(all: &Profiles, as_json: bool) {
     let is_current = |name: &String| all.current.as_ref() == Some(name);
     if as_json {
-        let items = all.profiles.iter().map(|(name, Profile { url, token, ca_file, protected })| {
+        let items = all.profiles.iter().map(|(name, Profile { url, token, ca_file, protected, codec })| {
             json!({
                 "name": name, "url": url, "has_token": token.is_some(), "protected": protected,
+                "has_codec": codec.is_some(),
                 "ca_file": ca_file.as_ref().map(|file| file.to_string_lossy()), "is_current": is_current(name),
             })
         });
@@ -166,11 +176,12 @@ fn list(all: &Profiles, as_json: bool) {
     if all.profiles.is_empty() {
         return output::note("no profiles; `leasehold profile add NAME --url URL` makes one");
     }
-    let mut table = Table::new(["", "PROFILE", "URL", "TOKEN", "PROTECTED"]);
+    let mut table = Table::new(["", "PROFILE", "URL", "TOKEN", "PROTECTED", "CODEC"]);
     let word = |is_so| if is_so { "yes" } else { "no" };
     for (name, profile) in &all.profiles {
         let mark = if is_current(name) { "*" } else { "" };
-        table.row([mark, name, &profile.url, word(profile.token.is_some()), word(profile.protected)]);
+        let Profile { url, token, protected, codec, .. } = profile;
+        table.row([mark, name, url, word(token.is_some()), word(*protected), word(codec.is_some())]);
     }
     output::data(&table.to_string());
 }

@@ -43,7 +43,7 @@ impl HttpEngine {
         let reader = Reader { events: self.open(Call::with_arguments(row, &args)).await?, engine: self.clone(), row };
         Ok(Feed::new(stream::try_unfold((reader, args), move |(mut reader, mut args)| async move {
             let Some(data) = reader.next(&|| Call::with_arguments(row, &args)).await? else { return Ok(None) };
-            let item: T = parse(row, &data)?;
+            let item: T = parse(row, &reader.engine.filter_response(row.name, data.into()).await?)?;
             args.pass(&item)?;
             Ok(Some((item, (reader, args))))
         })))
@@ -69,8 +69,8 @@ async fn chunk((mut download, line): (Download, usize)) -> Result<Option<(bytes:
     if line > BODY_BYTES_MAX { Err(Error::TooLarge(BODY_BYTES_MAX)) } else { Ok(Some((bytes, (download, line)))) }
 }
 
-fn parse<T: DeserializeOwned>(row: &Operation, data: &str) -> EngineResult<T> {
-    serde_json::from_str(data)
+fn parse<T: DeserializeOwned>(row: &Operation, data: &[u8]) -> EngineResult<T> {
+    serde_json::from_slice(data)
         .map_err(|error| unreadable(format!("not an item of {} at column {}", row.name, error.column())))
 }
 
@@ -110,7 +110,9 @@ impl Reader {
                 Some(Ok(Sse { event, data, .. })) => match (event.as_deref(), data) {
                     (None, Some(data)) => return Ok(Some(data)),
                     (Some("end"), _) => return Ok(None),
-                    (Some("refusal"), Some(data)) => return Err(parse::<ItemError>(self.row, &data)?.into_error(op)),
+                    (Some("refusal"), Some(data)) => {
+                        return Err(parse::<ItemError>(self.row, data.as_bytes())?.into_error(op));
+                    }
                     _ => {}
                 },
                 Some(Err(error)) => break error.to_string(),

@@ -28,6 +28,11 @@ impl Maintenance for HttpEngine {
         Ok(self.call::<ServerTimeMsAnswer>(call!(server_time_ms)).await?.server_time_ms)
     }
 
+    async fn store_id(&self) -> EngineResult<Option<String>> {
+        // Another store may come to stand behind the same address, so the answer is not kept.
+        Ok(self.whoami().await?.store_id)
+    }
+
     fn capabilities(&self) -> Capabilities {
         self.known().clone()
     }

@@ -30,7 +30,9 @@ pub use routes::Routes;
 
 use crate::call::Call;
 use crate::client::Client;
+use crate::filter::Filter;
 use crate::servers::{Cause, ErrorMap, Servers, Times};
+use bytes::Bytes;
 use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identity, Supports, Version};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
@@ -75,6 +77,7 @@ pub struct HttpEngine {
     batcher: Option<Arc<batch::Batcher>>,
     /// Serves the two methods of the contract that cannot wait for an answer.
     known: Arc<Mutex<Capabilities>>,
+    filter: Option<Arc<dyn Filter>>,
 }
 
 impl HttpEngine {
@@ -90,6 +93,7 @@ impl HttpEngine {
             error_map: ErrorMap(Arc::new(|_, _, error| error)),
             batcher: None,
             known,
+            filter: None,
         }
     }
 
@@ -123,6 +127,12 @@ impl HttpEngine {
         Self { error_map: ErrorMap(Arc::new(map)), ..self }
     }
 
+    /// Passes the bodies of all calls through a filter.
+    #[doc(hidden)]
+    pub fn filtered(self, filter: Arc<dyn Filter>) -> Self {
+        Self { filter: Some(filter), ..self }
+    }
+
     /// Fetches the values of `capabilities` and `backend_label`.
     ///
     /// Before that, no operation is listed. The label is `unknown` until a ping or a task names the store.
@@ -133,11 +143,26 @@ impl HttpEngine {
     }
 
     /// Sends a call and reads its answer. An answer without content reads as `null`.
-    pub async fn call<A: DeserializeOwned>(&self, call: Call) -> EngineResult<A> {
-        let body = self.servers.send(&call, self.times, &self.error_map).await?;
+    pub async fn call<A: DeserializeOwned>(&self, mut call: Call) -> EngineResult<A> {
+        let body = self.send_filtered(&mut call).await?;
         // The parser's message would repeat values, and an answer may hold tokens.
         serde_json::from_slice(body.as_deref().unwrap_or(b"null"))
             .map_err(|error| unreadable(format!("not an answer of {} at column {}", call.name, error.column())))
+    }
+
+    async fn send_filtered(&self, call: &mut Call) -> EngineResult<Option<Bytes>> {
+        if let (Some(filter), Some((_, body))) = (&self.filter, &mut call.body) {
+            *body = filter.request(call.name, body.clone()).await?;
+        }
+        let Some(body) = self.servers.send(call, self.times, &self.error_map).await? else { return Ok(None) };
+        self.filter_response(call.name, body).await.map(Some)
+    }
+
+    async fn filter_response(&self, operation: &'static str, body: Bytes) -> EngineResult<Bytes> {
+        match &self.filter {
+            Some(filter) => filter.response(operation, body).await,
+            None => Ok(body),
+        }
     }
 
     /// Returns the number of requests that wait for their answer.

@@ -37,7 +37,7 @@ impl Reads for HttpEngine {
     }
 
     async fn get_execution_result(&self, execution_id: ExecutionId) -> EngineResult<Option<Bytes>> {
-        self.servers.send(&call!(get_execution_result, execution_id).optional(), self.times, &self.error_map).await
+        self.send_filtered(&mut call!(get_execution_result, execution_id).optional()).await
     }
 
     async fn get_execution_namespace(&self, execution_id: ExecutionId) -> EngineResult<Option<Namespace>> {

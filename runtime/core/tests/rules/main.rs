@@ -12,6 +12,7 @@ mod codec;
 mod create;
 mod deferred;
 mod duplicates;
+mod envelope;
 mod extensions;
 mod fence;
 mod finish;

@@ -1,30 +1,53 @@
-//! Encodes the payloads of submissions, and removes the large values that nothing names.
+//! Encodes the payloads of submissions, and tends the keys and the objects of stored values.
 
 use super::draft::{Draft, FlowDraft};
 use super::target::Target;
+use crate::codec::{Reencrypted, Role, Sweep, Usage};
 use bytes::Bytes;
 use leasehold_contract::EngineResult;
+use leasehold_core::envelope::canonical;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
 both_clients!(
     impl Clients {
-        /// Returns the objects of the codec's store that are so old and have no use.
-        ///
-        /// It reads all executions, actors and schedules, so it needs an unconfined key with `read` and `payloads`.
+        /// Returns the objects that [`Self::remove_unused`] would delete now, and changes nothing.
         pub async fn unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
-            let age_ms = u64::try_from(older_than.as_millis()).unwrap_or(u64::MAX);
-            self.target.codec().unused(self.engine(), self.target.clock().now().minus(age_ms)).await
+            sweep(&*self.target, older_than, Sweep::DryRun).await
         }
 
-        /// Removes the objects that [`Self::unused`] finds, and returns their names.
+        /// Marks this engine's objects that are so old and have no use, and deletes those whose mark is so old.
+        ///
+        /// It returns the names of the deleted ones. It reads all executions, actors and schedules, so it needs an
+        /// unconfined key with `read` and `payloads`.
         pub async fn remove_unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
-            let names = self.unused(older_than).await?;
-            self.target.codec().remove(&names).await.map(|()| names)
+            sweep(&*self.target, older_than, Sweep::Remove).await
+        }
+
+        /// Gives this engine the objects without an owner, such as those of 0.3.0, and returns their number.
+        ///
+        /// [`Self::remove_unused`] may then delete them. So call it only if no other engine needs them.
+        pub async fn adopt_objects(&self) -> EngineResult<u64> {
+            self.target.codec().adopt(self.engine()).await
+        }
+
+        /// Counts the stored values of each key, and names the missing objects. It reads as [`Self::unused`] does.
+        pub async fn codec_usage(&self) -> EngineResult<Usage> {
+            self.target.codec().usage(self.engine()).await
+        }
+
+        /// Writes the states and schedules anew that are plain or have an old key.
+        pub async fn reencrypt(&self) -> EngineResult<Reencrypted> {
+            self.target.codec().reencrypt(self.engine()).await
         }
     }
 );
+
+async fn sweep(target: &dyn Target, older_than: Duration, mode: Sweep) -> EngineResult<Vec<String>> {
+    let age_ms = u64::try_from(older_than.as_millis()).unwrap_or(u64::MAX);
+    target.codec().sweep(target.engine(), target.clock().now().minus(age_ms), mode).await
+}
 
 impl Draft {
     /// Returns a salt that is the same for a repeat, or `None` if the payload stays as it is.
@@ -39,9 +62,10 @@ impl Draft {
     }
 
     pub(super) async fn encode(&mut self, target: &dyn Target, flow: Option<&str>) -> EngineResult<()> {
-        if let Some(salt) = self.salt(target, flow) {
-            let encoded = Box::pin(target.codec().encode(self.args.input_payload.clone(), salt.as_bytes())).await?;
-            self.args.input_payload = target.codec().with_digests(encoded, &self.args.input_payload, salt.as_bytes());
+        let Some(salt) = self.salt(target, flow) else { return Ok(()) };
+        let mut encoder = target.codec().encoder(target.engine(), || ());
+        if let Some(encoded) = encoder.bytes(Some(&self.args.input_payload), Role::Payload(&salt)).await? {
+            self.args.input_payload = encoded;
         }
         Ok(())
     }
@@ -90,7 +114,7 @@ pub(super) async fn corrected<P: AsRef<str>>(
     // Its key need not read payloads. The engine's verdict then stands.
     if let Some(place) = place
         && let Ok(stored) = target.engine().read_execution_context(id).await
-        && target.codec().decode(stored.input_payload).await.as_ref() == Ok(payload)
+        && target.codec().decode(stored.input_payload).await.is_ok_and(|first| canonical(&first) == canonical(payload))
     {
         differs.remove(place);
     }

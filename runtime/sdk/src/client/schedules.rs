@@ -18,7 +18,7 @@ both_clients!(
         /// Creates a schedule, or replaces its definition. The answer has the next five times.
         pub async fn put_schedule(&self, schedule: Schedule) -> EngineResult<ScheduleAnswer> {
             let mut args = schedule.finish()?;
-            self.target.codec().encode_schedules(std::slice::from_mut(&mut args)).await?;
+            self.target.codec().encode_schedules(self.engine(), std::slice::from_mut(&mut args)).await?;
             let answer = self.engine().put_schedule(args).await?;
             log_warnings(answer.schedule.iter().flat_map(|schedule| &schedule.warnings));
             Ok(answer)
@@ -31,7 +31,7 @@ both_clients!(
             schedules: impl IntoIterator<Item = Schedule>,
         ) -> EngineResult<SchedulesDeclared> {
             let mut set = Schedule::set(owner.into(), schedules.into_iter().collect())?;
-            self.target.codec().encode_schedules(&mut set.schedules).await?;
+            self.target.codec().encode_schedules(self.engine(), &mut set.schedules).await?;
             self.engine().declare_schedules(set).await.inspect(|answer| log_warnings(&answer.warnings))
         }
 

@@ -171,7 +171,7 @@ async fn deliver(
     args.wait_ms =
         letters.iter().filter_map(|(_, timeout)| *timeout).min().map(|least| least.min(WAIT).as_millis() as u64);
     args.items = letters.into_iter().map(|(message, _)| message).collect();
-    let (count, mut encoder) = (args.items.len(), target.codec().encoder(|| ()));
+    let (count, mut encoder) = (args.items.len(), target.codec().encoder(target.engine(), || ()));
     for item in &mut args.items {
         let role = Role::Payload(item.idempotency_key.as_deref().unwrap_or_default());
         if let Err(error) = encoder.json(&mut item.payload, role).await {

@@ -146,7 +146,7 @@ impl Signal {
         if let Some(refused) = self.refused {
             return Err(refused);
         }
-        let mut encoder = self.target.codec().encoder(|| self.args.signal_id);
+        let mut encoder = self.target.codec().encoder(self.target.engine(), || self.args.signal_id);
         if let Some(new) = encoder.bytes(self.args.payload.as_ref(), Role::Inline).await? {
             self.args.payload = Some(new);
         }

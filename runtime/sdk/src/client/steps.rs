@@ -73,7 +73,7 @@ impl IntoFuture for Message {
     fn into_future(self) -> Self::IntoFuture {
         async move {
             let (target, mut args) = (self.target, self.args?);
-            let mut encoder = target.codec().encoder(|| target.entropy().uuid());
+            let mut encoder = target.codec().encoder(target.engine(), || target.entropy().uuid());
             encoder.json(&mut args.value, Role::Value).await?;
             target.engine().send_message(args).await
         }

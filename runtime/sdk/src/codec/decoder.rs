@@ -1,7 +1,7 @@
 //! Decodes the values in a task or an answer.
 
-use super::encoder::{Object, targets};
-use super::envelope::{Codec, is_marked, unreadable};
+use super::encoder::{Object, Target, payload_of, set_payload, targets};
+use super::envelope::{Codec, STORED, is_marked, unreadable};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -20,13 +20,12 @@ fn raw(value: &impl serde::Serialize) -> EngineResult<Box<RawValue>> {
     to_raw_value(value).map_err(unreadable)
 }
 
-fn mentions_envelope(data: &[u8]) -> bool {
+pub(super) fn mentions_envelope(data: &[u8]) -> bool {
     std::str::from_utf8(data).is_ok_and(|text| text.contains("$leasehold"))
 }
 
 /// Returns the envelope of a state, also if a person's editor has indented it.
-fn envelope_of(stored: &ActorSnapshot) -> Option<Bytes> {
-    let data = stored.state.as_ref()?.bytes();
+pub(super) fn unindented(data: &[u8]) -> Option<Bytes> {
     data.strip_prefix(b"{")?.trim_ascii_start().strip_prefix(br#""$leasehold""#)?;
     let whole: Object = serde_json::from_slice(data).ok()?;
     Some(format!(r#"{{"$leasehold":{}}}"#, whole.get("$leasehold")?).into()).filter(|data: &Bytes| is_marked(data))
@@ -86,25 +85,47 @@ impl Codec {
         self.open_text(&mut view.continuation_metadata_pointer).await
     }
 
-    pub(crate) async fn open_state(&self, mut stored: ActorSnapshot) -> EngineResult<ActorSnapshot> {
-        let envelope = envelope_of(&stored);
-        if let Some(data) = self.open_bytes(envelope.clone()).await?.filter(|data| envelope.as_ref() != Some(data)) {
+    /// Decodes the state of an actor.
+    #[doc(hidden)]
+    pub async fn open_state(&self, stored: ActorSnapshot) -> EngineResult<ActorSnapshot> {
+        self.open_stored(stored).await.map(|(stored, _)| stored)
+    }
+
+    /// Also returns true if the state is stale.
+    pub(super) async fn open_stored(&self, mut stored: ActorSnapshot) -> EngineResult<(ActorSnapshot, bool)> {
+        let Some(state) = &stored.state else { return Ok((stored, false)) };
+        let Some(envelope) = unindented(state.bytes()) else { return Ok((stored, self.has_layers())) };
+        let (data, is_stale) = self.decode_stored(envelope.clone()).await?;
+        if data != envelope {
             stored.state = Some(JsonText::new(data).ok_or_else(|| unreadable("the state is no JSON"))?);
         }
-        Ok(stored)
+        Ok((stored, is_stale))
     }
 
     pub(crate) async fn open_schedule(&self, mut answer: ScheduleAnswer) -> EngineResult<ScheduleAnswer> {
-        self.recode(targets(answer.execution.as_mut(), answer.flow.as_mut()), false).await?;
+        self.open_targets(targets(answer.execution.as_mut(), answer.flow.as_mut())).await?;
         Ok(answer)
     }
 
-    pub(crate) async fn open_actor(&self, mut actor: ActorTask) -> EngineResult<ActorTask> {
-        actor.stored = self.open_state(actor.stored).await?;
+    /// Returns true if one of the payloads was stale.
+    pub(super) async fn open_targets(&self, targets: Vec<Target<'_>>) -> EngineResult<bool> {
+        let mut has_stale = false;
+        for (json, binary) in targets {
+            let (data, is_stale) = self.decode_stored(payload_of(json.as_deref(), binary.as_deref())?).await?;
+            set_payload((json, binary), &data)?;
+            has_stale |= is_stale;
+        }
+        Ok(has_stale)
+    }
+
+    /// Also returns true if the state is stale.
+    pub(crate) async fn open_actor(&self, mut actor: ActorTask) -> EngineResult<(ActorTask, bool)> {
+        let (stored, is_stale) = self.open_stored(actor.stored).await?;
+        actor.stored = stored;
         // A follower that is large or unreadable runs as the next front.
         for mut follower in std::mem::take(&mut actor.followers) {
             let data = follower.payload.bytes().clone();
-            if data.starts_with(br#"{"$leasehold":{"codec":"stored""#) {
+            if data.starts_with(STORED) {
                 break;
             }
             if is_marked(&data) {
@@ -113,7 +134,7 @@ impl Codec {
             }
             actor.followers.push(follower);
         }
-        Ok(actor)
+        Ok((actor, is_stale))
     }
 
     pub(crate) async fn open_task(&self, task: &mut Task) -> EngineResult<()> {

@@ -1,11 +1,12 @@
 //! Encodes the values in the arguments of a call.
 
-use super::envelope::{Codec, UNDECODED, is_marked};
+use super::envelope::{Codec, Large, UNDECODED, is_marked, refused};
+use super::notes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use leasehold_contract::{
-    EngineError, EngineResult, FinishMessages, Frame, PutSchedule, ScheduledExecution, ScheduledFlow,
+    Engine, EngineError, EngineResult, FinishMessages, Frame, PutSchedule, ScheduledExecution, ScheduledFlow,
 };
 use leasehold_core::command::{REASON_BYTES_MAX, fitted};
 use leasehold_core::ids::ExecutionId;
@@ -13,30 +14,50 @@ use leasehold_core::steps::{Binary, ChildRequest, JsonText, NewEntry};
 use leasehold_core::stream::{FrameEncoding, StreamMode};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 pub(super) type Object = BTreeMap<String, Box<RawValue>>;
 
 /// The use of a value.
-#[derive(Clone, Copy)]
-pub(crate) enum Role<'a> {
+#[derive(Clone, Copy, Debug)]
+pub enum Role<'a> {
     /// The engine compares it with earlier ones, so all SDKs give it this salt.
     Payload(&'a str),
+    /// Any value that may go to a store.
     Value,
     /// No read shows all of these, so they never go to a store.
     Inline,
 }
 
 /// One pass over the values of a call. Each gets a salt of its own.
-pub(crate) struct Encoder<'a> {
+pub struct Encoder<'a> {
     codec: &'a Codec,
+    owner: &'a dyn Engine,
     seed: String,
     count: u32,
 }
 
 impl Codec {
     /// A repeat of a call needs the same seed, so that the engine recognises it. Any other call needs another.
-    pub(crate) fn encoder<S: std::fmt::Debug>(&self, seed: impl FnOnce() -> S) -> Encoder<'_> {
-        Encoder { codec: self, seed: if self.is_set() { format!("{:?}", seed()) } else { String::new() }, count: 0 }
+    #[doc(hidden)]
+    pub fn encoder<'a, S: Debug>(&'a self, owner: &'a dyn Engine, seed: impl FnOnce() -> S) -> Encoder<'a> {
+        let seed = if self.is_set() { format!("{:?}", seed()) } else { String::new() };
+        Encoder { codec: self, owner, seed, count: 0 }
+    }
+
+    /// As [`Self::encode`]. It records the engine as the owner of an object.
+    async fn encode_for(&self, owner: &dyn Engine, data: Bytes, salt: &[u8]) -> EngineResult<Bytes> {
+        let (encoded, large) = self.split(data, salt)?;
+        if let Some(Large { store, name, data }) = large {
+            notes::put(store, owner, &name, data).await.map_err(|cause| refused(&cause))?;
+        }
+        Ok(encoded)
+    }
+}
+
+impl Debug for Encoder<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Encoder").finish_non_exhaustive()
     }
 }
 
@@ -59,11 +80,21 @@ impl Encoder<'_> {
             Role::Value => self.salt(),
             Role::Inline => return codec.inline(data, &self.salt()).map(Some),
         };
-        let encoded = Box::pin(codec.encode(data.clone(), &salt)).await?;
+        let encoded = Box::pin(codec.encode_for(self.owner, data.clone(), &salt)).await?;
         Ok(Some(if matches!(role, Role::Payload(_)) { codec.with_digests(encoded, &data, &salt) } else { encoded }))
     }
 
-    pub async fn json(&mut self, json: &mut Option<JsonText>, role: Role<'_>) -> EngineResult<()> {
+    /// Encodes the state of an actor, and adds its public fields.
+    pub async fn state(&mut self, actor: &str, plain: JsonText) -> EngineResult<JsonText> {
+        let Some(encoded) = self.bytes(Some(plain.bytes()), Role::Value).await? else { return Ok(plain) };
+        let whole = match self.codec.0.public.get(actor).filter(|_| is_marked(&encoded)) {
+            Some(public) => beside(&encoded, plain.bytes(), public).into(),
+            None => encoded,
+        };
+        JsonText::new(whole).ok_or_else(|| malformed("its envelope is no JSON"))
+    }
+
+    pub(crate) async fn json(&mut self, json: &mut Option<JsonText>, role: Role<'_>) -> EngineResult<()> {
         if let Some(new) = self.bytes(json.as_ref().map(JsonText::bytes), role).await? {
             *json = JsonText::new(new);
         }
@@ -77,12 +108,12 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    pub fn text(&mut self, text: String) -> EngineResult<String> {
+    pub(crate) fn text(&mut self, text: String) -> EngineResult<String> {
         let salt = self.salt();
         self.codec.inline(text.into(), &salt).map(|new| String::from_utf8_lossy(&new).into_owned())
     }
 
-    pub fn reason(&mut self, reason: &mut String) -> EngineResult<()> {
+    pub(crate) fn reason(&mut self, reason: &mut String) -> EngineResult<()> {
         let mut most = REASON_BYTES_MAX;
         if !(self.codec.0.reasons || is_marked(reason.as_bytes())) || reason.starts_with(UNDECODED) {
             return Ok(());
@@ -103,7 +134,11 @@ impl Encoder<'_> {
         self.binary(&mut child.input_payload, role).await
     }
 
-    pub async fn entries(mut self, parent: ExecutionId, mut entries: Vec<NewEntry>) -> EngineResult<Vec<NewEntry>> {
+    pub(crate) async fn entries(
+        mut self,
+        parent: ExecutionId,
+        mut entries: Vec<NewEntry>,
+    ) -> EngineResult<Vec<NewEntry>> {
         for entry in &mut entries {
             self.json(&mut entry.value, Role::Value).await?;
             self.binary(&mut entry.value_base64, Role::Value).await?;
@@ -118,7 +153,7 @@ impl Encoder<'_> {
         Ok(entries)
     }
 
-    pub fn frames(mut self, frames: &mut [Frame]) -> EngineResult<()> {
+    pub(crate) fn frames(mut self, frames: &mut [Frame]) -> EngineResult<()> {
         for frame in frames.iter_mut().filter(|frame| frame.mode != StreamMode::Summary) {
             let data = frame.encoding.bytes(&frame.payload)?;
             if self.codec.changes(&data) {
@@ -129,13 +164,9 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    pub async fn finish(mut self, actor: &str, mut finish: FinishMessages) -> EngineResult<FinishMessages> {
-        let plain = finish.state.clone();
-        self.json(&mut finish.state, Role::Value).await?;
-        if let (Some(public), Some(plain), Some(state)) = (self.codec.0.public.get(actor), plain, &finish.state)
-            && is_marked(state.bytes())
-        {
-            finish.state = JsonText::new(beside(state.bytes(), plain.bytes(), public));
+    pub(crate) async fn finish(mut self, actor: &str, mut finish: FinishMessages) -> EngineResult<FinishMessages> {
+        if let Some(plain) = finish.state.take() {
+            finish.state = Some(self.state(actor, plain).await?);
         }
         for message in &mut finish.messages {
             self.json(&mut message.result, Role::Value).await?;
@@ -164,28 +195,27 @@ fn beside(envelope: &[u8], state: &[u8], public: &[String]) -> Vec<u8> {
 }
 
 /// The payload of a schedule's execution or member, as JSON or as base64.
-type Target<'a> = (&'a mut Option<Box<RawValue>>, &'a mut Option<String>);
+pub(super) type Target<'a> = (&'a mut Option<Box<RawValue>>, &'a mut Option<String>);
 
 impl Codec {
-    pub(crate) async fn encode_schedules(&self, schedules: &mut [PutSchedule]) -> EngineResult<()> {
+    pub(crate) async fn encode_schedules(&self, owner: &dyn Engine, schedules: &mut [PutSchedule]) -> EngineResult<()> {
         for schedule in schedules {
-            self.recode(targets(schedule.execution.as_mut(), schedule.flow.as_mut()), true).await?;
-        }
-        Ok(())
-    }
-
-    pub(super) async fn recode(&self, targets: Vec<Target<'_>>, encodes: bool) -> EngineResult<()> {
-        for (json, binary) in targets {
-            let data = payload_of(json.as_deref(), binary.as_deref())?;
-            let new = if encodes { self.encode(data, b"").await? } else { self.decode(data).await? };
-            if let Some(json) = json {
-                *json = serde_json::from_slice(&new).map_err(malformed)?;
-            } else if let Some(binary) = binary {
-                *binary = STANDARD.encode(new);
+            for (json, binary) in targets(schedule.execution.as_mut(), schedule.flow.as_mut()) {
+                let data = payload_of(json.as_deref(), binary.as_deref())?;
+                set_payload((json, binary), &self.encode_for(owner, data, b"").await?)?;
             }
         }
         Ok(())
     }
+}
+
+pub(super) fn set_payload((json, binary): Target<'_>, data: &[u8]) -> EngineResult<()> {
+    if let Some(json) = json {
+        *json = serde_json::from_slice(data).map_err(malformed)?;
+    } else if let Some(binary) = binary {
+        *binary = STANDARD.encode(data);
+    }
+    Ok(())
 }
 
 pub(super) fn payload_of(json: Option<&RawValue>, binary: Option<&str>) -> EngineResult<Bytes> {

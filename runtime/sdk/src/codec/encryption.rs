@@ -82,6 +82,10 @@ impl Layer for Encryption {
         Ok([("data".to_owned(), STANDARD.encode(sealed)), ("key".to_owned(), self.current.clone())].into())
     }
 
+    fn current_key(&self) -> Option<&str> {
+        Some(&self.current)
+    }
+
     fn digests(&self, data: &[u8], salt: &[u8]) -> Vec<String> {
         let hashes = [digest(&SHA256, salt).as_ref(), digest(&SHA256, data).as_ref()].concat();
         let names = std::iter::once(&self.current).chain(self.keys.keys().filter(|name| **name != self.current));

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use leasehold_contract::{EngineError, EngineResult};
-use leasehold_core::envelope::{MARK, parse};
+use leasehold_core::envelope::{MARK, canonical, parse, unkeyed_digest};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::time::TimestampMs;
 use serde::Serialize;
@@ -19,6 +19,9 @@ pub(super) const DAMAGED: &str = "its envelope is damaged";
 
 /// The length of an object's name: 64 hex digits, a dash and 16 more.
 pub(super) const NAME_BYTES: usize = 81;
+
+/// Begins the envelope of a large value.
+pub(super) const STORED: &[u8] = br#"{"$leasehold":{"codec":"stored""#;
 
 const REMEDY: &str = "give this program the codec of its writer";
 const INLINE_BYTES_MAX: usize = 32 << 10;
@@ -46,6 +49,11 @@ pub trait Layer: Send + Sync + 'static {
     /// The engine recognises a repeat by them after a rotation.
     fn digests(&self, _data: &[u8], _salt: &[u8]) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Returns the member `key` of the envelopes that it now writes. A state under another key is written anew.
+    fn current_key(&self) -> Option<&str> {
+        None
     }
 }
 
@@ -80,6 +88,19 @@ pub(super) struct Settings {
     pub public: BTreeMap<String, Vec<String>>,
 }
 
+/// A layer that a value has passed.
+pub(super) struct Passed {
+    name: String,
+    pub key: Option<String>,
+}
+
+/// A large value on its way to the store.
+pub(super) struct Large<'a> {
+    pub store: &'a dyn Store,
+    pub name: String,
+    pub data: Bytes,
+}
+
 #[derive(Serialize)]
 struct Envelope {
     #[serde(rename = "$leasehold")]
@@ -104,12 +125,21 @@ fn hex_digest(data: &[u8]) -> String {
     ring::digest::digest(&ring::digest::SHA256, data).as_ref().iter().flat_map(digits).collect()
 }
 
-/// Returns JSON without spaces and with sorted members. A `HashMap` has another order in each process.
+/// Returns the spelling of which 0.3.0 has made its digests.
 fn sorted_json(data: &[u8]) -> Option<Vec<u8>> {
     let mut value = serde_json::from_slice::<serde_json::Value>(data).ok()?;
     // Another crate of the program may have turned on `preserve_order`.
     value.sort_all_objects();
     Some(value.to_string().into_bytes())
+}
+
+/// Wraps a user's value that would pass for an envelope.
+fn escaped(data: Bytes) -> Bytes {
+    if is_marked(&data) { envelope("plain", [("data".to_owned(), STANDARD.encode(&data))]) } else { data }
+}
+
+pub(super) fn refused(cause: &BoxError) -> EngineError {
+    outage("store does not take a value", cause)
 }
 
 /// Returns false for nearly all values that are no envelope, without a look at their whole content.
@@ -173,21 +203,43 @@ impl Codec {
     }
 
     /// Returns a value as the engine gets it. A failure of the store is a retryable `transport`.
+    ///
+    /// It knows no engine, so its object has no owner until one adopts it.
     pub async fn encode(&self, data: Bytes, salt: &[u8]) -> EngineResult<Bytes> {
-        let data = self.inline(data, salt)?;
-        let store = self.0.store.as_ref().filter(|_| data.len() > INLINE_BYTES_MAX);
-        let Some((store, digest)) = store else { return Ok(data) };
-        // With the salt, new work does not take up an old object that is just being removed.
-        let name = format!("{}-{}", digest(&data), &digest(salt)[..16]);
-        store.put(&name, data).await.map_err(|cause| outage("store does not take a value", &cause))?;
-        Ok(envelope("stored", [("name".to_owned(), name)]))
+        let (encoded, large) = self.split(data, salt)?;
+        if let Some(Large { store, name, data }) = large {
+            store.put(&name, data).await.map_err(|cause| refused(&cause))?;
+        }
+        Ok(encoded)
     }
 
-    /// Adds the digests of a payload to its envelope.
-    pub(crate) fn with_digests(&self, encoded: Bytes, plain: &[u8], salt: &[u8]) -> Bytes {
-        let sorted = (!self.0.layers.is_empty()).then(|| sorted_json(plain)).flatten();
-        let plain = sorted.as_deref().unwrap_or(plain);
-        let digests: Vec<_> = self.0.layers.iter().flat_map(|layer| layer.digests(plain, salt)).collect();
+    /// Returns a value as the engine gets it, and the object that must be stored first.
+    pub(super) fn split(&self, data: Bytes, salt: &[u8]) -> EngineResult<(Bytes, Option<Large<'_>>)> {
+        let data = self.inline(data, salt)?;
+        let store = self.0.store.as_ref().filter(|_| data.len() > INLINE_BYTES_MAX);
+        let Some((store, digest)) = store else { return Ok((data, None)) };
+        // With the salt, new work does not take up an old object that is just being removed.
+        let name = format!("{}-{}", digest(&data), &digest(salt)[..16]);
+        Ok((envelope("stored", [("name".to_owned(), name.clone())]), Some(Large { store: &**store, name, data })))
+    }
+
+    /// Returns the digests of a payload's value, and then those by which 0.3.0 knows it.
+    fn keyed_digests(&self, plain: &[u8], salt: &[u8]) -> Vec<String> {
+        let of = |data: &[u8]| self.0.layers.iter().flat_map(|layer| layer.digests(data, salt)).collect::<Vec<_>>();
+        let (spelled, sorted) = (canonical(plain), sorted_json(plain));
+        let released = sorted.as_deref().unwrap_or(plain);
+        if *spelled == *released { of(&spelled) } else { [of(&spelled), of(released)].concat() }
+    }
+
+    /// Adds the digests of a payload to its envelope. That of a schedule has no salt, and is compared with no repeat.
+    pub(crate) fn with_digests(&self, encoded: Bytes, plain: &Bytes, salt: &[u8]) -> Bytes {
+        let digests = match (salt, self.has_layers()) {
+            (b"", _) => Vec::new(),
+            // A digest without a key would let a reader test guesses.
+            (_, true) => self.keyed_digests(plain, salt),
+            _ if encoded.starts_with(STORED) => vec![unkeyed_digest(&escaped(plain.clone()))],
+            _ => Vec::new(),
+        };
         if digests.is_empty() {
             return encoded;
         }
@@ -199,10 +251,7 @@ impl Codec {
         if !self.changes(&data) {
             return Ok(data);
         }
-        // A user's value must not pass for an envelope.
-        if is_marked(&data) {
-            data = envelope("plain", [("data".to_owned(), STANDARD.encode(&data))]);
-        }
+        data = escaped(data);
         for layer in &self.0.layers {
             let members = layer.encode(&data, salt).map_err(|cause| outage("layer does not take a value", &cause))?;
             data = envelope(layer.name(), members);
@@ -212,14 +261,34 @@ impl Codec {
 
     /// Returns the value in an envelope, and any other unchanged. A failure is `invalid_input`.
     pub async fn decode(&self, data: Bytes) -> EngineResult<Bytes> {
-        if is_marked(&data) { Box::pin(self.open(data)).await.map_err(unreadable) } else { Ok(data) }
+        if !is_marked(&data) {
+            return Ok(data);
+        }
+        Box::pin(self.open(data, &mut Vec::new())).await.map_err(unreadable)
     }
 
-    async fn open(&self, mut data: Bytes) -> Result<Bytes, BoxError> {
+    /// Also returns true for a *stale* value: this codec would write it with another layer or another key.
+    pub(super) async fn decode_stored(&self, data: Bytes) -> EngineResult<(Bytes, bool)> {
+        let mut passed = Vec::new();
+        let data =
+            if is_marked(&data) { Box::pin(self.open(data, &mut passed)).await.map_err(unreadable)? } else { data };
+        let is_current = |layer: &Arc<dyn Layer>| {
+            let own = passed.iter().find(|passed| passed.name == layer.name());
+            own.is_some_and(|own| layer.current_key().is_none_or(|key| own.key.as_deref() == Some(key)))
+        };
+        let is_stale = !self.0.layers.iter().all(is_current) && self.changes(&data);
+        Ok((data, is_stale))
+    }
+
+    /// Notes each layer that it meets, also one that it cannot open.
+    pub(super) async fn open(&self, mut data: Bytes, passed: &mut Vec<Passed>) -> Result<Bytes, BoxError> {
         while is_marked(&data) {
             let Some((codec, members)) = parse(&data) else {
                 return if self.is_named_in(&data) { Err(DAMAGED.into()) } else { Ok(data) };
             };
+            if !matches!(codec.as_str(), "plain" | "stored") {
+                passed.push(Passed { name: codec.clone(), key: members.get("key").cloned() });
+            }
             data = match (codec.as_str(), self.0.layers.iter().find(|layer| layer.name() == codec)) {
                 ("plain", _) => return Ok(STANDARD.decode(members.get("data").ok_or(DAMAGED)?)?.into()),
                 ("stored", _) => self.fetch(&members).await?,

@@ -39,7 +39,7 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 #[async_impl]
 impl Store for Folder {
     async fn put(&self, name: &str, data: Bytes) -> Result<(), BoxError> {
-        // The draft has the form of a name, so `remove_unused` finds one that a crash has left.
+        // The draft has the form of a name, so one that a crash has left counts as an object without an owner.
         let draft = self.0.join(format!("{name:.64}-{:016x}", RandomState::new().hash_one(name)));
         let (folder, path) = (self.0.clone(), self.0.join(name));
         self.run(move || {

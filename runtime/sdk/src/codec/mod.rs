@@ -25,13 +25,22 @@ mod encryption;
 mod envelope;
 #[cfg(feature = "codecs")]
 mod folder;
+mod notes;
+mod reencrypt;
 #[cfg(feature = "s3")]
 mod s3;
 mod unused;
+mod usage;
+mod walk;
 
+#[doc(hidden)]
+pub use encoder::{Encoder, Role};
+pub(crate) use envelope::undecoded;
 pub use envelope::{BoxError, Codec, Layer, Members, Store};
 #[cfg(feature = "s3")]
 pub use s3::S3;
-pub(crate) use {encoder::Role, envelope::undecoded};
+#[cfg(any(feature = "engine", feature = "remote"))]
+pub(crate) use unused::Sweep;
 #[cfg(feature = "codecs")]
 pub use {encryption::Encryption, folder::Folder};
+pub use {reencrypt::Reencrypted, usage::Usage};

@@ -1,16 +1,35 @@
-//! Finds and removes the large values that nothing in the engine names.
+//! Removes the large values that nothing in the engine names.
+//!
+//! One call marks an object, and a later one deletes it. So a backup that is younger than the mark has all its values.
 
-use super::encoder::{payload_of, targets};
 use super::envelope::{Codec, NAME_BYTES, Store, is_name, outage};
+use super::notes::{Listed, Notes};
+use super::walk::{Visitor, walk};
 use bytes::Bytes;
-use leasehold_contract::{
-    Engine, EngineError, EngineResult, GetSchedule, JsonText, ListActors, ListSchedules, ListSteps, ReadActor,
-    ReadStats,
-};
-use leasehold_core::ids::ExecutionId;
-use leasehold_core::partition::Partition;
+use leasehold_contract::{Engine, EngineError, EngineResult};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::collections::BTreeSet;
+
+const NO_IDENTITY: &str = "the server does not tell the identity of its store; upgrade it to 0.4.0";
+
+/// The names that the engine holds.
+struct Used(BTreeSet<String>);
+
+#[async_impl]
+impl Visitor for Used {
+    async fn value(&mut self, _: &str, data: Bytes) {
+        let names = data.windows(NAME_BYTES).filter(|name| is_name(name));
+        self.0.extend(names.map(|name| String::from_utf8_lossy(name).into_owned()));
+    }
+}
+
+/// The mode of a sweep.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sweep {
+    DryRun,
+    Remove,
+}
 
 impl Codec {
     fn objects(&self) -> EngineResult<&dyn Store> {
@@ -18,114 +37,125 @@ impl Codec {
         store.ok_or_else(|| EngineError::invalid_input("the client's codec has no store"))
     }
 
-    async fn written_before(&self, before: TimestampMs) -> EngineResult<BTreeSet<String>> {
-        let all = self.objects()?.list().await.map_err(|cause| outage("store lists nothing", &cause))?;
-        let old = all.into_iter().filter(|(name, time)| *time <= before && is_name(name.as_bytes()));
-        Ok(old.map(|(name, _)| name).collect())
+    /// Makes an engine the owner of the objects that have none, and counts them.
+    pub(crate) async fn adopt(&self, engine: &dyn Engine) -> EngineResult<u64> {
+        let store_id = engine.store_id().await?.ok_or_else(|| EngineError::invalid_input(NO_IDENTITY))?;
+        let notes = Notes { store: self.objects()?, store_id: &store_id };
+        let mut count = 0;
+        for (name, listed) in notes.list().await? {
+            if listed.is_unowned() {
+                notes.claim(&name).await?;
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 
-    pub(crate) async fn unused(&self, engine: &dyn Engine, before: TimestampMs) -> EngineResult<Vec<String>> {
-        let mut scan = Scan { engine, unused: self.written_before(before).await? };
+    /// Returns the objects of this engine that were marked before a time, and have no use.
+    pub(crate) async fn sweep(
+        &self,
+        engine: &dyn Engine,
+        before: TimestampMs,
+        mode: Sweep,
+    ) -> EngineResult<Vec<String>> {
+        let store = self.objects()?;
+        let Some(store_id) = engine.store_id().await? else {
+            tracing::warn!(reason = NO_IDENTITY, "no object is removed");
+            return Ok(Vec::new());
+        };
+        let mut used = Used(BTreeSet::new());
         // The engine may copy a name to a place that the first pass has left behind.
         for _ in 0..2 {
-            if !scan.unused.is_empty() {
-                scan.actors().await?;
-                scan.schedules().await?;
-                scan.executions().await?;
-            }
+            walk(engine, &mut used).await?;
         }
-        Ok(self.written_before(before).await?.intersection(&scan.unused).cloned().collect())
-    }
-
-    pub(crate) async fn remove(&self, names: &[String]) -> EngineResult<()> {
-        let store = self.objects()?;
-        for name in names {
-            store.delete(name).await.map_err(|cause| outage("store removes nothing", &cause))?;
-        }
-        Ok(())
+        let sweeper = Sweeper { notes: Notes { store, store_id: &store_id }, before, mode };
+        let marked = sweeper.mark(&used.0).await?;
+        sweeper.remove(marked).await
     }
 }
 
-struct Scan<'a> {
-    engine: &'a dyn Engine,
-    unused: BTreeSet<String>,
+struct Sweeper<'a> {
+    notes: Notes<'a>,
+    before: TimestampMs,
+    mode: Sweep,
 }
 
-impl Scan<'_> {
-    fn see(&mut self, data: Option<&Bytes>) {
-        for name in data.iter().flat_map(|data| data.windows(NAME_BYTES)).filter(|name| is_name(name)) {
-            self.unused.remove(&*String::from_utf8_lossy(name));
-        }
+impl Sweeper<'_> {
+    /// Returns true if the engine has a note, and neither that nor the object is new.
+    fn is_old(&self, listed: Listed) -> bool {
+        listed.noted_at.is_some() && listed.noted_at.max(listed.written_at) <= Some(self.before)
     }
 
-    async fn actors(&mut self) -> EngineResult<()> {
-        // Refuses a key without `payloads`, for which other reads would leave the values out.
-        self.engine.read_actor(ReadActor::new("any", "any")).await?;
-        let mut list = ListActors::default();
-        loop {
-            let page = self.engine.list_actors(list.clone()).await?;
-            for actor in page.items {
-                let read = ReadActor::new(actor.name, actor.key).in_namespace(Some(actor.namespace));
-                if actor.has_state {
-                    let stored = self.engine.read_actor(read).await?;
-                    self.see(stored.state.as_ref().map(JsonText::bytes));
+    /// Brings the notes up to date. Returns the names that had a mark already.
+    async fn mark(&self, used: &BTreeSet<String>) -> EngineResult<Vec<String>> {
+        let notes = self.notes;
+        let writes = self.mode == Sweep::Remove;
+        let mut marked = Vec::new();
+        let mut unowned = 0_u64;
+        let mut foreign = 0_u64;
+        for (name, listed) in notes.list().await? {
+            if listed.is_unowned() {
+                unowned += 1;
+            } else if used.contains(&name) {
+                if writes && (listed.noted_at.is_none() || notes.is_marked(&name).await?) {
+                    notes.claim(&name).await?;
+                }
+            } else if listed.noted_at.is_none() {
+                foreign += 1;
+            } else if self.is_old(listed) {
+                // A write without a note clears the mark too.
+                if listed.noted_at >= listed.written_at && notes.is_marked(&name).await? {
+                    marked.push(name);
+                } else if writes {
+                    notes.mark(&name).await?;
                 }
             }
-            let Some(next) = page.next else { return Ok(()) };
-            list.cursor = Some(next);
         }
+        if unowned > 0 {
+            tracing::warn!(unowned, "objects without an owner stay; `adopt_objects` gives them to this engine");
+        }
+        if foreign > 0 {
+            tracing::warn!(foreign, "objects of another engine stay; check the client's address and store");
+        }
+        Ok(marked)
     }
 
-    async fn schedules(&mut self) -> EngineResult<()> {
-        let mut list = ListSchedules::default();
-        loop {
-            let page = self.engine.list_schedules(list.clone()).await?;
-            for schedule in page.items {
-                let mut get = GetSchedule::new(schedule.name);
-                get.namespace = Some(schedule.namespace);
-                let mut answer = self.engine.get_schedule(get).await?;
-                for (json, binary) in targets(answer.execution.as_mut(), answer.flow.as_mut()) {
-                    self.see(Some(&payload_of(json.as_deref(), binary.as_deref())?));
+    async fn remove(&self, marked: Vec<String>) -> EngineResult<Vec<String>> {
+        if marked.is_empty() {
+            return Ok(marked);
+        }
+        // Another sweep may have set a mark since the first list.
+        let all = self.notes.list().await?;
+        let mut removed = Vec::new();
+        for name in marked {
+            let Some(listed) = all.get(&name).copied().filter(|listed| self.is_old(*listed)) else { continue };
+            if listed.has_other_notes || listed.written_at.is_none() {
+                if self.mode == Sweep::Remove {
+                    self.notes.remove(&name).await?;
                 }
+            } else if self.mode == Sweep::DryRun || self.delete(&name).await? {
+                removed.push(name);
             }
-            let Some(next) = page.next else { return Ok(()) };
-            list.cursor = Some(next);
         }
+        Ok(removed)
     }
 
-    async fn executions(&mut self) -> EngineResult<()> {
-        let partitions = self.engine.read_stats(ReadStats::default()).await?.partitions;
-        for index in 0..partitions {
-            let mut cursor = None;
-            loop {
-                let page = self.engine.list_executions(Partition::flow(index), cursor, 1000).await?;
-                for id in page.executions {
-                    // Retention may have removed it meanwhile.
-                    if let Err(error) = self.execution(id).await
-                        && self.engine.read_execution_state(id).await?.is_some()
-                    {
-                        return Err(error);
-                    }
-                }
-                let Some(next) = page.next_cursor else { break };
-                cursor = Some(next);
-            }
+    /// Returns false if a writer has taken the object up meanwhile.
+    ///
+    /// A writer puts its note before its object. So the last read sees that note, or the object follows the delete.
+    async fn delete(&self, name: &str) -> EngineResult<bool> {
+        let store = self.notes.store;
+        if !self.notes.is_marked(name).await? {
+            return Ok(false);
         }
-        Ok(())
-    }
-
-    async fn execution(&mut self, id: ExecutionId) -> EngineResult<()> {
-        let (engine, mut list) = (self.engine, ListSteps::new(id));
-        self.see(Some(&engine.read_execution_context(id).await?.input_payload));
-        self.see(engine.get_execution_result(id).await?.as_ref());
-        loop {
-            let page = engine.list_steps(list).await?;
-            for entry in &page.items {
-                self.see(entry.bytes());
-                self.see(entry.undo.as_ref().and_then(|undo| undo.bytes()));
-            }
-            let Some(next) = page.next else { return Ok(()) };
-            list.after = Some(next);
+        let data = store.get(name).await.map_err(|cause| outage("store does not return a value", &cause))?;
+        store.delete(name).await.map_err(|cause| outage("store removes nothing", &cause))?;
+        let is_still_marked = self.notes.is_marked(name).await;
+        if is_still_marked == Ok(true) {
+            self.notes.remove(name).await?;
+        } else {
+            store.put(name, data).await.map_err(|cause| outage(&format!("store does not take {name} back"), &cause))?;
         }
+        is_still_marked
     }
 }

@@ -2,7 +2,9 @@
 
 use super::me::Changes;
 use crate::codec::Codec;
-use leasehold_core::mailbox::{ActorSnapshot, FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FinishMessages, TELL_BYTES_MIN};
+use leasehold_core::mailbox::{
+    ActorSnapshot, FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FinishMessages, STATE_BYTES_MAX, TELL_BYTES_MIN,
+};
 use leasehold_core::steps::JsonText;
 
 #[derive(Clone)]
@@ -24,6 +26,18 @@ pub(super) fn size(json: Option<&JsonText>, codec: &Codec) -> usize {
 impl Batch {
     pub const fn new(finish: FinishMessages, stored: ActorSnapshot) -> Self {
         Self { finish, stored, is_closed: false, reminders: 0, bytes: 0 }
+    }
+
+    /// Writes the state although it is equal. One that would not fit stays, since a refusal would block the mailbox.
+    pub fn rewrite(&mut self, codec: &Codec) {
+        let bytes = size(self.stored.state.as_ref(), codec);
+        let fits = bytes <= STATE_BYTES_MAX && self.bytes + bytes <= FINISH_BYTES_MAX;
+        // The engine takes no state with mere rejections.
+        if fits && self.finish.messages.iter().any(|message| message.rejected.is_none()) && self.stored.state.is_some()
+        {
+            self.finish.state.clone_from(&self.stored.state);
+            self.finish.schema = self.stored.schema;
+        }
     }
 
     /// Adds a message, or returns the limit that it would pass.

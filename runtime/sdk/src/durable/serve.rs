@@ -41,6 +41,8 @@ struct Letter {
 pub(crate) struct Serving<'a> {
     pub context: &'a Coded,
     pub actor: &'a ActorTask,
+    /// True if the actor's state is plain or has an old key.
+    pub is_stale: bool,
     pub call: Arc<Call>,
     pub method: &'a Registered,
     pub methods: &'a BTreeMap<Arc<str>, Registered>,
@@ -82,6 +84,9 @@ impl Serving<'_> {
             if !has_room || self.follow(follower, &mut batch).is_none() {
                 break;
             }
+        }
+        if self.is_stale && batch.finish.version == self.actor.stored.version {
+            batch.rewrite(&context.codec);
         }
         let bytes = size(batch.finish.state.as_ref(), &self.context.codec);
         if (old_bytes..bytes).contains(&(STATE_BYTES_MAX / 2)) {

@@ -60,7 +60,7 @@ impl Door {
 
     /// Encodes a pointer that holds the values of earlier waits.
     pub fn encode(&self, pointer: String) -> Result<String, Halt> {
-        self.0.codec.encoder(|| self.0.fence()).text(pointer).map_err(|error| self.halt(&error))
+        self.0.codec.encoder(self.engine(), || self.0.fence()).text(pointer).map_err(|error| self.halt(&error))
     }
 
     pub async fn still_applies(&self, last: &SuspensionView) -> Result<bool, Halt> {

@@ -75,8 +75,12 @@ impl Coded {
     }
 
     async fn entries(&self, seen: u64, entries: &[NewEntry]) -> EngineResult<Vec<NewEntry>> {
-        self.patiently(|| self.codec.encoder(|| (self.fence(), seen)).entries(self.execution_id(), entries.to_vec()))
-            .await
+        self.patiently(|| {
+            self.codec
+                .encoder(self.engine().engine(), || (self.fence(), seen))
+                .entries(self.execution_id(), entries.to_vec())
+        })
+        .await
     }
 
     pub async fn write_steps(
@@ -110,14 +114,16 @@ impl Coded {
         if self.codec.has_layers() && frames.iter().any(|frame| frame.mode == StreamMode::Summary) {
             WARNED.call_once(|| tracing::warn!("a summary stays readable, because the engine merges it"));
         }
-        self.codec.encoder(|| self.engine().entropy().uuid()).frames(&mut frames)?;
+        self.codec.encoder(self.engine().engine(), || self.engine().entropy().uuid()).frames(&mut frames)?;
         self.plain.append_frames(frames).await
     }
 
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
         self.note_return();
         let actor = self.actor().map_or("", |actor| actor.name.as_str());
-        let args = self.patiently(|| self.codec.encoder(|| self.fence()).finish(actor, args.clone())).await?;
+        let args = self
+            .patiently(|| self.codec.encoder(self.engine().engine(), || self.fence()).finish(actor, args.clone()))
+            .await?;
         let mut answer = self.plain.finish_messages(&args).await?;
         if let Some(newer) = answer.stored.take() {
             // Without a state the task is given back, and its next claim meets the error.
@@ -130,7 +136,7 @@ impl Coded {
     pub async fn conclude(&self, ended: Result<HandlerOutcome, String>) -> HandlerOutcome {
         self.note_return();
         let encode = || async {
-            let (mut encoder, mut ended) = (self.codec.encoder(|| self.fence()), ended.clone());
+            let (mut encoder, mut ended) = (self.codec.encoder(self.engine().engine(), || self.fence()), ended.clone());
             match &mut ended {
                 Ok(HandlerOutcome::Complete(result)) => {
                     if let Some(new) = encoder.bytes(result.as_ref(), Role::Value).await? {

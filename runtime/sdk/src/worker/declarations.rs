@@ -89,7 +89,7 @@ impl Declaring {
         for (set, last) in &mut self.sets {
             let (mut encoded, codec) = (set.clone(), &self.codec);
             let declaring = async move {
-                codec.encode_schedules(&mut encoded.schedules).await?;
+                codec.encode_schedules(host.engine(), &mut encoded.schedules).await?;
                 host.engine().declare_schedules(encoded).await
             };
             let answer = tokio::select! {

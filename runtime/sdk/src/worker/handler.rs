@@ -118,13 +118,15 @@ impl Handlers {
         let Some((actor, method)) = context.actor().zip(methods.get(&call.task.execution_kind)) else {
             return without_handler(call, self.patience).await;
         };
-        let actor = &match self.codec.open_actor(actor.clone()).await {
-            Ok(actor) => actor,
+        let (actor, is_stale) = match self.codec.open_actor(actor.clone()).await {
+            Ok(opened) => opened,
             Err(error) => return Box::pin(steps::unreadable(context, &call.task, &error, true)).await,
         };
         context.leave_if_lost().await;
         let step_options = self.step_options(&method.options, &call);
-        Serving { context, actor, call: Arc::new(call), method, methods, journals, step_options }.run().await
+        Serving { context, actor: &actor, is_stale, call: Arc::new(call), method, methods, journals, step_options }
+            .run()
+            .await
     }
 
     fn run_task(&self, mut call: Call) -> BoxFuture<'static, HandlerOutcome> {

@@ -6,6 +6,7 @@ mod actor_upkeep;
 mod actors;
 mod backup;
 mod budgets;
+mod codec;
 mod connection;
 mod controls;
 mod doctor;
@@ -87,6 +88,7 @@ fn command(args: &[&str]) -> Command {
     }
     // The profiles of whoever runs the tests must not choose the server.
     command.env("XDG_CONFIG_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/no-profiles"));
+    command.env("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
     command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command
 }

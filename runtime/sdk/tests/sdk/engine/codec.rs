@@ -1,5 +1,10 @@
 //! The codec in the engine's process. `sdks/python/tests/test_codec_peers.py` has the cases that all SDKs share.
 
+mod keys;
+mod repeats;
+mod shelf;
+mod unused;
+
 use crate::engine::rig::Rig;
 use crate::engine::steps::{Ended, entries, ok};
 use bytes::Bytes;
@@ -214,8 +219,9 @@ impl Slow {
 
 #[async_trait::async_trait]
 impl Store for Slow {
-    async fn put(&self, _: &str, data: Bytes) -> Result<(), BoxError> {
-        self.object(data).await.map(drop)
+    async fn put(&self, name: &str, data: Bytes) -> Result<(), BoxError> {
+        let is_note = name.contains('.');
+        if is_note { Ok(()) } else { self.object(data).await.map(drop) }
     }
 
     async fn get(&self, _: &str) -> Result<Bytes, BoxError> {

@@ -38,6 +38,12 @@ impl Rig {
         Self::on(MemoryStore::new(), 7, Duration::ZERO, options).await
     }
 
+    /// Returns a node on this store.
+    #[cfg(feature = "codecs")]
+    pub async fn of(store: MemoryStore) -> Self {
+        Self::on(store, 7, Duration::ZERO, EngineOptions::default()).await
+    }
+
     /// Returns a new node on the same store, with nothing in memory.
     pub async fn restarted(self) -> Self {
         self.restarted_after(Duration::ZERO).await

@@ -3,6 +3,7 @@
 mod children;
 mod deadlocks;
 mod once;
+mod payloads;
 mod tries;
 mod undos;
 mod unhandled;

@@ -1,0 +1,89 @@
+//! Records beside an object which engines use it.
+//!
+//! A *note* is the small object `NAME.STORE_ID`. It says `used`, or `unused` from the time of its mark on.
+
+use super::envelope::{BoxError, Store, is_name, outage};
+use bytes::Bytes;
+use leasehold_contract::{Engine, EngineResult};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+
+const USED: Bytes = Bytes::from_static(b"used");
+const UNUSED: Bytes = Bytes::from_static(b"unused");
+
+/// The notes of one engine.
+#[derive(Clone, Copy)]
+pub(super) struct Notes<'a> {
+    pub store: &'a dyn Store,
+    pub store_id: &'a str,
+}
+
+/// All that a store lists under one name.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Listed {
+    pub written_at: Option<TimestampMs>,
+    /// The time of this engine's note.
+    pub noted_at: Option<TimestampMs>,
+    pub has_other_notes: bool,
+}
+
+impl Listed {
+    /// Returns true for an object without any note, as 0.3.0 writes it.
+    pub const fn is_unowned(self) -> bool {
+        self.noted_at.is_none() && !self.has_other_notes
+    }
+}
+
+/// Writes the note first, so that a removal which runs now sees it in time.
+pub(super) async fn put(store: &dyn Store, owner: &dyn Engine, name: &str, data: Bytes) -> Result<(), BoxError> {
+    match owner.store_id().await {
+        Ok(Some(store_id)) => store.put(&Notes { store, store_id: &store_id }.name(name), USED).await?,
+        Ok(None) => {}
+        Err(error) => tracing::warn!(name, %error, "an object gets no owner, so it stays until it is adopted"),
+    }
+    store.put(name, data).await
+}
+
+impl Notes<'_> {
+    fn name(self, object: &str) -> String {
+        format!("{object}.{}", self.store_id)
+    }
+
+    pub async fn list(self) -> EngineResult<BTreeMap<String, Listed>> {
+        let mut found = BTreeMap::<String, Listed>::new();
+        for (whole, time) in self.store.list().await.map_err(|cause| outage("store lists nothing", &cause))? {
+            let (name, owner) = whole.split_once('.').map_or((&*whole, None), |(name, owner)| (name, Some(owner)));
+            if !is_name(name.as_bytes()) {
+                continue;
+            }
+            let listed = found.entry(name.to_owned()).or_default();
+            match owner {
+                None => listed.written_at = Some(time),
+                Some(owner) if owner == self.store_id => listed.noted_at = Some(time),
+                Some(_) => listed.has_other_notes = true,
+            }
+        }
+        Ok(found)
+    }
+
+    pub async fn is_marked(self, object: &str) -> EngineResult<bool> {
+        let note = self.store.get(&self.name(object)).await;
+        Ok(note.map_err(|cause| outage("store does not return a note", &cause))? == UNUSED)
+    }
+
+    pub async fn claim(self, object: &str) -> EngineResult<()> {
+        self.write(object, USED).await
+    }
+
+    pub async fn mark(self, object: &str) -> EngineResult<()> {
+        self.write(object, UNUSED).await
+    }
+
+    async fn write(self, object: &str, note: Bytes) -> EngineResult<()> {
+        self.store.put(&self.name(object), note).await.map_err(|cause| outage("store does not take a note", &cause))
+    }
+
+    pub async fn remove(self, object: &str) -> EngineResult<()> {
+        self.store.delete(&self.name(object)).await.map_err(|cause| outage("store removes nothing", &cause))
+    }
+}

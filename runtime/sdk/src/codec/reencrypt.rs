@@ -1,0 +1,95 @@
+//! Writes states and schedules anew under the current key. Unlike executions, they never expire.
+
+use super::encoder::targets;
+use super::envelope::Codec;
+use super::walk;
+use futures::TryStreamExt;
+use leasehold_contract::{
+    ActorSnapshot, Engine, EngineError, EngineResult, MailboxView, PutActor, PutSchedule, ScheduleAnswer,
+};
+use leasehold_core::mailbox::STATE_BYTES_MAX;
+
+/// The outcome of `reencrypt`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reencrypted {
+    /// The states that were written.
+    pub states: u64,
+    /// The schedules that were written.
+    pub schedules: u64,
+    /// The places that keep their key: a state in use, a declared schedule, or a value that cannot be decoded.
+    pub skipped: Vec<String>,
+}
+
+/// Returns 1 for a value that was written. Notes the place of one that was refused.
+fn tally(written: EngineResult<bool>, place: String, skipped: &mut Vec<String>) -> EngineResult<u64> {
+    match written {
+        Err(error) if error.code() == "invalid_input" => {
+            tracing::info!(place, %error, "a value keeps its key");
+            skipped.push(place);
+            Ok(0)
+        }
+        written => written.map(u64::from),
+    }
+}
+
+impl Codec {
+    pub(crate) async fn reencrypt(&self, engine: &dyn Engine) -> EngineResult<Reencrypted> {
+        let mut done = Reencrypted::default();
+        let mut actors = walk::actors(engine);
+        while let Some(actor) = actors.try_next().await? {
+            let (place, stored) = walk::state(engine, &actor).await?;
+            done.states += tally(self.rewrite_state(engine, actor, stored).await, place, &mut done.skipped)?;
+        }
+        let mut schedules = walk::schedules(engine);
+        while let Some(listed) = schedules.try_next().await? {
+            let (place, answer) = walk::definition(engine, listed).await?;
+            done.schedules += tally(self.rewrite_schedule(engine, answer).await, place, &mut done.skipped)?;
+        }
+        Ok(done)
+    }
+
+    async fn rewrite_state(
+        &self,
+        engine: &dyn Engine,
+        actor: MailboxView,
+        stored: ActorSnapshot,
+    ) -> EngineResult<bool> {
+        let (ActorSnapshot { state, schema, version, .. }, is_stale) = self.open_stored(stored).await?;
+        let Some(state) = state.filter(|_| is_stale) else { return Ok(false) };
+        if self.size(state.bytes().len()) > STATE_BYTES_MAX {
+            return Err(EngineError::invalid_input("the state is too large to be encrypted without a store"));
+        }
+        let state = self.encoder(engine, || version).state(&actor.name, state).await?;
+        let mut put = PutActor::new(actor.name, actor.key, state).in_namespace(actor.namespace);
+        put.schema = schema;
+        put.if_version = version;
+        engine.put_actor(put).await.map(|_| true)
+    }
+
+    async fn rewrite_schedule(&self, engine: &dyn Engine, answer: ScheduleAnswer) -> EngineResult<bool> {
+        let ScheduleAnswer { schedule: Some(view), mut execution, mut flow, .. } = answer else { return Ok(false) };
+        if !self.open_targets(targets(execution.as_mut(), flow.as_mut())).await? {
+            return Ok(false);
+        }
+        if view.owner.is_some() {
+            return Err(EngineError::invalid_input("only its workers declare this schedule anew"));
+        }
+        let mut put = PutSchedule::new(view.name);
+        put.namespace = Some(view.namespace);
+        put.cron = view.cron;
+        put.time_zone = view.time_zone;
+        put.every_ms = view.every_ms;
+        put.overlap = view.overlap;
+        put.replace_unclaimed = view.replace_unclaimed;
+        put.catch_up = view.catch_up;
+        put.catch_up_window_ms = view.catch_up_window_ms;
+        put.jitter_ms = view.jitter_ms;
+        put.starts_at = view.starts_at;
+        put.ends_at = view.ends_at;
+        put.execution = execution;
+        put.flow = flow;
+        self.encode_schedules(engine, std::slice::from_mut(&mut put)).await?;
+        engine.put_schedule(put).await.map(|_| true)
+    }
+}

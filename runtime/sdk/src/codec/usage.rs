@@ -1,0 +1,130 @@
+//! Counts the stored values of each key, so that a key can be retired.
+
+use super::decoder::{mentions_envelope, unindented};
+use super::encoder::Object;
+use super::envelope::Codec;
+use super::notes::Notes;
+use super::walk::{Visitor, walk};
+use bytes::Bytes;
+use leasehold_contract::{Engine, EngineResult, ReminderView};
+use leasehold_core::envelope::parse;
+use leasehold_macros::async_impl;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Stands for a key that cannot be found out.
+const UNKNOWN: &str = "?";
+
+const PLACES_MAX: usize = 10;
+
+/// The levels to which the engine nests values: the results of upstreams lie deepest.
+const LEVELS: u8 = 2;
+
+/// The keys and the objects that an engine's values need.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Usage {
+    /// The number of values under each key that has any. `?` counts those whose key this codec cannot find out.
+    pub keys: BTreeMap<String, u64>,
+    /// The first ten places of each key, such as `state default/cart/ann`.
+    pub places: BTreeMap<String, Vec<String>>,
+    /// The objects that the engine names and the store lacks.
+    pub missing: Vec<String>,
+    /// The number of objects without an owner.
+    pub unowned: u64,
+}
+
+impl Usage {
+    fn count(&mut self, key: &str, place: &str) {
+        *self.keys.entry(key.to_owned()).or_default() += 1;
+        let places = self.places.entry(key.to_owned()).or_default();
+        if places.len() < PLACES_MAX && !places.iter().any(|known| known == place) {
+            places.push(place.to_owned());
+        }
+    }
+}
+
+/// Collects a value if it is an envelope, or else those that the engine has put into it.
+fn envelopes(data: &[u8], levels: u8, found: &mut Vec<Bytes>) {
+    if !mentions_envelope(data) {
+        return;
+    }
+    if let Some(envelope) = unindented(data) {
+        found.push(envelope);
+    } else if let Ok(text) = serde_json::from_slice::<String>(data) {
+        found.extend(unindented(text.as_bytes()));
+    } else if let Some(levels) = levels.checked_sub(1) {
+        for member in serde_json::from_slice::<Object>(data).iter().flat_map(Object::values) {
+            envelopes(member.get().as_bytes(), levels, found);
+        }
+    }
+}
+
+struct Counter {
+    codec: Codec,
+    usage: Usage,
+    /// False for a server before 0.4.0.
+    tells_keys_of_reminders: bool,
+    /// The objects that could not be read, each with a place that names it.
+    unread: Vec<(String, String)>,
+}
+
+#[async_impl]
+impl Visitor for Counter {
+    async fn value(&mut self, place: &str, data: Bytes) {
+        let mut found = Vec::new();
+        envelopes(&data, LEVELS, &mut found);
+        for envelope in found {
+            let mut layers = Vec::new();
+            let is_read = self.codec.open(envelope.clone(), &mut layers).await.is_ok();
+            let keys: Vec<_> = layers.into_iter().filter_map(|layer| layer.key).collect();
+            for key in &keys {
+                self.usage.count(key, place);
+            }
+            if is_read || !keys.is_empty() {
+                continue;
+            }
+            match parse(&envelope).filter(|(codec, _)| codec == "stored").and_then(|(_, mut rest)| rest.remove("name"))
+            {
+                Some(name) => self.unread.push((name, place.to_owned())),
+                None => self.usage.count(UNKNOWN, place),
+            }
+        }
+    }
+
+    fn wants_inline(&self) -> bool {
+        true
+    }
+
+    fn reminder(&mut self, place: &str, reminder: &ReminderView) {
+        let key = if self.tells_keys_of_reminders { reminder.codec_key.as_deref() } else { Some(UNKNOWN) };
+        if let Some(key) = key {
+            self.usage.count(key, place);
+        }
+    }
+}
+
+impl Codec {
+    pub(crate) async fn usage(&self, engine: &dyn Engine) -> EngineResult<Usage> {
+        let store_id = engine.store_id().await?;
+        let tells_keys_of_reminders = store_id.is_some();
+        let mut counter =
+            Counter { codec: self.clone(), usage: Usage::default(), tells_keys_of_reminders, unread: Vec::new() };
+        walk(engine, &mut counter).await?;
+        let Counter { mut usage, unread, .. } = counter;
+        let all = match &self.0.store {
+            Some((store, _)) => Some(Notes { store: &**store, store_id: &store_id.unwrap_or_default() }.list().await?),
+            None => None,
+        };
+        let mut missing = BTreeSet::new();
+        for (name, place) in unread {
+            if all.as_ref().is_some_and(|all| all.get(&name).is_none_or(|listed| listed.written_at.is_none())) {
+                missing.insert(name);
+            } else {
+                usage.count(UNKNOWN, &place);
+            }
+        }
+        usage.missing = missing.into_iter().collect();
+        usage.unowned = all.iter().flatten().filter(|(_, listed)| listed.is_unowned()).count() as u64;
+        Ok(usage)
+    }
+}
