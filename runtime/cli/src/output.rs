@@ -52,6 +52,11 @@ pub(crate) async fn collected<T>(work: BoxFuture<'_, T>) -> (Vec<Line>, T) {
     COLLECTED.scope(RefCell::default(), collecting).await
 }
 
+/// Returns true if the lines of this command are collected, and not written.
+pub(crate) fn is_collecting() -> bool {
+    COLLECTED.try_with(|_| ()).is_ok()
+}
+
 /// Returns false if the line must be written now, and then clears its place on the terminal.
 fn is_collected(kind: fn(String) -> Line, text: &str) -> bool {
     COLLECTED.try_with(|lines| lines.borrow_mut().push(kind(text.to_owned()))).map_err(|_| progress::erase()).is_ok()

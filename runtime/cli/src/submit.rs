@@ -1,6 +1,7 @@
 //! `leasehold submit`: creates an execution and optionally waits for its end.
 
 mod batches;
+mod earlier;
 mod file;
 mod keys;
 
@@ -119,7 +120,8 @@ impl SubmitArgs {
     /// The request, as far as it does not depend on the server's clock.
     fn request(&self, task: Option<&TaskEntry>) -> Result<CreateExecutionRequest, CliError> {
         let payload = payload::read(self.payload.as_deref(), self.payload_file.as_deref())?;
-        if !self.connection.json {
+        // MCP returns the notes beside the answer.
+        if !self.connection.json || output::is_collecting() {
             payload::warn_if_malformed(&payload);
         }
         if self.keys.debounce.is_some() && self.delay_ms.is_none() && !self.start.is_given() {
@@ -195,7 +197,11 @@ impl SubmitArgs {
     }
 
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let file = match self.rows.check(&self.kind, self.idempotency_key.as_deref())? {
+        let mut file = self.rows.check(&self.kind, self.idempotency_key.as_deref())?;
+        if let Some(file) = file.as_mut().filter(|_| !self.connection.json) {
+            file.show_remarks();
+        }
+        let file = match file {
             Some(file) if self.rows.dry_run => return file.print(),
             file => file,
         };

@@ -132,6 +132,8 @@ def test_allowed_changes_take_effect(shop):
             assert shown["answer"]["tags"] == {"a.b": "1", "a.c": "2"}
             assert shown["answer"]["payload"].endswith("<…")
             assert "too large" in shown["cut"]
+            broken = await call(client, "submit", kind="pay", lane="slow", payload="{'x': 1}")
+            assert "JSON" in broken["notes"][0]
 
     asyncio.run(main())
 

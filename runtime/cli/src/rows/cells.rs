@@ -4,9 +4,26 @@
 //! and their work would be lost. This reader refuses a quote that does not end with its cell.
 
 use super::lines::Lines;
-use leasehold_core::command::PAYLOAD_BYTES_MAX;
+use crate::payload::bytes_max;
 
 const REMEDY: &str = r#"a cell with quotes is written as "a ""b"" c""#;
+
+/// A row that is not empty.
+pub(super) struct Record {
+    /// The number of its first line.
+    pub line: u64,
+    pub cells: Vec<String>,
+    /// The delimiters that occur in it.
+    pub delimiters: Vec<char>,
+    /// True if the row above it is empty.
+    pub follows_gap: bool,
+}
+
+impl Record {
+    pub fn filled(&self) -> impl Iterator<Item = &str> {
+        self.cells.iter().map(|cell| cell.trim()).filter(|cell| !cell.is_empty())
+    }
+}
 
 /// Splits at each of `delimiters`, and returns the cells with the delimiters that occurred.
 /// Blanks around a cell are removed, unless they stand within its quotes. A quoted cell may go on in `lines`.
@@ -32,10 +49,11 @@ pub(super) fn split(
                     cell.push('"');
                     rest = after;
                 } else {
-                    cell.extend([rest, "\n"]);
-                    let next = lines.read()?.filter(|_| bytes <= PAYLOAD_BYTES_MAX);
+                    cell.push_str(rest);
+                    let next = lines.read()?.filter(|_| bytes <= bytes_max());
                     line =
                         next.ok_or_else(|| format!("the quote of cell {} is not closed; {REMEDY}", cells.len() + 1))?;
+                    cell.push_str(lines.separator);
                     bytes += line.len() + 1;
                     rest = &line;
                 }

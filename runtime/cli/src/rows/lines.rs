@@ -1,7 +1,7 @@
 //! Decodes a file line by line, in bounded memory.
 
+use crate::payload::bytes_max;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
-use leasehold_core::command::PAYLOAD_BYTES_MAX;
 use std::io::Read;
 
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -10,6 +10,8 @@ const CHUNK_BYTES: u64 = 64 << 10;
 pub(super) struct Lines<'a> {
     /// The number of the line that was read last, from 1.
     pub number: u64,
+    /// The line end before that line.
+    pub separator: &'static str,
     source: &'a mut dyn Read,
     encoding: Option<&'static Encoding>,
     decoder: Option<Decoder>,
@@ -24,24 +26,43 @@ pub(super) struct Lines<'a> {
 impl<'a> Lines<'a> {
     /// A byte-order mark overrides `encoding`.
     pub fn new(source: &'a mut dyn Read, encoding: Option<&'static Encoding>) -> Self {
-        Self { number: 0, source, encoding, decoder: None, text: String::new(), start: 0, follows_cr: false, end: None }
+        Self {
+            number: 0,
+            separator: "",
+            source,
+            encoding,
+            decoder: None,
+            text: String::new(),
+            start: 0,
+            follows_cr: false,
+            end: None,
+        }
     }
 
     /// Returns the next line without its end.
     pub fn read(&mut self) -> Result<Option<String>, String> {
         self.number += 1;
+        self.separator = if self.follows_cr { "\r" } else { "\n" };
+        // A long line takes many chunks, and each is searched once.
+        let mut searched = 0;
         loop {
-            if self.start < self.text.len() && std::mem::take(&mut self.follows_cr) {
-                self.start += usize::from(self.text[self.start..].starts_with('\n'));
+            if self.start < self.text.len()
+                && std::mem::take(&mut self.follows_cr)
+                && self.text[self.start..].starts_with('\n')
+            {
+                self.start += 1;
+                self.separator = "\r\n";
             }
             let rest = &self.text[self.start..];
-            let length = match (rest.bytes().position(|byte| matches!(byte, b'\n' | b'\r')), &self.end) {
-                (Some(length), _) => length,
+            let found = rest.as_bytes()[searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+            let length = match (found, &self.end) {
+                (Some(offset), _) => searched + offset,
                 (_, Some(Err(fault))) => return Err(fault.clone()),
                 (_, Some(Ok(()))) if rest.is_empty() => return Ok(None),
                 (_, Some(Ok(()))) => rest.len(),
-                _ if rest.len() > PAYLOAD_BYTES_MAX => return Err(too_long()),
+                _ if rest.len() > bytes_max() => return Err(too_long()),
                 _ => {
+                    searched = rest.len();
                     self.decode()?;
                     continue;
                 }
@@ -90,7 +111,7 @@ impl<'a> Lines<'a> {
 }
 
 pub(super) fn too_long() -> String {
-    format!("a payload may have {PAYLOAD_BYTES_MAX} bytes, and this one has more")
+    format!("a payload may have {} bytes, and this one has more", bytes_max())
 }
 
 /// Chooses the encoding of a file without a byte-order mark.

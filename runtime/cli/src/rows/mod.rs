@@ -2,15 +2,17 @@
 
 mod cells;
 mod csv;
+mod header;
 mod lines;
+mod numbers;
 #[cfg(test)]
 mod tests;
 
 use crate::error::CliError;
+use crate::payload::bytes_max;
 use clap::{Args, ValueEnum};
 use csv::Csv;
 use encoding_rs::Encoding;
-use leasehold_core::command::PAYLOAD_BYTES_MAX;
 use lines::Lines;
 use serde_json::value::RawValue;
 use std::io::Read;
@@ -40,12 +42,39 @@ pub(crate) struct Layout {
     /// The character between the cells of CSV, or `tab`; otherwise the header decides.
     #[arg(long, value_name = "CHAR", value_parser = delimiter)]
     delimiter: Option<char>,
-    /// The names of the columns, for CSV without a header.
+    /// Take the first row of CSV as its header, although it looks like values. With `=false` it is data.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    header: Option<bool>,
+    /// The names of the columns, for CSV without a header. With --header they replace its names.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     columns: Vec<String>,
     /// The columns of CSV that hold numbers, booleans or other JSON. All others are text.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     json_columns: Vec<String>,
+    /// Read 1.250 in --json-columns as one and a quarter, also between semicolons.
+    #[arg(long)]
+    decimal_point: bool,
+}
+
+/// One payload of a file.
+pub(crate) struct Row<'a> {
+    /// The number of its first line.
+    pub line: u64,
+    /// JSON without line breaks.
+    pub payload: &'a str,
+    /// The payload with LF for each line end within a cell. Keys rest on this, so they outlast a change of line ends.
+    pub identity: &'a str,
+}
+
+/// Accepts a row, or returns its fault.
+pub(crate) type Take<'a> = dyn FnMut(&Row<'_>) -> Result<(), String> + 'a;
+
+/// The choices of a read that its user should see.
+#[derive(Default)]
+pub(crate) struct Remarks {
+    /// The names of the columns of CSV.
+    pub columns: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 pub(crate) fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
@@ -67,50 +96,50 @@ impl Layout {
         Self { format: Some(Format::Jsonl), encoding, ..Self::default() }
     }
 
-    /// Passes each payload to `take`, with the number of its first line. A payload is JSON without line breaks.
-    /// The first fault ends the read, and gets the number of its line.
-    pub fn read(
-        &self,
-        path: &Path,
-        source: &mut dyn Read,
-        take: &mut dyn FnMut(u64, &str) -> Result<(), String>,
-    ) -> Result<(), String> {
-        let at = |number: u64, fault: String| format!("line {number}: {fault}");
-        let (mut lines, mut csv) = (Lines::new(source, self.encoding), Csv::new(self));
-        let (mut format, mut is_one_array) = (self.format, None);
-        while let Some(line) = lines.read_filled().map_err(|fault| at(lines.number, fault))? {
-            let number = lines.number;
-            if number <= self.skip_lines.unwrap_or(0) {
+    /// Passes each row to `take`. The first fault ends the read, and gets the number of its line.
+    pub fn read(&self, path: &Path, source: &mut dyn Read, take: &mut Take<'_>) -> Result<Remarks, String> {
+        let mut lines = Lines::new(source, self.encoding);
+        let mut format = self.format;
+        let mut is_one_array = None;
+        while let Some(text) = lines.read_filled().map_err(|fault| at(lines.number, &fault))? {
+            let line = lines.number;
+            if line <= self.skip_lines.unwrap_or(0) {
                 continue;
             }
-            let payload = match format.get_or_insert_with(|| self.detect(path, &line)) {
-                Format::Jsonl => json(&line).map(Some),
-                Format::Csv => csv.payload(line, &mut lines),
-            };
-            let Some(payload) = payload.map_err(|fault| at(number, fault))? else { continue };
-            if payload.len() > PAYLOAD_BYTES_MAX {
-                return Err(at(number, lines::too_long()));
+            if *format.get_or_insert_with(|| self.detect(path, &text)) == Format::Csv {
+                return Csv::new(self, text, lines).read(take);
             }
+            let payload = &json(&text).map_err(|fault| at(line, &fault))?;
             is_one_array = Some(is_one_array.is_none() && payload.starts_with('['));
-            take(number, &payload).map_err(|fault| at(number, fault))?;
-        }
-        if csv.ends_with_totals && self.format.is_none() {
-            return Err("its last row looks like totals; remove it, or submit it too with --format csv".to_owned());
+            pass(&Row { line, payload, identity: payload }, take).map_err(|fault| at(line, &fault))?;
         }
         if is_one_array == Some(true) && self.format.is_none() {
             return Err(format!("it is one array; {ARRAY}, and --format jsonl submits it as one payload"));
         }
-        Ok(())
+        Ok(Remarks::default())
+    }
+
+    fn is_json(&self, name: &str) -> bool {
+        self.json_columns.iter().any(|column| column.trim() == name)
     }
 
     fn detect(&self, path: &Path, first: &str) -> Format {
         match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
             Some("jsonl" | "ndjson" | "json") => Format::Jsonl,
             Some("csv" | "tsv") => Format::Csv,
-            _ if self.columns.is_empty() && first.trim_start().starts_with(['{', '[']) => Format::Jsonl,
+            _ if self.header.is_some() || !self.columns.is_empty() => Format::Csv,
+            _ if first.trim_start().starts_with(['{', '[']) => Format::Jsonl,
             _ => Format::Csv,
         }
     }
+}
+
+fn at(line: u64, text: &str) -> String {
+    format!("line {line}: {text}")
+}
+
+fn pass(row: &Row<'_>, take: &mut Take<'_>) -> Result<(), String> {
+    if row.payload.len() > bytes_max() { Err(lines::too_long()) } else { take(row) }
 }
 
 /// Checks a line of JSON. Its digits and the order of its members stay.

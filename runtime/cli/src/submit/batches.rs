@@ -1,6 +1,7 @@
 //! Submits the rows of a checked file in batches. Their idempotency keys make every repeat safe.
 
-use super::file::{Checked, Row};
+use super::earlier::Earlier;
+use super::file::{Checked, Row, RowKey, warn};
 use super::{SubmitArgs, policy_text};
 use crate::error::{CliError, invalid};
 use crate::refusal::{ClientError, Refusal};
@@ -9,8 +10,8 @@ use crate::{output, progress, tasks};
 use bytes::Bytes;
 use leasehold_client::StatusCode;
 use leasehold_client::wire::{CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreatedItem};
-use leasehold_contract::{BULK_MAX, DIFFERS_UNKNOWN};
-use leasehold_core::ids::ExecutionId;
+use leasehold_contract::{BULK_MAX, DIFFERS_UNKNOWN, FindExecution, Looking};
+use leasehold_core::ids::{ExecutionId, Namespace};
 use serde_json::json;
 use tokio::sync::Mutex;
 
@@ -33,6 +34,10 @@ struct Batches {
     /// The rows that were read, and that the server has not acknowledged.
     pending: Vec<Row>,
     counts: Counts,
+    /// The first rows whose numbers are known to be taken, if a name and a number are the key.
+    taken: Option<u64>,
+    /// The record of the file's name, until the server has acknowledged a row.
+    earlier: Option<Earlier>,
 }
 
 #[derive(Default)]
@@ -40,6 +45,9 @@ struct Counts {
     created: u64,
     existing: u64,
     different: u64,
+    has_other_payload: bool,
+    /// The existing rows whose executions retention has removed, so that they cannot be compared.
+    removed: u64,
     first_created: Option<ExecutionId>,
     warnings: Vec<String>,
 }
@@ -48,19 +56,29 @@ struct Counts {
 pub(super) async fn submit(
     args: &SubmitArgs,
     server: &Server,
-    file: Checked,
+    mut file: Checked,
     template: CreateExecutionRequest,
 ) -> Result<(), CliError> {
     let template = with_window(template)?;
     // A wrong address fails here, and is not waited for like a server that restarts.
     server.ask(server.routes().capabilities()).await?;
     let (rows, as_json) = (file.count, args.connection.json);
-    let batches = Mutex::new(Batches { file, template, pending: Vec::new(), counts: Counts::default() });
+    let mut counts = Counts { warnings: std::mem::take(&mut file.remarks.warnings), ..Counts::default() };
+    let earlier = Earlier::of(args, server.urls().min().unwrap_or_default()).filter(|_| rows > 0);
+    if let Some(earlier) = &earlier {
+        counts.warnings.extend(earlier.compare(args, &file)?);
+    }
+    let is_numbered = args.idempotency_key.is_some() && file.key == RowKey::Number;
+    let taken = if is_numbered { Some(taken(server, &file, &template).await?) } else { None };
+    let batches = Mutex::new(Batches { file, template, pending: Vec::new(), counts, taken, earlier });
     let shared = &batches;
     let send = |server: Server| async move { shared.lock().await.send(&server, as_json).await };
     let ended = args.reconnect.until(&args.connection, String::new(), send).await;
-    let Batches { file, template, counts, pending } = batches.into_inner();
-    let Counts { created, existing, different, first_created, mut warnings } = counts;
+    let Batches { file, template, counts, pending, .. } = batches.into_inner();
+    let Counts { created, existing, different, removed, first_created, mut warnings, .. } = counts;
+    if is_numbered && removed > 0 {
+        warnings.push(format!("rows that may have moved unnoticed, because their executions were removed: {removed}"));
+    }
     if let Some(id) = first_created.filter(|_| ended.is_ok()) {
         warnings.extend(args.warnings(server, &template, id, true).await);
     }
@@ -72,11 +90,11 @@ pub(super) async fn submit(
         warnings.push("all rows were submitted before; a new --idempotency-key submits them once more".to_owned());
     }
     for warning in warnings.iter().filter(|_| !as_json) {
-        output::note(&format!("warning: {}", output::printable(warning)));
+        warn(warning);
     }
     let shown = json!({
         "rows": rows, "created": created, "existing": existing, "different": different, "key_prefix": file.prefix,
-        "warnings": warnings,
+        "columns": file.remarks.columns, "warnings": warnings,
     });
     output::outcome(&shown, &[&format!("rows: {rows}, created: {created}, submitted before: {existing}")], as_json);
     match ended {
@@ -86,6 +104,26 @@ pub(super) async fn submit(
         ))),
         other => other,
     }
+}
+
+/// Bisects for the last row whose number is taken. It finds too few after retention, or without the right to read.
+async fn taken(server: &Server, file: &Checked, template: &CreateExecutionRequest) -> Result<u64, CliError> {
+    let namespace = template.namespace.as_deref().map(Namespace::try_new).transpose();
+    let namespace = namespace.map_err(|error| invalid("--namespace", error.to_string()))?;
+    let mut taken = 0;
+    let mut free = file.count + 1;
+    while taken + 1 < free {
+        let middle = u64::midpoint(taken, free);
+        let mut args = FindExecution::new(format!("{}:{middle}", file.prefix));
+        args.namespace.clone_from(&namespace);
+        match server.ask(server.patient().find_execution(args)).await {
+            Ok(_) => taken = middle,
+            Err(error) if error.is_forbidden() => break,
+            Err(error) if error.refusal().is_some_and(|it| it.status == StatusCode::NOT_FOUND) => free = middle,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(taken)
 }
 
 /// Gives the keys their life, and refuses a policy under which a repeat would run a row again.
@@ -135,6 +173,9 @@ impl Batches {
             }
         }
         let (done, all) = (self.counts.done(), self.file.count);
+        if let Some(earlier) = self.earlier.take_if(|_| done > 0) {
+            self.counts.warnings.extend(earlier.store(&self.file));
+        }
         progress::show_share(done, all, "submitted");
         if done / NOTE_EVERY > before / NOTE_EVERY && !as_json && !progress::is_shown() {
             output::note(&format!("submitted {done} of {all}"));
@@ -145,9 +186,29 @@ impl Batches {
         Err(ClientError::Refused(Box::new(Refusal { status, envelope: json!(error.envelope) })).into())
     }
 
+    /// Returns the most rows of the next batch. Under a name, all earlier rows are compared before a new one is sent.
+    fn room(&self) -> Result<usize, CliError> {
+        let Some(taken) = self.taken else { return Ok(BULK_MAX) };
+        let counts = &self.counts;
+        if counts.has_other_payload {
+            return Err(CliError::Failed(
+                "rows have moved or changed since this --idempotency-key was used, so the submit has stopped; \
+                 restore them and add new rows at the end, or submit only the new rows under another name"
+                    .to_owned(),
+            ));
+        }
+        Ok(match taken.saturating_sub(counts.done()) {
+            // The next number may be taken too, and a new row must not share a batch with one that differs.
+            0 if counts.created == 0 && counts.removed == 0 => 1,
+            0 => BULK_MAX,
+            known => known.min(BULK_MAX as u64) as usize,
+        })
+    }
+
     fn fill(&mut self) -> Result<(), CliError> {
+        let room = self.room()?;
         let (overhead, mut bytes) = (json!(self.template).to_string().len(), 0);
-        while self.pending.len() < BULK_MAX && bytes < BATCH_BYTES {
+        while self.pending.len() < room && bytes < BATCH_BYTES {
             let Some(row) = self.file.row()? else { break };
             bytes += overhead + row.payload.len();
             self.pending.push(row);
@@ -169,9 +230,11 @@ impl Counts {
             }
             CreateExecutionAnswer::Duplicate { differs, .. } if differs.is_empty() || differs == [DIFFERS_UNKNOWN] => {
                 self.existing += 1;
+                self.removed += u64::from(!differs.is_empty());
             }
             CreateExecutionAnswer::Duplicate { execution, differs } => {
                 self.different += 1;
+                self.has_other_payload |= differs.iter().any(|part| part == "payload");
                 if self.different <= NAMED_MAX {
                     let (id, parts) = (execution.execution_id.plain(), differs.join(", "));
                     self.warnings.push(format!("line {line}: its key stands for {id}, which differs in {parts}"));

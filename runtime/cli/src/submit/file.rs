@@ -1,15 +1,16 @@
 //! `leasehold submit --file`: checks a whole file, and gives each of its rows an idempotency key.
 //!
-//! The checked rows wait in a temporary file. So memory stays bounded, a pipe can be checked first too, and a change of
+//! The checked rows wait in a temporary file. So they take no memory, a pipe can be checked first too, and a change of
 //! the original cannot slip in between the check and the submit.
 
 use crate::error::{CliError, invalid};
-use crate::rows::{Layout, unbuffered};
+use crate::rows::{self, Layout, Remarks, unbuffered};
 use crate::{output, payload, progress};
 use clap::Args;
 use leasehold_core::command::KIND_BYTES_MAX;
 use leasehold_input::{shown, unknown};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -33,6 +34,12 @@ pub(super) struct FileArgs {
     /// The column or member that identifies a row of --file, so that a changed file is safe to submit too.
     #[arg(long, value_name = "NAME")]
     key_field: Option<String>,
+    /// Identify each row of --file by its content, so that a changed file submits only its new and changed rows.
+    #[arg(long, conflicts_with = "key_field")]
+    key_content: bool,
+    /// Do not ask, although the profile is protected or --file has changed.
+    #[arg(long)]
+    pub yes: bool,
     #[command(flatten)]
     layout: Layout,
 }
@@ -41,7 +48,7 @@ pub(super) struct FileArgs {
 #[derive(Deserialize, Serialize)]
 pub(super) struct Row {
     pub line: u64,
-    /// The end of its idempotency key: its number, or the value of `--key-field`.
+    /// The end of its idempotency key: its number, its digest, or the value of `--key-field`.
     pub key: String,
     pub payload: String,
 }
@@ -51,7 +58,67 @@ pub(super) struct Checked {
     pub count: u64,
     /// The beginning of each idempotency key.
     pub prefix: String,
+    pub remarks: Remarks,
+    pub key: RowKey,
     rows: io::Lines<BufReader<File>>,
+}
+
+/// The part of a row that identifies it.
+#[derive(PartialEq, Eq)]
+pub(super) enum RowKey {
+    Number,
+    Content,
+    Field(String),
+}
+
+/// The rows that were read so far, as far as their keys need them.
+#[derive(Default)]
+struct Seen {
+    count: u64,
+    /// The number of rows with each digest.
+    contents: BTreeMap<u128, u64>,
+    /// The line and the digest of the first row with each value, by the digest of that value.
+    fields: BTreeMap<u128, (u64, u128)>,
+}
+
+impl Seen {
+    /// Returns the end of a row's idempotency key.
+    fn add(&mut self, row: &rows::Row<'_>, by: &RowKey) -> Result<String, String> {
+        self.count += 1;
+        match by {
+            RowKey::Number => Ok(self.count.to_string()),
+            RowKey::Content => {
+                let content = digest(row.identity);
+                let equal = self.contents.entry(content).or_default();
+                *equal += 1;
+                Ok(format!("{content:032x}.{equal}"))
+            }
+            RowKey::Field(name) => {
+                let value = field(row.payload, name)?;
+                let content = digest(row.identity);
+                let (line, first) = *self.fields.entry(digest(&value)).or_insert((row.line, content));
+                if first != content {
+                    return Err(format!(
+                        "line {line} has the key `{}` too; choose a unique --key-field",
+                        shown(&value)
+                    ));
+                }
+                Ok(value)
+            }
+        }
+    }
+}
+
+pub(super) fn warn(warning: &str) {
+    output::note(&output::printable(&format!("warning: {warning}")));
+}
+
+pub(super) fn digest(text: &str) -> u128 {
+    shortened(&Sha256::digest(text))
+}
+
+fn shortened(digest: &[u8]) -> u128 {
+    digest.iter().fold(0, |all, byte| (all << 8) | u128::from(*byte))
 }
 
 impl FileArgs {
@@ -60,11 +127,16 @@ impl FileArgs {
         match &self.file {
             Some(path) => self.read(path, kind, name).map(Some),
             // Clap waives `requires` where the required option conflicts with a given one, such as `--payload`.
-            None if self.dry_run || self.key_field.is_some() || self.layout != Layout::default() => {
+            None if self.dry_run || self.key() != RowKey::Number || self.layout != Layout::default() => {
                 Err(invalid("--file", "it is missing, but --dry-run or another of its options is given"))
             }
             None => Ok(None),
         }
+    }
+
+    fn key(&self) -> RowKey {
+        let other = if self.key_content { RowKey::Content } else { RowKey::Number };
+        self.key_field.clone().map_or(other, RowKey::Field)
     }
 
     fn read(&self, path: &Path, kind: &str, name: Option<&str>) -> Result<Checked, CliError> {
@@ -73,44 +145,69 @@ impl FileArgs {
         }
         // The keys of singletons, replacements and debounces begin with the bare kind.
         let prefix = format!("file:{}", name.unwrap_or(kind));
-        let has_digest = name.is_none() && self.key_field.is_none();
+        let by = self.key();
+        let has_digest = name.is_none() && by == RowKey::Number;
         let room = KIND_BYTES_MAX.saturating_sub(prefix.len() + usize::from(has_digest) * DIGEST_BYTES + 1);
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(unbuffered)?);
-        let (mut count, mut digest) = (0_u64, Sha256::new());
-        let read = self.layout.read(path, &mut *payload::open(path)?, &mut |line, payload| {
-            count += 1;
-            if count.is_multiple_of(1000) {
-                progress::show(&format!("checked {count} rows"));
+        let mut seen = Seen::default();
+        let mut digest = Sha256::new();
+        let read = self.layout.read(path, &mut *payload::open(path)?, &mut |row| {
+            let key = seen.add(row, &by)?;
+            if seen.count.is_multiple_of(1000) {
+                progress::show(&format!("checked {} rows", seen.count));
             }
-            digest.update(payload);
+            digest.update(row.identity);
             digest.update("\n");
-            let key = self.key_field.as_ref().map_or_else(|| Ok(count.to_string()), |name| key(payload, name))?;
             if key.len() > room {
                 return Err(format!("its key has {} bytes, but only {room} fit after `{}`", key.len(), shown(&prefix)));
             }
-            let written = serde_json::to_writer(&mut copy, &Row { line, key, payload: payload.to_owned() });
+            let written =
+                serde_json::to_writer(&mut copy, &Row { line: row.line, key, payload: row.payload.to_owned() });
             written
                 .map_err(io::Error::from)
                 .and_then(|()| writeln!(copy))
                 .map_err(|error| unbuffered(error).to_string())
         });
-        read.map_err(|fault| CliError::Failed(format!("nothing was submitted: {}: {fault}", path.display())))?;
+        let remarks =
+            read.map_err(|fault| CliError::Failed(format!("nothing was submitted: {}: {fault}", path.display())))?;
         copy.rewind().map_err(unbuffered)?;
         let file = copy.into_inner().map_err(|error| unbuffered(error.into_error()))?;
-        let digest = digest.finalize().iter().fold(0, |all, byte| (all << 8) | u128::from(*byte));
+        let digest = shortened(&digest.finalize());
         let prefix = if has_digest { format!("{prefix}:{digest:032x}") } else { prefix };
-        Ok(Checked { count, prefix, rows: BufReader::new(file).lines() })
+        Ok(Checked { count: seen.count, prefix, remarks, key: by, rows: BufReader::new(file).lines() })
     }
 }
 
 impl Checked {
+    /// Returns a text that two files share if their equal rows have equal keys.
+    pub fn keying(&self) -> String {
+        match &self.key {
+            RowKey::Number => self.prefix.clone(),
+            RowKey::Content => format!("{} by the content of {:?}", self.prefix, self.remarks.columns),
+            RowKey::Field(name) => format!("{} by the field {name}", self.prefix),
+        }
+    }
+
+    /// Shows the names of the columns and the warnings, while there is still time to interrupt.
+    pub fn show_remarks(&mut self) {
+        if !self.remarks.columns.is_empty() {
+            output::note(&output::printable(&format!("columns: {}", self.remarks.columns.join(", "))));
+        }
+        for warning in self.remarks.warnings.drain(..) {
+            warn(&warning);
+        }
+    }
+
     /// Returns the next row.
     pub fn row(&mut self) -> Result<Option<Row>, CliError> {
         self.rows.next().map(|line| Ok(serde_json::from_str(&line?)?)).transpose().map_err(unbuffered)
     }
 
-    /// Prints the payloads as JSON Lines.
+    /// Prints the payloads as JSON Lines. With `--json` the warnings are not shown yet, and become one note.
     pub fn print(mut self) -> Result<(), CliError> {
+        if !self.remarks.warnings.is_empty() {
+            output::note(&json!({"warnings": self.remarks.warnings}).to_string());
+        }
         while let Some(row) = self.row()?.filter(|_| !output::is_closed()) {
             output::data(&row.payload);
         }
@@ -119,7 +216,7 @@ impl Checked {
 }
 
 /// Returns the text or the digits of a payload's member.
-fn key(payload: &str, name: &str) -> Result<String, String> {
+fn field(payload: &str, name: &str) -> Result<String, String> {
     let members: BTreeMap<String, &RawValue> =
         serde_json::from_str(payload).map_err(|_| "--key-field needs a JSON object")?;
     let Some(json) = members.get(name).map(|json| json.get()) else {

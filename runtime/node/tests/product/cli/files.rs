@@ -33,6 +33,7 @@ async fn a_fault_or_a_dry_run_submits_nothing() {
     submit(&server, &format!("--url {dead}"), "{}").await.says(1, "cannot be reached");
     server.run(&["submit", "mail", "--payload", "1", "--dry-run"]).await.says(1, "--file");
     assert_eq!(submit(&server, "--dry-run", "to;n\r\na;01\r\n").await.data, "{\"to\":\"a\",\"n\":\"01\"}\n");
+    submit(&server, "--dry-run --json", "Orders\n\nid,to\n1,a").await.says(0, r#"{"warnings":["line 1: `Orders`"#);
     submit(&server, "", "id,to\n").await.says(0, "the file has no rows");
     assert!(server.all().await.is_empty());
 }
@@ -51,9 +52,70 @@ async fn a_row_is_known_by_its_file_and_number_or_by_its_field() {
     ] {
         assert_eq!(counts(&submit(&server, &format!("--json {options}"), text).await.json()), expected, "{text}");
     }
-    submit(&server, "--key-field id", "id,to\n9,c\n9,d\n").await.says(1, "line 3: its key stands for");
+    submit(&server, "--key-field id", "id,to\n6,c\n6,d\n").await.says(1, "line 3: line 2 has the key `6` too");
+    submit(&server, "--key-field id", "id,to\n9,c\n9,c\n7,d\n").await.says(1, "line 4: its key stands for");
     assert_eq!(count(&server).await, 8);
     assert_eq!(server.json(&["submit", "mail", "--singleton", "7"]).await["outcome"], "created");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_that_are_known_by_their_content_may_be_added_and_sorted() {
+    let server = Server::start().await;
+    for options in ["--json --key-content", "--json --key-content --idempotency-key march"] {
+        for (text, expected) in [
+            ("to\nb\na\na", [3, 0]),
+            ("to\nnew\nb\na\na", [1, 3]),
+            ("to\na\na\nb\nnew", [0, 4]),
+            ("to\na\na\na", [1, 2]),
+        ] {
+            assert_eq!(counts(&submit(&server, options, text).await.json()), expected, "{text}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shifted_rows_under_a_name_are_refused_before_any_is_created() {
+    let server = Server::start().await;
+    submit(&server, "--idempotency-key march", "to\na\nb\nc").await.says(0, "columns: to");
+    for text in ["to\nnew\na\nb\nc", "to\nb\nc", "to\na\nb\nnew\nc\nd"] {
+        submit(&server, "--idempotency-key march", text).await.says(1, "rows have moved");
+        assert_eq!(count(&server).await, 3);
+    }
+    assert_eq!(counts(&submit(&server, "--json --idempotency-key march", "to\na\nb\nc\nd\ne").await.json()), [2, 3]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quoted_line_end_has_no_part_in_the_key() {
+    let server = Server::start().await;
+    let released = "file:mail:368d287384ad7998792410de72708910";
+    assert_eq!(submit(&server, "--json", "to\n\"a\nb\"").await.json()["key_prefix"], released);
+    submit(&server, "", "to\r\n\"a\r\nb\"").await.says(1, "differs in payload");
+    assert_eq!(count(&server).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_whose_old_rows_get_new_keys_gets_a_warning() {
+    let (server, folder) = (Server::start().await, tempfile::tempdir().unwrap());
+    let submit = async |name: &str, text: &str, option: Option<&str>| {
+        std::fs::write(folder.path().join(name), text).unwrap();
+        let mut command = server.command(&["submit", "mail", "--json", "--file", name]);
+        command.args(option).current_dir(&folder).env("XDG_STATE_HOME", folder.path());
+        crate::cli::run(command).await
+    };
+    // A file of which the server has taken no row is not remembered.
+    submit("a.csv", "to\nrefused", Some("--tag=bad=1")).await.says(1, "bad");
+    for (name, text, option, is_warned) in [
+        ("a.csv", "to\na", None, false),
+        ("a.csv", "to\r\na\r\n", None, false),
+        ("b.csv", "to\nb", None, false),
+        ("a.csv", "to\na\nb", None, true),
+        ("a.csv", "to\na\nb", Some("--key-content"), true),
+        ("a.csv", "to\na\nb\nc", Some("--key-content"), false),
+        ("a.csv", "to,cc\na,\nb,\nc,", Some("--key-content"), true),
+    ] {
+        let warnings = submit(name, text, option).await.json()["warnings"].to_string();
+        assert_eq!(warnings.contains("--key-content"), is_warned, "{text}: {warnings}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
