@@ -34,6 +34,12 @@ fn by_bytes(create: &CreateExecution) -> Summary<'_> {
     }
 }
 
+/// Returns true for an envelope without digests, as an SDK of 0.3.0 writes it. A newer one repeats only its bytes.
+fn hides_value(create: &CreateExecution) -> bool {
+    let own = own_payload(create);
+    own.starts_with(envelope::MARK) && envelope::digests(own).is_empty()
+}
+
 impl FlowSpec {
     /// Tells this declaration from others under the same id.
     pub fn digest(&self) -> u64 {
@@ -44,8 +50,8 @@ impl FlowSpec {
     #[doc(hidden)]
     pub fn digests(&self, format: Format) -> Vec<u64> {
         let mut both = [self.digests_with(by_value), self.digests_with(by_bytes)];
-        if format < Format::SIX {
-            // An older node knows only the latter. Another node may have seen the switch already.
+        // An older node knows only the latter, and another may have seen the switch already.
+        if format < Format::SIX || self.nodes.iter().any(|node| hides_value(&node.execution)) {
             both.reverse();
         }
         both.concat()

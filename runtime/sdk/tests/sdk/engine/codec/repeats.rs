@@ -83,5 +83,7 @@ async fn a_flow_keeps_the_digest_that_format_5_has_stored() {
         create.policy_json = None;
         assert_eq!(spec.digests(Format::FIVE)[0], released, "{payload}");
         assert!(spec.digests(Format::NEWEST).contains(&released), "{payload}");
+        // A newer SDK adds a digest to the envelope, and must still find this flow.
+        assert!(!payload.ends_with("}}") || spec.digests(Format::NEWEST)[0] == released, "{payload}");
     }
 }
