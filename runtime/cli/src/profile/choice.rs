@@ -80,7 +80,10 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
     let name = match after.or(before) {
         Some(_) if invocation.is_typed("url") => invocation.misuse("--profile and --url each name a server; give one"),
         Some(name) => Some(name),
-        None if has_url || invocation.is_typed("config") => return Ok(None),
+        None if has_url || invocation.is_typed("config") => {
+            warn_of_unused_codec(invocation);
+            return Ok(None);
+        }
         None => invocation.text(PROFILE),
     };
     if name.is_none() && invocation.text("config").is_some() {
@@ -110,6 +113,22 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
             .or(profile.ca_file)
             .or_else(|| variable("ca_file").map(Into::into)),
     }))
+}
+
+/// Warns if an address overrides a profile that would have encrypted the command's values.
+fn warn_of_unused_codec(invocation: &Invocation) {
+    let Some(url) = invocation.text("url").filter(|_| changes(invocation)) else { return };
+    // An address must work without the file, since it is the remedy for a damaged one.
+    let Ok(profiles) = Profiles::load() else { return };
+    let named = invocation.text(PROFILE);
+    let Some(name) = named.as_ref().or(profiles.current.as_ref()) else { return };
+    let is_same = |other: &str| other.trim_end_matches('/') == url.trim_end_matches('/');
+    if profiles.get(name).is_ok_and(|profile| profile.codec.is_some() && (named.is_some() || is_same(&profile.url))) {
+        output::note(&output::printable(&format!(
+            "warning: --url or LEASEHOLD_URL overrides the profile {name}, so values are sent without its codec; \
+             give --profile {name}"
+        )));
+    }
 }
 
 /// Asks at the terminal, also while the standard input is a pipe. Returns false without a terminal.

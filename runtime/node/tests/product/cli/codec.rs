@@ -95,6 +95,13 @@ impl Desk {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_address_that_overrides_the_codec_gets_a_warning() {
+    let desk = Desk::start().await;
+    desk.say(&format!("submit t --payload 7 --url {}", desk.server.url())).await.says(0, "without its codec");
+    assert_eq!(desk.encrypted().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn each_command_encrypts_what_it_sends() {
     let desk = Desk::start().await;
     desk.write("large", &format!("\"{}\"", "x".repeat(2 << 20)));
