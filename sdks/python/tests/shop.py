@@ -69,10 +69,10 @@ async def refund(cents: int) -> str:
 
 
 def client(url):
-    return AsyncOpenAI(base_url=url, api_key="none", max_retries=0)
+    return AsyncOpenAI(base_url=url, api_key="none")
 
 
-def pydantic_ai(url, *tools, **options):
+def pydantic_ai(url, *tools, context="ann", **options):
     from pydantic_ai import Agent, Tool
     from pydantic_ai.models.openai import OpenAIChatModel
     from pydantic_ai.providers.openai import OpenAIProvider
@@ -85,12 +85,12 @@ def pydantic_ai(url, *tools, **options):
     agent = Agent(model, name="shop", tools=tools, capabilities=[Durable(**options)])
 
     async def ask(turns, steps=None):
-        return (await agent.run(json.dumps(turns), deps="ann")).output
+        return (await agent.run(json.dumps(turns), deps=context)).output
 
     return ask
 
 
-def openai_agents(url, *tools, **options):
+def openai_agents(url, *tools, context="ann", **options):
     from agents import Agent, OpenAIChatCompletionsModel, function_tool, set_tracing_disabled
 
     from leasehold.agents.openai_agents import DurableRunner
@@ -104,7 +104,7 @@ def openai_agents(url, *tools, **options):
     runner = DurableRunner(**options)
 
     async def ask(turns, steps=None):
-        return (await runner.run(agent, json.dumps(turns), context="ann")).final_output
+        return (await runner.run(agent, json.dumps(turns), context=context)).final_output
 
     return ask
 

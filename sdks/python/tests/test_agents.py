@@ -139,6 +139,21 @@ def test_a_rate_limit_parks_the_agent_without_a_slot(leasehold, agent):
         assert (len(play.bodies), run.status()["public_state"], run.result()) == (2, "completed", "Done")
 
 
+def test_a_default_client_leaves_the_retries_to_the_step(leasehold, agent):
+    with Provider() as provider:
+        play = provider.play({"m": [{"status": 429, "code": "insufficient_quota"}]})
+        assert (category(start(leasehold, agent.func(play.url), [])), len(play.bodies)) == ("model_error:429", 1)
+
+
+def test_an_agent_in_a_step_keeps_the_retries_of_its_client_and_does_not_begin_again(leasehold, agent):
+    async def handler(steps):
+        return await steps.run("whole", lambda _: agent.func(play.url)([]))
+
+    with Provider() as provider:
+        play = provider.play({"m": [{"calls": [LOOK]}, {"status": 429, "retry_after": 0.001}, {"text": "Done"}]})
+        assert (start(leasehold, handler).result(), len(play.bodies), effects()) == ("Done", 3, ["tea"])
+
+
 @pytest.mark.interop
 def test_fifty_words_a_second_take_at_most_fifteen_requests_a_second(leasehold, agent, monkeypatch):
     """Counts each call of the worker, even those that would share a request."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -54,6 +55,7 @@ class Activation:
         self._reminders: list[Composed] = []
         self._mark: bytes | None = None
         """The state that running bodies must leave alone, while only they can change it."""
+        self._describe: Callable[[Any], bytes] = dump
         object.__setattr__(self.state.actor, "__activation__", self)
         if unknown := ", ".join(self.state.unknown):
             lease.warn_once(unknown, "%s keeps members of its actor's state that this code lacks: %s", unknown)
@@ -122,6 +124,10 @@ class Activation:
     def unmark(self) -> None:
         self._mark = None
 
+    def compare_by(self, describe: Callable[[Any], bytes] | None) -> None:
+        """Limits the check of the state to a part of it, for bodies whose other changes are stored with their step."""
+        self._describe, self._mark = describe or dump, None
+
     def end_body(self, run: Run, name: str, line: str) -> None:
         if self._mark is not None and self._mark != self._snapshot():
             self.misuse(f'the state changes in the body of step "{name}", {_OUTSIDE}', line)
@@ -130,7 +136,7 @@ class Activation:
 
     def _snapshot(self) -> bytes:
         try:
-            return dump(self.state.actor)
+            return self._describe(self.state.actor)
         except Misfit as error:  # Only the method's end must find a state that fits.
             return str(error).encode()
 

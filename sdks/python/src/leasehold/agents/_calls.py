@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Hashable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Self, TypedDict
 from uuid import UUID
@@ -20,6 +21,7 @@ from ..task import STEP_RETRIES
 from ..wait import Wait
 from ._context import Watch, is_stored
 from ._errors import is_of_engine, judged, note_class, restored, tokens_of
+from ._loans import Loans
 from ._names import Names, digest_of
 from ._runs import Runs
 from ._streams import Doubtful, streams
@@ -78,6 +80,7 @@ class Shared:
     """The calls of inner agents, by the name and the try of the step that runs them."""
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     """An execution suspends for one approval at a time."""
+    loans: Loans = field(default_factory=Loans)
 
     def inner_step(self, outer: Step, tool: str, arguments: object) -> Step:
         """Returns a step with a key of its own. Another try may ask the model again, so the call's id has no part."""
@@ -186,54 +189,63 @@ class Calls:
 
         async def watched() -> object:
             nonlocal has_run
-            self._begin_watch(name)
-            result = await body()
-            changes, has_run = self._changes(name), True
+            self.require_context(name)
+            with watch.body():
+                result = await body()
+                changes, has_run = self._changes(name), True
             return {_CHANGES: changes, "result": result} if changes or _has_changes(result) else result
 
-        with watch.tool():
+        with self._shared.loans.lend(self.steps, watch):
             stored = await self.run(label, watched)
-            if not _has_changes(stored):
-                return stored
-            if not has_run:
-                watch.repeat(stored[_CHANGES], name)
+        if not _has_changes(stored):
+            return stored
+        if not has_run:
+            watch.repeat(stored[_CHANGES], name)
         return stored["result"]
 
-    async def once(self, label: str, name: str, work: Body) -> Any:
-        """Runs the application's code between steps, and stores its result with its class.
+    async def once(
+        self,
+        label: str,
+        name: str,
+        work: Body,
+        *,
+        state: Callable[[], object] = lambda: None,
+        pack: Callable[[Any], object] = lossless,
+        unpack: Callable[[Any], object] = loaded,
+    ) -> Any:
+        """Runs the application's code between steps, and stores its result and its changes of the context.
 
-        Code that calls steps itself, or whose result cannot be stored, runs again in each run.
+        Code that calls steps itself, changes `state`, or leaves something that cannot be stored, runs in each run.
         """
-        if not (steps := self.steps):
+        if not ((steps := self.steps) and (current := Steps.current())):
             return await work()
-        is_old, step = self.has_step(label), self.names.take(label)
-        with self._watch.tool():
-            if is_old:
-                stored = await steps.run(step, lambda _: None)
-                self._watch.repeat(stored[_CHANGES], name)
-                return loaded(stored["result"])
-            self._begin_watch(name)
-            own = CallbackSteps(steps._run, "")
+        # A parallel call of the same code must not take this name meanwhile.
+        watch, is_old, step = self._watch, self.has_step(label), self.names.take(label)
+        if is_old:
+            stored = await steps.run(step, lambda _: None)
+            watch.repeat(stored[_CHANGES], name)
+            return unpack(stored["result"])
+        own, before, stored = CallbackSteps(current._run, current._prefix), state(), None
+        with watch.callback(lambda: not own.is_used):
             outer = _current.steps.set(own)
             try:
                 result = await work()
             finally:
                 _current.steps.reset(outer)
-            if not own.is_used:
-                try:
-                    stored = {"result": lossless(result), _CHANGES: self._changes(name)}
-                except UNSTORABLE:
-                    fault = "returns a value that cannot be stored, so each run repeats it"
+            if not own.is_used and state() == before:
+                with suppress(*UNSTORABLE):
+                    stored = {"result": pack(result), _CHANGES: watch.changes(all_or_none=True)}
+                if not stored:
+                    fault = "returns or sets a value that cannot be stored, so each run repeats it"
                     self._ctx._lease.warn_once(name, f"%s has an agent whose %s {fault}", name)
-                else:
-                    await steps.run(step, lambda _: stored)
-            return result
+        if stored:
+            await steps.run(step, lambda _: stored)
+        return result
 
-    def _begin_watch(self, name: str) -> None:
+    def require_context(self, name: str) -> None:
         if lost := self._watch.lost:
             reason = f"{name} would run on a context that has lost a change: {lost}, which cannot be stored"
             raise Permanent(f"{reason}; return it from that tool, or set it in the handler", category="step_refused")
-        self._watch.begin()
 
     def _changes(self, name: str) -> list[Json]:
         changes = self._watch.changes()

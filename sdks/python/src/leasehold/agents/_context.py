@@ -9,7 +9,7 @@ from __future__ import annotations
 import copy
 import dataclasses
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cached_property
 from types import SimpleNamespace
@@ -25,6 +25,8 @@ _BUFFERS = (set, deque, bytearray)
 """They change in place and have no keys, so they are compared with a copy."""
 
 Path = tuple[Any, ...]
+Parts = dict[int, object]
+"""Objects by their ids, which stay theirs while this holds them."""
 
 
 class _Node(NamedTuple):
@@ -33,12 +35,26 @@ class _Node(NamedTuple):
     contents: object = None
 
 
+_busy: set[Watch] = set()
+"""The watches of all executions in this process that have a running body."""
+
+
 class Watch:
-    """The context of one or more runs of agents."""
+    """The context of one or more runs of agents.
+
+    Nothing tells which of several parallel bodies has made a change. The first to return stores all changes so far,
+    and only the last to end may undo the rest.
+    """
 
     def __init__(self, context: object) -> None:
-        self._context, self._tools = context, 0
-        self._known = _Node(context, None)
+        self._context = context
+        self._stored = self._kept = _Node(context, None)
+        """The state that later runs get from steps, and the one that a failed try goes back to."""
+        self._bodies: list[Callable[[], bool]] = []
+        self._beside: set[Watch] = set()
+        """The watches whose bodies have run beside the present ones. Their contexts may share objects with this one."""
+        self._waiting: list[tuple[Json, str]] = []
+        """The stored changes that do not fit yet, with their tools."""
         self.lost: str | None = None
         """Names a change that an earlier run has made, and that this one lacks."""
 
@@ -48,42 +64,112 @@ class Watch:
     def _snapshot(self) -> _Node:
         return _snapshot(self._context, set(), is_root=True)
 
+    @property
+    def _is_idle(self) -> bool:
+        return not any(counts() for counts in self._bodies)
+
     @contextmanager
-    def tool(self) -> Iterator[None]:
-        """Surrounds the step of a tool with all its tries."""
-        self._tools += 1
+    def _running(self, counts: Callable[[], bool]) -> Iterator[None]:
+        if self._is_idle:
+            self._stored = self._kept = self._snapshot()
+        if self._kept.members:
+            _busy.add(self)
+            for other in _busy - {self}:
+                other._beside.add(self)
+                self._beside.add(other)
+        self._bodies.append(counts)
         try:
             yield
         finally:
-            self._tools -= 1
-            if not self._tools:
-                self._known = _Node(self._context, None)
+            self._bodies.remove(counts)
+            if not self._bodies:
+                _busy.discard(self)
+                self._beside = set()
 
-    def begin(self) -> None:
-        """Notes the state before a body. Parallel tools share it, so that each change is stored once."""
-        if self._known.members is None:
-            self._known = self._snapshot()
+    @contextmanager
+    def body(self) -> Iterator[None]:
+        """Surrounds one try of a tool. No later run sees the changes of a failed one, so they are undone."""
+        self._waiting = []  # What still does not fit is outdated by now.
+        with self._running(lambda: True):
+            try:
+                yield
+            except BaseException:
+                if sum(counts() for counts in self._bodies) == 1:
+                    shared = {id(part) for other in list(self._beside) for part in _parts(other._kept)}
+                    _restore(self._kept, shared, is_root=True)
+                raise
 
-    def changes(self) -> list[Json]:
-        """Returns what has changed since the last call. A change without `to` or `deleted` cannot be stored."""
-        before, self._known = self._known, self._snapshot()
-        return list(_changes(before, self._known, ()))
+    @contextmanager
+    def callback(self, may_store: Callable[[], bool]) -> Iterator[None]:
+        """Surrounds code between steps. Its changes stay in any case, because later runs repeat what is not stored."""
+        try:
+            with self._running(may_store):
+                yield
+        finally:
+            self._catch_up()
+            if not self._is_idle:
+                self._kept = self._snapshot()
+
+    def changes(self, *, all_or_none: bool = False) -> list[Json]:
+        """Returns what has changed since the last call. A change without `to` or `deleted` cannot be stored.
+
+        With `all_or_none`, such a change raises `ValueError`, and leaves all of them to the next call.
+        """
+        changes = list(_changes(self._stored, now := self._snapshot(), ()))
+        if all_or_none and not all(map(is_stored, changes)):
+            raise ValueError("a change of the context cannot be stored")
+        self._stored = self._kept = now
+        return changes
 
     def repeat(self, changes: list[Json], tool: str) -> None:
-        """Applies stored changes. A member that has another value by now belongs to someone else, and keeps it."""
-        for change in changes:
-            try:
-                *path, key = map(loaded, change["path"])
-                owner = self._context
-                for step in path:
-                    owner = (_members(owner, is_root=True) or {})[step]
-                members = _members(owner, is_root=True) or {}
-                if change["from"] == (_digest(_snapshot(members[key], set())) if key in members else None):
-                    _apply(owner, key, change)
-            except UNSTORABLE:
-                self.lost = self.lost or f"{tool} has changed {change['name']}"
-        if self._known.members is not None:
-            self._known = self._snapshot()
+        """Applies stored changes."""
+        self._waiting += [(change, tool) for change in changes]
+        self._catch_up()
+
+    def _catch_up(self) -> None:
+        """Applies each change whose member has the value that it began with.
+
+        Any other waits. Parallel steps may return in another order, or the member belongs to someone else by now.
+        """
+        count = len(self._waiting)
+        while waiting := self._waiting:
+            self.lost = None
+            self._waiting = [(change, tool) for change, tool in waiting if not self._applied(change, tool)]
+            if len(self._waiting) == len(waiting):
+                break
+        if len(self._waiting) < count and not self._is_idle:
+            self._stored = self._kept = self._snapshot()
+
+    def _applied(self, change: Json, tool: str) -> bool:
+        try:
+            *path, key = map(loaded, change["path"])
+            owner = self._context
+            for step in path:
+                owner = (_members(owner, is_root=True) or {})[step]
+            members = _members(owner, is_root=True) or {}
+            if change["from"] == (_digest(_snapshot(members[key], set())) if key in members else None):
+                _apply(owner, key, change)
+                return True
+            if "to" in change and key in members:
+                with suppress(*UNSTORABLE):  # The context may have been built with this change.
+                    return bool(dumped(members[key]) == change["to"])
+        except UNSTORABLE:
+            self.lost = self.lost or f"{tool} has changed {change['name']}"
+        return False
+
+    def parts_in(self, state: object) -> Parts:
+        """Returns the objects that the context shares with `state`."""
+        theirs = {id(part) for part in _parts(_snapshot(state, set()))}
+        return {id(part): part for part in _parts(self._snapshot()) if id(part) in theirs}
+
+
+def digest_without(parts: Parts, state: object) -> bytes:
+    def cut(node: _Node) -> _Node:
+        if id(node.value) in parts:
+            return _Node(id(node.value), None)
+        return node._replace(members=node.members and {key: cut(member) for key, member in node.members.items()})
+
+    return _digest(cut(_snapshot(state, set(parts)))).encode()
 
 
 def is_stored(change: Json) -> bool:
@@ -119,6 +205,41 @@ def _snapshot(value: object, seen: set[int], *, is_root: bool = False) -> _Node:
     seen.add(id(value))
     # A thread may change a dict meanwhile.
     return _Node(value, {key: _snapshot(member, seen) for key, member in list(members.items())})
+
+
+def _parts(node: _Node) -> Iterator[object]:
+    if node.members is not None or node.contents is not None:
+        yield node.value
+    for member in (node.members or {}).values():
+        yield from _parts(member)
+
+
+def _restore(node: _Node, shared: set[int], *, is_root: bool = False) -> None:
+    """Puts a snapshot back in place, because the application may refer to any part of it."""
+    value: Any = node.value
+    if id(value) in shared:
+        return
+    contents: Any = node.contents
+    if contents is not None and contents != value:
+        value.clear()
+        (value.update if isinstance(value, set) else value.extend)(contents)
+    if node.members is None:
+        return
+    old, new = {key: member.value for key, member in node.members.items()}, _members(value, is_root=is_root) or {}
+    if list(old) != list(new) or any(old[key] is not new[key] for key in old):
+        if isinstance(value, list):
+            value[:] = old.values()
+        elif isinstance(value, dict):
+            value.clear()
+            for key, member in old.items():  # The `update` of a subclass may add.
+                value[key] = member
+        else:
+            for key in new.keys() - old.keys():
+                object.__delattr__(value, key)
+            for key, member in old.items():
+                object.__setattr__(value, key, member)
+    for child in node.members.values():
+        _restore(child, shared)
 
 
 def _digest(node: _Node) -> str:

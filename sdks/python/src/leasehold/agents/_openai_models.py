@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -12,6 +13,7 @@ from typing import Any
 import agents
 import openai
 from agents import Model, ModelResponse, ModelSettings
+from agents.models._retry_runtime import provider_managed_retries_disabled
 from agents.models.fake_id import normalize_response_id
 from agents.usage import _extract_raw_usage_snapshot, _response_usage_to_usage, deserialize_usage, serialize_usage
 from openai.types.responses import Response
@@ -92,7 +94,9 @@ class _Call:
         endpoint = getattr(getattr(model, "_client", None), "base_url", None) or getattr(model, "base_url", None)
         key = None if scope.is_inner else (type(model), str(endpoint), str(getattr(model, "model", None)))
         try:
-            return _loaded(await scope.calls.model(scope.label("model"), self._ask, model=key))
+            # The pauses of the client's own retries would hold a slot. In a step they spare the agent a new start.
+            with provider_managed_retries_disabled(disabled=True) if scope.calls.steps else nullcontext():
+                return _loaded(await scope.calls.model(scope.label("model"), self._ask, model=key))
         except StepFailed as failure:
             complete(failure)
             raise

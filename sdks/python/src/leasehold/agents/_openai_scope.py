@@ -15,11 +15,9 @@ from typing import Any, TypeVar
 import agents
 from pydantic_core import to_jsonable_python
 
-from .. import _current
 from .._values import Json
 from ..steps.api import Steps
-from ._calls import CallbackSteps, Calls
-from ._context import Watch, is_stored
+from ._calls import Calls
 from ._typed import UNSTORABLE, dumped, loaded
 
 T = TypeVar("T")
@@ -94,8 +92,8 @@ def _untyped(typed: Any) -> Any:
 class Scope:
     """One run, with the agents that it calls as tools."""
 
-    def __init__(self, calls: Calls, context: object) -> None:
-        self.calls, self._context = calls, context
+    def __init__(self, calls: Calls) -> None:
+        self.calls = calls
         self.has_lost_history = False
 
     def label(self, text: str) -> str:
@@ -129,27 +127,8 @@ class Scope:
         return call
 
     async def once(self, text: str, work: Callable[[], Awaitable[Any]], state: Callable[[], object]) -> Any:
-        """Returns the stored result of `work`, and repeats its changes of the context.
-
-        Work that changes `state`, or that uses steps, is not stored. Each run needs it again.
-        """
-        calls, label, watch = self.calls, self.label(text), Watch(self._context)
-        if not (calls.steps and (steps := Steps.current())):
+        """As `Calls.once`, and in the body of a step as a call of a tool."""
+        calls, label = self.calls, self.label(text)
+        if not (calls.steps and Steps.current()):
             return await calls.tool(label, text, None, work)
-        if calls.has_step(label):
-            stored = await calls.run(label, work)
-            watch.repeat(stored["changes"], text)
-            return await work() if watch.lost else unpacked(stored["result"])
-        # A parallel call of the same callback must not take this name meanwhile.
-        name, own, before = calls.names.take(label), CallbackSteps(steps._run, steps._prefix), state()
-        watch.begin()
-        outer = _current.steps.set(own)
-        try:
-            result = await work()
-        finally:
-            _current.steps.reset(outer)
-        changes = watch.changes()
-        if not own.is_used and state() == before and all(map(is_stored, changes)):
-            stored = {"result": packed(result), "changes": changes}
-            await calls.steps.run(name, lambda _: stored)
-        return result
+        return await calls.once(label, text, work, state=state, pack=packed, unpack=unpacked)

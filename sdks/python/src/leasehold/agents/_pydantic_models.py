@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from json import JSONDecodeError
 from typing import Any, TypeVar
 
@@ -116,6 +116,22 @@ class Request:
             events = CompletedStreamedResponse(response, model_request_parameters=parameters, replay_events=True)
             await self.listener(self.params.run_context, events)
         return response
+
+
+def without_retries(params: durable_exec.ModelRequestParams, model: Model | None) -> durable_exec.ModelRequestParams:
+    """Turns off the retries of the provider's client, whose pauses would hold a slot. An explicit setting wins."""
+    if not (model and _takes_max_retries(model)):
+        return params
+    return replace(params, model_settings={"max_retries": 0, **(params.model_settings or {})})
+
+
+def _takes_max_retries(model: Model) -> bool:
+    """A model that ignores the setting would warn about it."""
+    if isinstance(model, WrapperModel):
+        return _takes_max_retries(model.wrapped)
+    if isinstance(model, FallbackModel):
+        return all(map(_takes_max_retries, model.models))
+    return "max_retries" not in {*model._unsupported_settings(), *(model.settings or ())}
 
 
 def text_of(response: ModelResponse) -> str:

@@ -70,7 +70,7 @@ class DurableRunner:
         if isinstance(context, agents.RunContextWrapper):
             context = context.context
         calls = await Calls.start(state, agent.name, options, context, input, id_of(given.get("session")))
-        return Copies(Scope(calls, context))
+        return Copies(Scope(calls))
 
 
 async def _finished(copies: Copies, agent: Agent[Any], input: Input, options: Json) -> agents.RunResult:

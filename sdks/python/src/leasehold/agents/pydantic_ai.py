@@ -33,7 +33,7 @@ from ..steps.api import Steps
 from ..steps.tries import Step, step_of
 from ._calls import REJECTION, AgentOptions, Calls, Shared, Write, checked, shared
 from ._pydantic_checks import checks_output, filters_events, has_validators
-from ._pydantic_models import Operation, Request, as_model_error, classified, has_fallback, with_words
+from ._pydantic_models import Operation, Request, as_model_error, classified, has_fallback, with_words, without_retries
 from ._pydantic_tools import refusing, with_inner_keys
 
 __all__ = ["AgentOptions", "Durable"]
@@ -183,9 +183,11 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
         run = _run_of(ctx)
         if not (run and run.calls.steps and (output_context.has_function or has_validators(ctx))) or ctx.partial_output:
             return await handler(output)
+        calls, name = run.calls, output_context.function_name or "output validator"
         raised: list[Exception] = []
 
         async def work() -> tuple[str | None, object]:
+            calls.require_context(name)
             try:
                 return None, await handler(output)
             except (ModelRetry, ToolRetryError) as error:
@@ -196,7 +198,7 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
 
         label = f"{output_context.tool_call.tool_call_id}/output" if output_context.tool_call else "output"
         runs = len(run.shared.runs)
-        retry, result = await run.calls.once(label, output_context.function_name or "output validator", work)
+        retry, result = await calls.once(label, name, work)
         run.has_handed_off = output_context.tool_call is not None and len(run.shared.runs) > runs
         if retry is not None:
             raise raised[0] if raised else ModelRetry(retry)
@@ -279,6 +281,8 @@ class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
         ctx = params.run_context
         model = ctx.model if isinstance(ctx.model, Model) and ctx.model.model_name == id.model_name else None
         forms = self._requests[False], self._requests[True]
+        if run.calls.steps:
+            params = without_retries(params, model)
         request = Request(*forms, id.streaming, params, model, self._durable._listener)
         run.calls.holds_text = run.is_inner or label != "model" or checks_output(ctx) or filters_events(ctx)
         stored = await run.calls.model(
