@@ -1,10 +1,15 @@
 // All rows of `tests/twins`, and what a row cannot show: slots, requests to the server, and an upgrade of the SDK.
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { join } from "node:path";
 import { build } from "esbuild";
+import { actor, method, task } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, folder, proxy, recorder, root, until } from "../test/rig.js";
+import { z } from "zod";
+import { engine, folder, proxy, recorder, root, until, worker } from "../test/rig.js";
+import { sharing } from "../test/twins/contexts.js";
 import { finish, playPlain, sdk, submit, table, workerOf } from "../test/twins/play.js";
+import { answer, cents } from "../test/twins/shop.js";
 import { type Sdk, Twin } from "../test/twins/twin.js";
 
 /** The commit of 0.3.0. */
@@ -81,6 +86,96 @@ test.for(["branches_keep_their_answers_in_any_order-chat", "an_inner_agent_repea
     expect(await judged(named(name), "encrypted", play, server)).toEqual([]);
   },
 );
+
+const calling = (name: string, cents: number) => ({ calls: [[name, { cents }]] });
+
+test("a budget that suspends keeps the finished calls of an inner agent", async () => {
+  const server = await engine();
+  const main = [{ calls: [["expert", { model: "inner" }]] }, { text: "Done" }];
+  const inner = [calling("credit", 1), calling("credit", 2), { text: "Paid" }];
+  const row = named("a_failed_try_leaves_no_change-chat");
+  const twin = new Twin(row, await start({ script: { main, inner } }), sdk);
+  // A slow write lets the next reservation overtake it.
+  let isHeld = false;
+  const url = await proxy(server.url, async ({ url }) => {
+    if (isHeld || twin.effects.length === 0 || !/steps/.test(url!)) return;
+    isHeld = true;
+    await once(AbortSignal.timeout(500), "abort");
+  });
+  await workerOf(twin, { url }).start();
+  await server.client.createBudget(twin.budget, { limits: { tokens: 25 }, stopWork: "suspend" });
+  const run = await server.client.submit("twin", null);
+  await until(async () => expect((await run.status()).public_state).toBe("rate_limited"));
+  await server.client.call("reset_budget", { budget_id: twin.budget });
+  await until(async () => expect((await run.status()).public_state).toBe("completed"));
+  expect([await run.result(), twin.effects.length, await requests(twin)]).toEqual([[3, "1 2"], 2, 5]);
+});
+
+test("a try that outlasts its time limit leaves no change", async () => {
+  const server = await engine();
+  const twin = await scripted([calling("credit", 5), { text: "Done" }]);
+  await server.client.createBudget(twin.budget, { limits: { tokens: 1000 } });
+  const limited = task("limited", {
+    stepDefaults: { timeout: { seconds: 2 }, backoff: { initial: { milliseconds: 1 } } },
+  });
+  const own = worker({ url: server.url }).on(limited, async (_, _steps) => {
+    const account = { refunded: 0 };
+    const execute = () => ((account.refunded += 5), twin.count("credit") === 1 ? new Promise(() => {}) : "ok");
+    await answer(twin, {
+      tools: { credit: { inputSchema: cents, execute } },
+      toolsContext: { credit: account } as never,
+    });
+    return [account.refunded, twin.count("runs")];
+  });
+  await own.start();
+  const run = await server.client.submit(limited, null);
+  await until(async () => expect((await run.status()).public_state).toBe("completed"));
+  expect(await run.result()).toEqual([5, 1]);
+});
+
+const Chat = actor("chat", {
+  state: z.object({
+    account: z.object({ refunded: z.number(), notes: z.array(z.unknown()) }).default({ refunded: 0, notes: [] }),
+    other: z.number().default(0),
+  }),
+  methods: { say: method({ holdsKey: true }) },
+});
+
+test.for([false, true])("an actor's field is a context over a retry and an approval, rerun %s", async (rerun) => {
+  const server = await engine();
+  const turns = [calling("credit", 1), calling("flaky", 2), calling("refund", 4), { text: "Done" }];
+  const twin = await scripted([...turns, ...turns]);
+  await server.client.createBudget(twin.budget, { limits: { tokens: 1000 } });
+  const own = worker().actor(Chat, { say: (me, _, _steps) => answer(twin, sharing(twin, me.state.account)) });
+  await server.start(own, { rerun });
+  const chat = server.client.actor(Chat, "ann");
+  // The first message finds defaults, and the second a stored state.
+  for (const notes of [
+    [1, 2, 4],
+    [1, 2, 4, 1, 2, 4],
+  ]) {
+    expect(await finish(server, twin, await chat.submit.say(null))).toMatchObject({ answer: "Done" });
+    expect((await chat.state()).account).toEqual({ refunded: notes.reduce((a, b) => a + b), notes });
+  }
+  expect(twin.effects).toHaveLength(6);
+});
+
+test.for(["another field", "a step around the agent", "a later step"])("an actor may not change %s", async (way) => {
+  const server = await engine();
+  const twin = await scripted([calling("credit", 1), { text: "Done" }]);
+  await server.client.createBudget(twin.budget, { limits: { tokens: 1000 } });
+  const own = worker().actor(Chat, {
+    async say(me, _, steps) {
+      if (way === "another field") twin.note = () => String(me.state.other++);
+      const talk = () => answer(twin, sharing(twin, me.state.account));
+      await (way === "a step around the agent" ? steps.run("all", talk) : talk());
+      if (way === "a later step") await steps.run("later", () => me.state.account.refunded++);
+    },
+  });
+  await server.start(own);
+  const step = { "another field": "credit", "a step around the agent": "all", "a later step": "later" }[way];
+  await expect(server.client.actor(Chat, "ann").say(null)).rejects.toThrow(RegExp(`${step}.*the state changes in`));
+});
 
 /** Builds the SDK of 0.3.0 from the repository's history. */
 async function released(): Promise<Sdk> {

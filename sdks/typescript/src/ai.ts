@@ -99,7 +99,8 @@ function hasOwnStream(agent: object): boolean {
 function begin(call: Settings, options: AgentOptions): Calls | undefined {
   return Calls.begin({ name: call.id, ...options }, () => ({
     prompt: digest(JSON.stringify(call.prompt ?? call.messages ?? null)),
-    settings: digest(dataOf([call.instructions ?? call.system, call.options, call.toolsContext])),
+    settings: digest(dataOf([call.instructions ?? call.system, call.options])),
+    context: call.toolsContext === undefined ? undefined : digest(dataOf(call.toolsContext)),
   }));
 }
 

@@ -48,6 +48,8 @@ export class Activation {
   #isOver = false;
   /** The state that running bodies must leave alone, while only they can change it. */
   #mark?: string;
+  /** The parts of the state that running bodies may change. */
+  #lent: Set<object>[] = [];
 
   constructor(
     readonly lease: Lease,
@@ -180,9 +182,20 @@ export class Activation {
     }
   }
 
+  /** Lets a body change these objects until it calls the returned function. Its step must repeat those changes. */
+  lend(objects: Set<object>): () => void {
+    const change = (lent: Set<object>[]) => {
+      const isUnchanged = this.#mark === this.#snapshot();
+      this.#lent = lent;
+      if (isUnchanged) this.mark();
+    };
+    change([...this.#lent, objects]);
+    return () => change(this.#lent.filter((other) => other !== objects));
+  }
+
   #snapshot(): string {
     try {
-      return dump(this.draft.value);
+      return dump(this.draft.value, this.#lent);
     } catch (error) {
       // Only the method's end must find a state that fits.
       return messageOf(error);

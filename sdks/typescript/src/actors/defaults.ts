@@ -22,6 +22,12 @@ export function unstableFields(found: Members, first: Members, second: Members):
 /** Makes `console.log` show the values, and not their accessors. */
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 
+const getters = new WeakSet<object>();
+
+/** Returns true for an accessor of `watchDefaults`, which stands for a plain field. */
+// eslint-disable-next-line @typescript-eslint/unbound-method -- It is not called.
+export const isWatched = ({ get }: PropertyDescriptor = {}): boolean => !!get && getters.has(get);
+
 /**
  * Calls `onAssign` when a field of `state` that `found` lacks is assigned, also with the value that it has.
  * It uses accessors, because `structuredClone` refuses a proxy.
@@ -33,8 +39,10 @@ export function watchDefaults(state: unknown, found: unknown, onAssign: () => vo
     watchDefaults(member, isStored ? found[name] : undefined, onAssign);
     if (isStored) continue;
     Object.defineProperty(state, INSPECT, { value: () => ({ ...state }), configurable: true });
+    const get = () => member;
+    getters.add(get);
     Object.defineProperty(state, name, {
-      get: () => member,
+      get,
       set(this: Members, value: unknown) {
         Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
         onAssign();

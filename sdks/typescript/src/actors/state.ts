@@ -74,12 +74,16 @@ function unshared<T>(value: T): T {
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, unshared(member)])) as T;
 }
 
-/** Returns the JSON of a state. A `bigint` becomes text, which `z.coerce.bigint()` reads. */
-export function dump(state: unknown): string {
+/** Returns the JSON of a state without the objects `omitted`. A `bigint` becomes text, which `z.coerce.bigint()` reads. */
+export function dump(state: unknown, omitted: Set<unknown>[] = []): string {
+  function replacer(this: Members, key: string, value: unknown): unknown {
+    if (omitted.some((objects) => objects.has(this[key]))) return null;
+    return typeof value === "bigint" ? String(value) : value;
+  }
   try {
-    return JSON.stringify(state);
+    return JSON.stringify(state, omitted.length > 0 ? replacer : undefined);
   } catch {
-    return JSON.stringify(state, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
+    return JSON.stringify(state, replacer);
   }
 }
 

@@ -12,6 +12,7 @@ import { judged, revive } from "./failures.js";
 import { Inner } from "./inner.js";
 import { labelOf, Names } from "./names.js";
 import { type Input, Runs } from "./runs.js";
+import { Tries } from "./tries.js";
 
 const SUBJECT_BYTES_MAX = 4096;
 
@@ -79,7 +80,7 @@ export class Calls {
     if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Runs(this.#state), asking: Promise.resolve() });
     const { runs } = shared.get(handler.ctx)!;
     if (this.#steps) this.claimed = runs.claim(this.#name, input).then((name) => (this.#name = name));
-    else this.#inner = new Inner(this.#state, currentStep()!, JSON.stringify([this.#name, input]));
+    else this.#inner = new Inner(this.#state, currentStep()!, this.#name, input);
   }
 
   /** Returns none outside a handler. Refuses a handler that cannot store the calls. */
@@ -111,6 +112,11 @@ export class Calls {
     if (this.#inner) return this.#inner.run(name, body);
     await this.claimed;
     return (await this.#steps!.run<unknown>([this.#name, name], body, options)) as T;
+  }
+
+  /** Begins to watch the context of one call of a tool. */
+  tries(context: unknown): Tries {
+    return new Tries(this.#state, context, this.#inner?.outer);
   }
 
   /** Runs the code of a tool as a step with its own idempotency key. */

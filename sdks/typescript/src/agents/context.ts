@@ -1,4 +1,5 @@
 // Finds the changes that a tool makes to its context, so that a later run can make them without the tool.
+import { isWatched } from "../actors/defaults.js";
 import { messageOf } from "../core/errors.js";
 import { isPlain, pack, type Packed, typed, unpack } from "./values.js";
 
@@ -7,6 +8,12 @@ export interface Change {
   path: string[];
   value?: Packed;
   lost?: string;
+  /** Only a relative change has these. It is made on top of what other tools have changed since. */
+  id?: string;
+  /** The number that `value` has replaced. */
+  from?: number;
+  /** True if `value` has the new last items of the array at `path`. */
+  appends?: true;
 }
 
 /** The state of a value. An object that is no data has neither `members` nor `content`, and counts by its identity. */
@@ -16,16 +23,31 @@ export interface Snapshot {
   content?: string;
 }
 
+const FROZEN = "this run's context is frozen";
+
 /** A client or a pool changes its fields all the time, and another process must not get them. */
 const SIGNS_OF_A_CLIENT = ["on", "addEventListener", "then", "close", "destroy", "end"];
 
-const fieldsOf = (object: object) =>
-  Object.entries(Object.getOwnPropertyDescriptors(object)).filter(([, field]) => "value" in field);
+export function fieldsOf(object: object): Map<string, unknown> {
+  const fields = Object.entries(Object.getOwnPropertyDescriptors(object));
+  return new Map(fields.filter(([, one]) => isField(one)).map(([key]) => [key, Reflect.get(object, key)]));
+}
+
+const isField = (field: PropertyDescriptor = {}) => "value" in field || isWatched(field);
+
+const fieldOf = (holder: unknown, key: string): unknown =>
+  isField(Object.getOwnPropertyDescriptor(Object(holder), key)) ? Reflect.get(Object(holder), key) : undefined;
+
+/** Returns false if the object is frozen. */
+export function setField(holder: object, key: string, value: unknown): boolean {
+  if (isField(Object.getOwnPropertyDescriptor(holder, key))) return Reflect.set(holder, key, value);
+  return Reflect.defineProperty(holder, key, { value, writable: true, enumerable: true, configurable: true });
+}
 
 function isData(object: object): boolean {
   if (isPlain(object)) return true;
   if (ArrayBuffer.isView(object) || SIGNS_OF_A_CLIENT.some((name) => name in object)) return false;
-  return fieldsOf(object).every(([, { value }]) => typeof value !== "function");
+  return [...fieldsOf(object).values()].every((value) => typeof value !== "function");
 }
 
 function contentOf(value: object): string | undefined {
@@ -42,7 +64,7 @@ export function snapshot(value: unknown, seen = new Set<object>()): Snapshot {
   seen.add(value);
   if (typed(value)) return { value, content: contentOf(value) };
   if (!isData(value)) return { value };
-  return { value, members: new Map(fieldsOf(value).map(([key, field]) => [key, snapshot(field.value, seen)])) };
+  return { value, members: new Map(Array.from(fieldsOf(value), ([key, field]) => [key, snapshot(field, seen)])) };
 }
 
 /** Returns a text that differs for values with different data. */
@@ -54,17 +76,29 @@ export function dataOf(value: unknown): string {
   return JSON.stringify(describe(snapshot(value)));
 }
 
-export function* changesSince({ value, members }: Snapshot, path: string[] = []): Generator<Change> {
+export function changesSince(before: Snapshot, isRelative: boolean): Change[] {
+  const changes = [...differences(before, [], isRelative)];
+  return isRelative ? changes.map((change) => ({ ...change, id: crypto.randomUUID() })) : changes;
+}
+
+function* differences({ value, members, content }: Snapshot, path: string[], isRelative: boolean): Generator<Change> {
+  if (content && content !== contentOf(value as object)) yield changeTo(value, path);
   if (!members) return;
-  const now = new Map(fieldsOf(value as object).map(([key, field]) => [key, field.value as unknown]));
+  const now = fieldsOf(value as object);
+  const length = members.get("length")?.value as number;
+  if (isRelative && Array.isArray(value) && value.length > length) {
+    yield { ...changeTo(value.slice(length), path), appends: true };
+    for (let at = length; at < value.length; at++) now.delete(String(at));
+    now.set("length", length);
+  }
   for (const key of members.keys()) if (!now.has(key)) yield { path: [...path, key] };
   for (const [key, member] of now) {
     const before = members.get(key);
-    const isSame = before && Object.is(before.value, member);
-    if (isSame && (!before.content || before.content === contentOf(member as object))) {
-      yield* changesSince(before, [...path, key]);
+    if (before && Object.is(before.value, member)) {
+      yield* differences(before, [...path, key], isRelative);
     } else {
-      yield changeTo(member, [...path, key]);
+      const isSum = isRelative && !Array.isArray(value) && [before?.value, member].every(Number.isFinite);
+      yield { ...changeTo(member, [...path, key]), ...(isSum && { from: before!.value as number }) };
     }
   }
 }
@@ -77,15 +111,20 @@ function changeTo(value: unknown, path: string[]): Change {
   }
 }
 
+/** Returns the object whose member a change sets, or the array that it extends. */
+export function holderOf(context: unknown, { path, appends }: Change): object | undefined {
+  const holder = (appends ? path : path.slice(0, -1)).reduce(fieldOf, context);
+  return typeof holder === "object" && holder !== null ? holder : undefined;
+}
+
 /** Makes a stored change. Returns the reason if it cannot. */
-export function restore(context: unknown, { path, value, lost }: Change): string | undefined {
+export function restore(context: unknown, change: Change): string | undefined {
+  const { path, value, lost, from, appends } = change;
   if (lost) return lost;
-  const own = (holder: unknown, key: string): unknown => Object.getOwnPropertyDescriptor(Object(holder), key)?.value;
-  const holder = path.slice(0, -1).reduce(own, context);
-  if (typeof holder !== "object" || holder === null) return "this run's context has no such place";
-  const key = path.at(-1)!;
-  const old = own(holder, key);
+  const holder = holderOf(context, change);
+  const old = path.reduce(fieldOf, context);
   const next = value && unpack(value);
+  if (!holder || (appends && !Array.isArray(old))) return "this run's context has no such place";
   // Other code may hold the same collection.
   if (old instanceof Map && next instanceof Map) {
     old.clear();
@@ -93,12 +132,15 @@ export function restore(context: unknown, { path, value, lost }: Change): string
   } else if (old instanceof Set && next instanceof Set) {
     old.clear();
     next.forEach((member) => old.add(member));
+  } else if (appends) {
+    if (!Object.isExtensible(old)) return FROZEN;
+    for (const item of next as unknown[]) (old as unknown[]).push(item);
+  } else if (path.length === 0) {
+    return "it has no members";
   } else {
-    const fresh = !Object.hasOwn(holder, key) && { writable: true, enumerable: true, configurable: true };
-    const isDone = value
-      ? Reflect.defineProperty(holder, key, { value: next, ...fresh })
-      : Reflect.deleteProperty(holder, key);
-    if (!isDone) return "this run's context is frozen";
+    const key = path.at(-1)!;
+    const sum = from !== undefined && typeof old === "number" && old !== from ? old + ((next as number) - from) : next;
+    if (!(value ? setField(holder, key, sum) : Reflect.deleteProperty(holder, key))) return FROZEN;
   }
   return undefined;
 }

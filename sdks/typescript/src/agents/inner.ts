@@ -1,14 +1,16 @@
 // The calls of an agent that runs in the body of a step. They cannot be steps, because a body cannot wait.
 import { sizeOf } from "../core/codec.js";
+import { nextTurn } from "../core/time.js";
 import { INNER } from "../steps/journal.js";
 import { VALUE_BYTES_MAX } from "../steps/plan.js";
 import { type Step, stepKey } from "../steps/run.js";
 import type { State } from "../steps/state.js";
 import { asStep, currentStep } from "../worker/current.js";
-import { digest, labelOf, Names } from "./names.js";
+import { digest, labelOf, Names, numbered } from "./names.js";
+import type { Input } from "./runs.js";
 
-/** The names that all agents have used in one try of a step. */
-const names = new WeakMap<Step, Names>();
+/** The names of tools and of runs that all agents have used in one try of a step. */
+const used = new WeakMap<Step, { names: Names; runs: Set<string> }>();
 
 const tools = new WeakSet<Step>();
 
@@ -21,16 +23,42 @@ export function noteTool(): void {
 export class Inner {
   readonly #names: Names;
   readonly #run: string;
+  /** The stored calls that have been asked for in this turn. */
+  readonly #found: { seq: number; resolve: () => void }[] = [];
 
-  /** `identity` tells this run from others in the same step. */
   constructor(
     private readonly state: State,
     readonly outer: Step,
-    identity: string,
+    name: string,
+    { prompt, settings, context }: Input,
   ) {
-    this.#names = names.get(outer) ?? new Names();
-    names.set(outer, this.#names);
-    this.#run = this.#names.take(digest(identity));
+    if (!used.has(outer)) used.set(outer, { names: new Names(), runs: new Set() });
+    const { names, runs } = used.get(outer)!;
+    this.#names = names;
+    this.#run = this.#choose(digest(JSON.stringify([name, prompt, settings])), runs, context);
+    runs.add(this.#run);
+    const start = this.#nameOf("start");
+    if (context && tools.has(outer) && !state.journal.steps.has(start)) {
+      state.push({ kind: "result", name: start, value: JSON.stringify(context) });
+    }
+  }
+
+  /** Prefers the stored run that has begun with this context. Other tools may have changed that since the last try. */
+  #choose(identity: string, taken: Set<string>, context?: string): string {
+    let first: string | undefined;
+    for (let count = 1; ; count++) {
+      const run = numbered(identity, count);
+      if (taken.has(run)) continue;
+      const start = this.state.journal.steps.get(this.#nameOf("start", run));
+      if (start?.kind !== "result") return first ?? run;
+      if (start.value === JSON.stringify(context)) return run;
+      first ??= run;
+    }
+  }
+
+  #nameOf(label: string, run = this.#run): string {
+    const { outer } = this;
+    return `${INNER}${labelOf(`${outer.name}/${label}`)}/${digest(`${outer.key()}\n${run}\n${label}`)}`;
   }
 
   /** Gives a tool a key of its own. It depends on the arguments, because a model that is asked again may differ. */
@@ -41,19 +69,44 @@ export class Inner {
     return asStep({ name, key, retryCount: outer.retryCount, signal: outer.signal }, work);
   }
 
-  /** Queues the result of a call for the journal, where the next try of the outer tool finds it. */
+  /** Stores the result of a call in the journal, where the next try of the outer tool finds it. */
   async run<T>(label: string, body: () => Promise<T>): Promise<T> {
     const { state, outer } = this;
     if (!tools.has(outer)) return body();
-    const name = `${INNER}${labelOf(`${outer.name}/${label}`)}/${digest(`${outer.key()}\n${this.#run}\n${label}`)}`;
+    const name = this.#nameOf(label);
     const stored = state.journal.steps.get(name);
-    if (stored?.kind === "result") return JSON.parse(stored.value as string) as T;
+    if (stored?.kind === "result") {
+      await this.#inOrder(stored.seq);
+      return JSON.parse(stored.value as string) as T;
+    }
     const result = await body();
     const value = JSON.stringify(result ?? null);
     // A call that was asked to stop may have returned early.
     if (!outer.signal.aborted && state.lease.codec.size(sizeOf(value)) <= VALUE_BYTES_MAX) {
       state.push({ kind: "result", name, value });
+      // The next call may end the lease, as a budget that suspends does.
+      await this.#written(name);
     }
     return result;
+  }
+
+  /** Lets parallel tools repeat their changes to the context in the order in which they have ended. */
+  #inOrder(seq: number): Promise<void> {
+    const found = this.#found;
+    const deliver = () =>
+      found
+        .splice(0)
+        .sort((a, b) => a.seq - b.seq)
+        .forEach(({ resolve }) => resolve());
+    if (found.length === 0) void nextTurn().then(deliver);
+    return new Promise((resolve) => found.push({ seq, resolve }));
+  }
+
+  /** Waits for the write of an entry, unless the run is ending. */
+  async #written(name: string): Promise<void> {
+    const { state } = this;
+    while (!state.journal.steps.has(name) && !state.stop) {
+      await new Promise<void>((retry) => state.block({ need: { need: "turn" }, retry }, false));
+    }
   }
 }

@@ -10,13 +10,14 @@ import { numbered } from "./names.js";
 export interface Input {
   prompt?: string;
   settings?: string;
+  context?: string;
 }
 
 function inputOf(step: Step): Input | undefined {
   if (step.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
   if (step.kind !== "result" || typeof step.value !== "string") return undefined;
-  const { prompt, settings } = Object(JSON.parse(step.value)) as Input;
-  return { prompt, settings };
+  const { prompt, settings, context } = Object(JSON.parse(step.value)) as Input;
+  return { prompt, settings, context };
 }
 
 /** The runs of all agents in one run of a handler. */
@@ -35,11 +36,12 @@ export class Runs {
    * If that has another input, the branch that it belongs to may be on its way. So it goes to this run only after a
    * wait, as the run of a handler whose prompts change.
    */
-  async claim(label: string, { prompt, settings }: Input): Promise<string> {
+  async claim(label: string, { prompt, settings, context }: Input): Promise<string> {
     const stored = this.#storedAs(label);
     const find = (fits: (input: Input) => boolean) => [...stored].find(([, input]) => fits(input))?.[0];
     for (;;) {
       const match =
+        find((input) => input.prompt === prompt && input.settings === settings && input.context === context) ??
         find((input) => input.prompt === prompt && input.settings === settings) ??
         find((input) => input.prompt === prompt);
       const name = match ?? this.#next(label);

@@ -1,11 +1,13 @@
 // Makes the tools of the Vercel AI SDK steps, together with the code that decides on their arguments.
 import { messageOf, Permanent, StepFailed } from "../core/errors.js";
 import { builtin } from "../core/node.js";
+import { currentStep } from "../worker/current.js";
 import type { Calls } from "./calls.js";
-import { type Change, changesSince, restore, type Snapshot, snapshot } from "./context.js";
+import type { Change } from "./context.js";
 import { isOfEngine } from "./failures.js";
 import { noteTool } from "./inner.js";
 import type { Response } from "./responses.js";
+import type { Changed } from "./tries.js";
 import { pack, type Packed, unpack } from "./values.js";
 
 export type Maybe<T> = T | PromiseLike<T>;
@@ -30,7 +32,7 @@ export interface Tool {
 }
 
 /** The stored end of the application's code. */
-interface Outcome {
+interface Outcome extends Changed {
   output?: unknown;
   types?: Packed["types"];
   error?: string;
@@ -38,7 +40,6 @@ interface Outcome {
   name?: string | null;
   /** What `toModelOutput` has made of the output. */
   shown?: Packed;
-  changes?: Change[];
 }
 
 const ANY_INPUT = { [Symbol.for("vercel.ai.schema")]: true, jsonSchema: {}, validate: undefined };
@@ -244,29 +245,32 @@ export class Tools {
   async #call(name: string, tool: Tool, input: unknown, call: Call): Promise<Outcome> {
     const { calls } = this;
     const { toolCallId, context } = call;
-    let before: Snapshot | undefined;
+    const tries = calls.tries(context);
+    const work = async (): Promise<Outcome> => {
+      const ended = await outcomeOf(() =>
+        tool.execute!(input, { ...call, abortSignal: calls.signal(call.abortSignal) }),
+      );
+      const shown =
+        ended.error === undefined ? await shownOf(tool, { toolCallId, input, output: ended.output }) : undefined;
+      return stored({ ...ended, shown });
+    };
     const body = async (): Promise<Outcome> => {
       const loss = losses.get(calls.handler.ctx);
       if (loss && context !== undefined) throw new Permanent(loss, { category: "step_refused" });
       noteTool();
-      before ??= snapshot(context);
-      const ended = await outcomeOf(() =>
-        tool.execute!(input, { ...call, abortSignal: calls.signal(call.abortSignal) }),
-      );
-      const changes = [...changesSince(before)];
-      for (const change of changes)
-        if (change.lost)
-          calls.warnOnce(`can run no further tool with a context after a wait: ${lossOf(name, change, change.lost)}`);
-      const shown =
-        ended.error === undefined ? await shownOf(tool, { toolCallId, input, output: ended.output }) : undefined;
-      return stored({ ...ended, shown, changes: changes.length > 0 ? changes : undefined });
+      const outcome = await tries.run(currentStep()!, work);
+      for (const change of outcome.changes ?? [])
+        if (change.lost) calls.warnOnce(`can run no further tool with a context after a wait: ${lossOf(name, change)}`);
+      return outcome;
     };
-    const outcome = await calls.tool(name, toolCallId, () => JSON.stringify(pack(input)), body);
-    for (const change of before ? [] : (outcome.changes ?? [])) {
-      const reason = restore(context, change);
-      if (reason) losses.set(calls.handler.ctx, lossOf(name, change, reason));
+    try {
+      const outcome = await calls.tool(name, toolCallId, () => JSON.stringify(pack(input)), body);
+      for (const change of tries.first ? [] : tries.repeat(outcome))
+        losses.set(calls.handler.ctx, lossOf(name, change));
+      return outcome;
+    } finally {
+      tries.abandon();
     }
-    return outcome;
   }
 }
 
@@ -277,7 +281,7 @@ async function shownOf({ toModelOutput }: Tool, result: Result): Promise<Packed 
   return error === undefined ? packed(output, "the result of toModelOutput") : undefined;
 }
 
-function lossOf(tool: string, { path }: Change, reason: string): string {
+function lossOf(tool: string, { path, lost }: Change): string {
   const change = `the tool "${tool}" has changed "${path.join(".")}" of its context`;
-  return `${change}, which cannot be restored because ${reason}; keep only plain data there`;
+  return `${change}, which cannot be restored because ${lost}; keep only plain data there`;
 }

@@ -208,6 +208,8 @@ export class State {
   break(outcome: Outcome): void {
     this.stop = outcome;
     this.#defaults?.reject(new Error("the defaults of its state are not stored"));
+    // A body may wait for a write.
+    this.wake("");
   }
 
   /** Stores the unstable defaults of an actor's state ahead of the first step, whose effect may depend on them. */

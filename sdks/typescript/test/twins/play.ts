@@ -7,15 +7,20 @@ import * as ai from "ai";
 import * as leasehold from "leasehold";
 import { durable } from "leasehold/ai";
 import type { Engine } from "leasehold/testing";
-import { afterAll, onTestFinished } from "vitest";
-import { engine, recorder, root } from "../rig.js";
+import { afterAll, expect, onTestFinished } from "vitest";
+import { engine, recorder, root, until } from "../rig.js";
+import * as contexts from "./contexts.js";
 import * as features from "./features.js";
 import * as shop from "./shop.js";
 import { type Case, type Sdk, Twin } from "./twin.js";
 
 const REPLAYS_MAX = 3;
 
-const agents: Record<string, (twin: Twin) => Promise<unknown>> = { ...shop.agents, ...features.agents };
+const agents: Record<string, (twin: Twin) => Promise<unknown>> = {
+  ...shop.agents,
+  ...features.agents,
+  ...contexts.agents,
+};
 
 export const sdk: Sdk = { ...leasehold, durable };
 
@@ -44,9 +49,10 @@ export async function table() {
 
   async function faults(row: Case): Promise<string[]> {
     const found = await judged(row, "plain", playPlain);
-    for (const mode of ["durable", "rerun"]) {
+    for (const mode of ["durable", "rerun", ...(row.given.awake ? ["awake"] : [])]) {
       const server = await engine();
       const play = async (twin: Twin) => {
+        if (mode === "awake") return playAwake(server, twin);
         await server.start(workerOf(twin), { rerun: mode === "rerun" });
         return finish(server, twin, await submit(server, twin));
       };
@@ -88,6 +94,15 @@ export function playPlain(twin: Twin): Promise<object> {
     (answer) => ({ answer }),
     (error: Error) => ({ error: classes(error), reason: error.message }),
   );
+}
+
+/** The test kit parks at each backoff. Another worker waits out a short one, so the retry is in the same run. */
+async function playAwake(server: Engine, twin: Twin): Promise<object> {
+  await workerOf(twin, { url: server.url }).start();
+  const execution = await submit(server, twin);
+  await until(async () => expect(["completed", "failed"]).toContain((await execution.status()).public_state));
+  expect(twin.runs).toBe(1);
+  return finish(server, twin, execution);
 }
 
 export function workerOf(twin: Twin, options?: leasehold.WorkerOptions) {

@@ -1,0 +1,84 @@
+// Copies the data of a context, so that it can be put back in place.
+import { toBase64 } from "../core/codec.js";
+import { fieldsOf, setField, type Snapshot, snapshot } from "./context.js";
+
+/** The members of each object in a context. */
+export type Copy = Map<object, Map<unknown, unknown>>;
+
+/** One member that has changed. */
+export interface Edit {
+  holder: object;
+  key: unknown;
+  before: unknown;
+  after: unknown;
+}
+
+const ABSENT = Symbol("absent");
+
+function membersOf(holder: object): Map<unknown, unknown> {
+  if (holder instanceof Map || holder instanceof Set) return new Map(holder.entries());
+  if (holder instanceof Date) return new Map([["time", holder.getTime()]]);
+  if (holder instanceof URL) return new Map([["href", holder.href]]);
+  if (holder instanceof Uint8Array) return new Map([["bytes", toBase64(holder)]]);
+  return fieldsOf(holder);
+}
+
+function write(holder: object, key: unknown, value: unknown): void {
+  if ((holder instanceof Map || holder instanceof Set) && value === ABSENT) holder.delete(key);
+  else if (holder instanceof Map) holder.set(key, value);
+  else if (holder instanceof Set) holder.add(key);
+  else if (holder instanceof Date) holder.setTime(value as number);
+  else if (holder instanceof Uint8Array) holder.set(Buffer.from(value as string, "base64"));
+  else if (holder instanceof URL) holder.href = value as string;
+  else if (value === ABSENT) Reflect.deleteProperty(holder, key as string);
+  else setField(holder, key as string, value);
+}
+
+const memberOf = (members: Map<unknown, unknown>, key: unknown) => (members.has(key) ? members.get(key) : ABSENT);
+
+/** Copies the objects whose changes a tool's step stores. */
+export function copyOf(...values: unknown[]): Copy {
+  const copy: Copy = new Map();
+  const seen = new Set<object>();
+  const add = ({ value, members, content }: Snapshot): void => {
+    if (!members && !content) return;
+    const own = membersOf(value as object);
+    copy.set(value as object, own);
+    if (members) members.forEach(add);
+    else for (const member of own.values()) add(snapshot(member, seen));
+  };
+  for (const value of values) add(snapshot(value, seen));
+  return copy;
+}
+
+export function editsSince(copy: Copy): Edit[] {
+  return [...copy].flatMap(([holder, old]) => {
+    const now = membersOf(holder);
+    return [...new Set([...old.keys(), ...now.keys()])]
+      .map((key) => ({ holder, key, before: memberOf(old, key), after: memberOf(now, key) }))
+      .filter(({ before, after }) => !Object.is(before, after));
+  });
+}
+
+/** Gives each edited member its value of that time. */
+export function put(edits: Edit[], time: "before" | "after"): void {
+  for (const edit of edits) write(edit.holder, edit.key, edit[time]);
+}
+
+/** The edits that have been made since a copy, up to now. */
+export class Patch {
+  readonly edits: Edit[];
+  readonly #added: Copy;
+
+  constructor(copy: Copy) {
+    this.edits = editsSince(copy);
+    this.#added = copyOf(...this.edits.map(({ after }) => after));
+  }
+
+  /** True unless something has built on these edits. */
+  get isIntact(): boolean {
+    const now = new Map([...new Set(this.edits.map(({ holder }) => holder))].map((one) => [one, membersOf(one)]));
+    const isKept = ({ holder, key, after }: Edit) => Object.is(memberOf(now.get(holder)!, key), after);
+    return this.edits.every(isKept) && editsSince(this.#added).length === 0;
+  }
+}
