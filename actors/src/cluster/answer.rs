@@ -114,7 +114,7 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
             router.read_lanes(&lanes);
             ready(Ok(()))
         }),
-        Offer::ROUTE => one(body, |offer: Offer| ready(Ok(moves::consider(&member, offer)))),
+        Offer::ROUTE => one(body, |offer: Offer| ready(Ok(moves::consider(&member, from, offer)))),
         Go::ROUTE => one(body, |go: Go| moves::receive(member, from, go)),
         Claim::ROUTE => one(body, |claim: Claim| demand::claim_here(member, claim)),
         ClaimedBefore::ROUTE => one(body, |ClaimedBefore { request_id }| async move {

@@ -21,8 +21,8 @@ type Other = (NodeId, String, EngineResult<Arc<Peer>>);
 pub(super) enum Moving {
     /// This node gives the partition.
     Out,
-    /// This node has agreed to take it, until a monotonic time.
-    Awaited(Duration),
+    /// This node has agreed to take it from a giver, until a monotonic time or the end of that giver.
+    Awaited { giver: NodeId, until: Duration },
     /// This node takes and loads it.
     In,
 }

@@ -184,10 +184,10 @@ async fn release(member: &Member, partition: Partition) -> Option<(Held, Marked<
 }
 
 /// Returns the offered partitions that this node will take.
-pub(super) fn consider(member: &Member, offer: Offer) -> Vec<Partition> {
+pub(super) fn consider(member: &Member, giver: NodeId, offer: Offer) -> Vec<Partition> {
     let (node, now, config) = (member.life.node, member.now(), &member.env().options.partitions);
     let arriving_max = ARRIVING_MOVES * move_size(member.env());
-    let awaited = Moving::Awaited(now + STEP.now(member.env()));
+    let awaited = Moving::Awaited { giver, until: now + STEP.now(member.env()) };
     let mut directory = member.cluster.directory();
     let table = directory.table(config);
     if member.cluster.is_leaving() || !matches!(table.seat(node), Some(Seat::Sharing(_))) {
@@ -195,7 +195,7 @@ pub(super) fn consider(member: &Member, offer: Offer) -> Vec<Partition> {
     }
     // A repeated offer replaces the one before.
     directory.moving.retain(|at, stage| match stage {
-        Moving::Awaited(until) => now < *until && !offer.partitions.contains(at),
+        Moving::Awaited { until, .. } => now < *until && !offer.partitions.contains(at),
         _ => true,
     });
     let mut accepted = Vec::new();

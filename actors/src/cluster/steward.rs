@@ -229,6 +229,8 @@ impl Steward {
             self.owners_read = None;
         }
         let gone: Vec<_> = directory.peers.extract_if(.., |node, _| !members.contains_key(node)).collect();
+        let has_gone = |giver: &NodeId| gone.iter().any(|(node, _)| node == giver);
+        directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { giver, .. } if has_gone(giver)));
         for (node, card) in &members {
             let is_new = *node != member.life.node && !directory.peers.contains_key(node);
             let Some(card) = card.as_ref().filter(|_| is_new) else { continue };
@@ -263,7 +265,7 @@ impl Steward {
     fn table(&mut self) -> Table {
         let (cluster, now) = (&self.member.cluster, self.member.now());
         let mut directory = cluster.directory();
-        directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited(until) if *until <= now));
+        directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { until, .. } if *until <= now));
         directory.ownerless_since = (!directory.reaches_an_owner()).then(|| directory.ownerless_since.unwrap_or(now));
         let seats = directory.seats();
         if seats != self.seats {

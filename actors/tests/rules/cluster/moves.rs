@@ -147,6 +147,23 @@ async fn a_giver_whose_receiver_hangs_serves_again_after_a_second() {
 }
 
 #[tokio::test]
+async fn a_receiver_keeps_no_room_for_a_giver_that_has_died() {
+    let cluster = Cluster::of(2).await;
+    // After a slow call, the receiver would wait longer for a consent than the giver's lease lasts.
+    cluster.nodes[0].plan.next_commit(CommitFault::DelayBefore(2000));
+    cluster.time(cluster.create(0, 0)).await;
+    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(2000));
+    let _staged = create(&cluster, 1, cluster.id_at(1));
+    settle().await;
+    let _left = leave(&cluster, 1);
+    cluster.pass(500).await;
+    assert_eq!(cluster.report(0).moving_in, 1);
+    cluster.kill(1).await;
+    cluster.pass(LEASE_MS + LEASE_MS / 2).await;
+    assert_eq!((cluster.served()[0], cluster.report(0).moving_in), (ALL, 0));
+}
+
+#[tokio::test]
 async fn a_failed_consent_costs_a_slower_partition_of_the_move_no_commit() {
     let cluster = Cluster::of(2).await;
     cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(2000));
