@@ -138,7 +138,7 @@ const Chat = actor("chat", {
     account: z.object({ refunded: z.number(), notes: z.array(z.unknown()) }).default({ refunded: 0, notes: [] }),
     other: z.number().default(0),
   }),
-  methods: { say: method({ holdsKey: true }) },
+  methods: { say: method({ holdsKey: true, output: z.string() }) },
 });
 
 test.for([false, true])("an actor's field is a context over a retry and an approval, rerun %s", async (rerun) => {
@@ -154,7 +154,7 @@ test.for([false, true])("an actor's field is a context over a retry and an appro
     [1, 2, 4],
     [1, 2, 4, 1, 2, 4],
   ]) {
-    expect(await finish(server, twin, await chat.submit.say(null))).toMatchObject({ answer: "Done" });
+    expect(await finish(server, twin, await chat.submit.say())).toMatchObject({ answer: "Done" });
     expect((await chat.state()).account).toEqual({ refunded: notes.reduce((a, b) => a + b), notes });
   }
   expect(twin.effects).toHaveLength(6);
@@ -170,11 +170,12 @@ test.for(["another field", "a step around the agent", "a later step"])("an actor
       const talk = () => answer(twin, sharing(twin, me.state.account));
       await (way === "a step around the agent" ? steps.run("all", talk) : talk());
       if (way === "a later step") await steps.run("later", () => me.state.account.refunded++);
+      return "Done";
     },
   });
   await server.start(own);
   const step = { "another field": "credit", "a step around the agent": "all", "a later step": "later" }[way];
-  await expect(server.client.actor(Chat, "ann").say(null)).rejects.toThrow(RegExp(`${step}.*the state changes in`));
+  await expect(server.client.actor(Chat, "ann").say()).rejects.toThrow(RegExp(`${step}.*the state changes in`));
 });
 
 /** Builds the SDK of 0.3.0 from the repository's history. */
