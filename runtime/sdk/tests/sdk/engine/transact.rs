@@ -189,3 +189,24 @@ async fn a_commit_that_the_database_refuses_is_a_failed_try() {
     assert!(error.kind == EntryKind::Error && error.reason.unwrap().contains("FOREIGN KEY"));
     assert!(ask(&pool, "SELECT key FROM leasehold_steps", &[]).await.is_empty());
 }
+
+#[tokio::test]
+async fn an_unfinished_row_fails_its_step_as_ended_by_the_body() {
+    async fn tell_key(pool: Data<SqlitePool>, steps: Steps) -> Result<(), HandlerError> {
+        let step = steps.transact("book", &pool, |tx| async move { Err(HandlerError::transient(tx.step().key())) });
+        Ok(step.backoff(Backoff::Fixed { delay_ms: 60_000 }).await?)
+    }
+    let ((_folder, url), rig) = (sqlite_file(), Rig::start().await);
+    let pool = prepared(SqlitePool::connect(&url).await.unwrap()).await;
+    rig.worker().data(pool.clone()).on("travel", tell_key).start().await.unwrap();
+    let id = submit(&rig, "unfinished").await;
+    let key = after_first_run(&rig, id).await.remove(0).reason.unwrap();
+    ask(&pool, "INSERT INTO leasehold_steps VALUES ($1, $2, 'unfinished 1')", &[&key, &column(&rig, id).await]).await;
+    let mut events = rig.client.subscribe().unwrap();
+    rig.pass(Duration::from_mins(1)).await;
+    while rig.client.steps(id).await.unwrap().len() < 3 {
+        events.next().await;
+    }
+    let error = rig.client.steps(id).await.unwrap().remove(2);
+    assert_eq!(error.category.as_deref(), Some("step_refused"), "{error:?}");
+}

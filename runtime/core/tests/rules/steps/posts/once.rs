@@ -1,13 +1,15 @@
 //! Each post takes effect once, in order, and a refused one holds up no other.
 
-use super::ask;
+use super::{ask, call};
 use crate::fixture::World;
 use crate::steps::fixture::running;
 use leasehold_core::command::flow::Limits;
+use leasehold_core::explain::{Facts, Tree, explain_in};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::RecordKey;
 use leasehold_core::state::PublicState::{Cancelled, Waiting, WaitingChildren};
 use leasehold_core::time::TimestampMs;
+use serde_json::json;
 use std::sync::Arc;
 
 fn asked(count: usize) -> (World, ExecutionId, Vec<ExecutionId>) {
@@ -86,4 +88,27 @@ fn a_spawn_that_its_partition_refuses_is_noted_as_a_loss() {
     world.create_with(|args| args.execution_id = children[0]);
     world.land_all();
     assert!(world.noted_loss().is_some_and(|reason| reason.contains("is taken")));
+}
+
+#[test]
+fn explain_warns_of_a_spawn_that_its_partition_has_refused() {
+    let (mut world, id, children) = asked(1);
+    world.create_with(|args| args.execution_id = children[0]);
+    world.land_all();
+    let mut tree = Tree::default();
+    world.entries(id).iter().for_each(|entry| tree.review.push(entry));
+    let warnings = explain_in(&world.execution(id), &Facts::default(), &tree).warnings;
+    assert!(warnings.iter().any(|one| one.cause == "step_refused" && one.detail.contains("is taken")), "{warnings:?}");
+}
+
+#[test]
+fn a_tell_that_its_partition_refuses_is_noted_as_a_loss() {
+    let mut world = World::new();
+    let id = world.send_call("ann", "pay", "pause");
+    world.take_call(id);
+    world.end_call(id, None, json!({"tells": [call("bob", "mail")]})).unwrap();
+    // The sender has made all other checks, so the receiver's address must move.
+    world.partitions.num_flow_partitions += 1;
+    world.land_at(world.posts[0].to);
+    assert!(world.noted_loss().is_some_and(|reason| reason.contains("another partition")));
 }

@@ -6,7 +6,7 @@ use crate::engine::races::{World, undo};
 use crate::engine::rig::Rig;
 use crate::engine::steps::ok;
 use futures::future::try_join_all;
-use leasehold_contract::{DescribeMailbox, ListErrors, Stats, Streams};
+use leasehold_contract::{DescribeMailbox, ListErrors, ListFindings, Severity, Stats, Streams};
 use leasehold_core::ids::ExecutionId;
 use leasehold_sdk::{Child, Data, DurableActor, Me, Method, Payload, Steps, WorkerBuilder};
 use serde::{Deserialize, Serialize};
@@ -144,4 +144,14 @@ async fn ordered_tasks_that_call_each_others_keys_both_run() {
     for one in submitted {
         assert!(rig.outcome(one.execution_id).await.is_success(), "{:?}", rig.attempts(one.execution_id).await);
     }
+}
+
+#[tokio::test]
+async fn many_deadlocks_of_told_transfers_are_a_warning_and_no_failure() {
+    let rig = Rig::start().await;
+    let offers: Vec<_> = (0..10).map(|from| (from, (from ^ 1, 5))).collect();
+    transfer_all(&rig, rig.worker().method_with_steps(OFFER, offer), &offers).await;
+    let found = rig.engine.list_findings(ListFindings::default()).await.unwrap().items;
+    assert!(found.iter().any(|one| one.summary.contains("has met a deadlock")), "{found:?}");
+    assert!(found.iter().all(|one| one.severity != Severity::Failure), "{found:?}");
 }

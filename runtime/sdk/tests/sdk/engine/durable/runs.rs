@@ -4,7 +4,7 @@ use super::{ACT, Done, List, PUSH, push};
 use crate::engine::races::{World, nap};
 use crate::engine::rig::Rig;
 use crate::engine::steps::{entries, ok};
-use leasehold_contract::{EntryKind, Leases, ListTasks, RevokeLease, Workers};
+use leasehold_contract::{EntryKind, Leases, ListFindings, ListTasks, RevokeLease, Stats, Workers};
 use leasehold_core::ids::ExecutionId;
 use leasehold_sdk::{Cancel, Data, DurableActor, HandlerError, Me, Method, Remind, Steps, TaskInfo};
 use serde::{Deserialize, Serialize};
@@ -192,4 +192,20 @@ async fn a_period_counts_from_its_first_time() {
     rig.at_once(rig.list("a").ask(ACT, 0)).await.unwrap();
     rig.pass(SECOND * 10).await;
     assert_eq!(rig.items("a").await, [1, 2, 1]);
+}
+
+#[tokio::test]
+async fn a_lost_period_is_a_finding() {
+    let rig = Rig::start().await;
+    let worker = rig.worker().pure_method(PUSH, push).pure_method(ACT, |me, _| {
+        me.remind("bill", Remind::Every(SECOND * 60), PUSH, super::FAILS);
+        Ok(())
+    });
+    worker.start().await.unwrap();
+    rig.at_once(rig.list("a").ask(ACT, 0)).await.unwrap();
+    for _ in 0..110 {
+        rig.pass(SECOND).await;
+    }
+    let found = rig.engine.list_findings(ListFindings::default()).await.unwrap().items;
+    assert!(found.iter().any(|one| one.code == "period_lost" && one.count == 1), "{found:?}");
 }
