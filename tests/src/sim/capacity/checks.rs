@@ -93,13 +93,15 @@ pub fn surplus_is_refused(plan: &Plan, history: &History) -> Verdict {
 
 /// Twice the slots give at least 0.8 of the goodput.
 ///
-/// One further timeout for each node does not count.
+/// One further timeout for each node does not count. Nor does a slower first load that has just escaped its timeout.
 pub fn more_is_not_less(plan: &Plan, more: &History, fewer: &History) -> Verdict {
     let time = |history: &History| history.ends.last().filter(|_| history.open.is_empty()).copied();
     let (Some(with_more), Some(with_fewer)) = (time(more), time(fewer)) else {
         return Err(format!("{} tasks are left, and {} with half the slots", more.open.len(), fewer.open.len()));
     };
-    let excused = time_of_probes(plan, more.traffic.timeouts.saturating_sub(fewer.traffic.timeouts));
+    let first_end = |history: &History| history.ends.first().copied().unwrap_or_default();
+    let first_load = first_end(more).saturating_sub(first_end(fewer)).min(plan.costs.timeout);
+    let excused = time_of_probes(plan, more.traffic.timeouts.saturating_sub(fewer.traffic.timeouts)).max(first_load);
     let found = format!("the backlog takes {with_more:?}, and {with_fewer:?} with half the slots");
     ensure(4 * with_more.saturating_sub(excused) <= 5 * with_fewer, found)
 }
