@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from pydantic_ai import Agent, CancellationToken, FunctionToolset, RunContext
-from pydantic_ai.capabilities import AbstractCapability, CapabilityState, LocalWorkspace, SelectModel
+from pydantic_ai.capabilities import AbstractCapability, CapabilityState, Hooks, LocalWorkspace, SelectModel
 from pydantic_ai.models.openai import OpenAICompaction
 
 from leasehold.agents.pydantic_ai import Durable
@@ -66,3 +66,16 @@ async def live(twin):
     if twin.is_durable:
         async with agent_of(twin).realtime("none:none").session():
             pass
+
+
+async def in_flight(twin):
+    async def mail():
+        twin.note("mail")
+
+    async def begin(ctx: RunContext) -> None:
+        ctx.in_flight.start(mail, kind="mail", name="mail", id="mail")
+
+    parts = {"tools": [begin]} if twin.given.get("in_tool") else {"capabilities": [Hooks(before_run=begin)]}
+    output = (await agent_of(twin, **parts).run(twin.prompt)).output
+    await twin.sleep()
+    return output

@@ -46,6 +46,12 @@ def refuse_if_local(tool: Tool) -> None:
         raise Permanent(reason, category="step_refused")
 
 
+def _refuse_if_thread_in_memory(tool: FunctionTool, function: Any) -> None:
+    if tool._is_codex_tool and _closure(function)["resolved_options"].persist_session:
+        reason = "a new run would lose the thread of a Codex tool with persist_session; set use_run_context_thread_id"
+        raise Permanent(f"{reason} in its place", category="step_refused")
+
+
 def durable_tool(scope: Scope, tool: Tool, adopt: Adopt) -> Tool:
     tool = original(tool)
     if isinstance(tool, agents.HostedMCPTool):
@@ -78,6 +84,8 @@ class _Function:
         """True for an agent whose own calls are the steps."""
         if isinstance(invoker := tool.on_invoke_tool, _FailureHandlingFunctionToolInvoker):
             function: Any = invoker._invoke_tool_impl
+            if scope.calls.steps:
+                _refuse_if_thread_in_memory(tool, function)
             if tool._is_agent_tool and "self" in (members := _closure(function)):
                 members = members | adopt(members)
                 function, self._inner._agent_instance = _with_closure(function, members), members["self"]

@@ -34,6 +34,7 @@ from ..steps.tries import Step, step_of
 from ._calls import REJECTION, AgentOptions, Calls, Shared, Write, checked, shared
 from ._pydantic_checks import checks_output, filters_events, has_validators
 from ._pydantic_models import Operation, Request, as_model_error, classified, has_fallback, with_words, without_retries
+from ._pydantic_refusals import refuse_background_work
 from ._pydantic_tools import refusing, with_inner_keys
 
 __all__ = ["AgentOptions", "Durable"]
@@ -218,6 +219,8 @@ class _Publisher(AbstractCapability[Any]):
     async def wrap_run(
         self, ctx: RunContext[Any], *, handler: Callable[[], Awaitable[AgentRunResult[Any]]]
     ) -> AgentRunResult[Any]:
+        if (run := _run_of(ctx)) and run.calls.steps:
+            refuse_background_work(ctx)
         result = await handler()
         if (run := _run_of(ctx)) and isinstance(result.output, str) and not (run.is_inner or filters_events(ctx)):
             await run.calls.publish(result.output, is_held=run.has_handed_off)
