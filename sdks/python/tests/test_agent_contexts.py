@@ -62,7 +62,9 @@ def played(leasehold, agent, tools_of, turns):
     with working(worker):
         run = leasehold.client.submit("t", None)
         eventually(lambda: run.status()["public_state"] == "delayed" and seen)
-        assert run.wait() == "completed"
+        # `wait` would give up before this worker's claim, because the kit does not know its lane.
+        leasehold.advance(60)
+        eventually(lambda: run.status()["public_state"] == "completed")
     return seen
 
 
