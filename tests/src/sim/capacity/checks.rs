@@ -100,7 +100,9 @@ pub fn more_is_not_less(plan: &Plan, more: &History, fewer: &History) -> Verdict
         return Err(format!("{} tasks are left, and {} with half the slots", more.open.len(), fewer.open.len()));
     };
     let first_end = |history: &History| history.ends.first().copied().unwrap_or_default();
-    let first_load = first_end(more).saturating_sub(first_end(fewer)).min(plan.costs.timeout);
+    let is_narrow = more.traffic.timeouts == 0 && first_end(more) >= plan.costs.timeout * 4 / 5;
+    let later = first_end(more).saturating_sub(first_end(fewer)).min(plan.costs.timeout);
+    let first_load = if is_narrow { later } else { Duration::ZERO };
     let excused = time_of_probes(plan, more.traffic.timeouts.saturating_sub(fewer.traffic.timeouts)).max(first_load);
     let found = format!("the backlog takes {with_more:?}, and {with_fewer:?} with half the slots");
     ensure(4 * with_more.saturating_sub(excused) <= 5 * with_fewer, found)
