@@ -5,8 +5,8 @@ use super::EngineHandle;
 use crate::services::limits::{budgets, quotas};
 use crate::services::workers::tasks;
 use crate::services::{
-    access, actors, bulk, erase, events, lanes as controls, retention, schedules, search as looking, stats, steps,
-    streams, upkeep, workers,
+    access, actors, bulk, erase, events, groups, lanes as controls, retention, schedules, search as looking, stats,
+    steps, streams, upkeep, workers,
 };
 use leasehold_backend::urgency;
 use leasehold_contract::{self as contract, EngineResult};

@@ -11,6 +11,7 @@ pub(crate) mod events;
 pub(crate) mod executions;
 mod flows;
 mod grants;
+pub(crate) mod groups;
 pub(crate) mod inbox;
 pub(crate) mod lanes;
 pub(crate) mod leases;

@@ -23,6 +23,7 @@ mod backup;
 mod bulk;
 mod caller;
 mod cancel;
+mod cancel_all;
 mod cluster;
 mod codec;
 mod connection;
@@ -91,6 +92,7 @@ pub use backup::BackupArgs;
 pub use bulk::BulkArgs;
 pub use caller::{ReadTokenArgs, WhoamiArgs};
 pub use cancel::CancelArgs;
+pub use cancel_all::CancelAllArgs;
 pub use cluster::{ClusterArgs, ClusterCommand};
 pub use connection::{Configured, Connection, DEFAULT_URL};
 pub use dashboard::DashboardArgs;
@@ -223,6 +225,8 @@ pub enum ClientCommand {
     Stats(StatsArgs),
     /// Cancel an execution that has not ended.
     Cancel(CancelArgs),
+    /// Cancel all open work of a group, with all its descendants.
+    CancelAll(CancelAllArgs),
     /// Run an ended execution once more.
     Replay(ReplayArgs),
     /// List the steps, children and messages of an execution.
@@ -314,6 +318,7 @@ impl ClientCommand {
             Self::Inspect(args) => &mut args.connection,
             Self::List(args) => &mut args.connection,
             Self::Cancel(args) => &mut args.connection,
+            Self::CancelAll(args) => &mut args.connection,
             Self::Replay(args) | Self::ReplayKeepingSteps(args) => &mut args.connection,
             Self::Steps(args) => &mut args.connection,
             Self::Send(args) => &mut args.connection,
@@ -393,6 +398,7 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::Inspect(args) => args.show(&mut inspect::Memory::default()).await,
         ClientCommand::List(args) => args.run().await,
         ClientCommand::Cancel(args) => args.run().await,
+        ClientCommand::CancelAll(args) => args.run().await,
         ClientCommand::Replay(args) => args.run().await,
         ClientCommand::ReplayKeepingSteps(args) => args.keep_steps().await,
         ClientCommand::Steps(args) => args.run().await,

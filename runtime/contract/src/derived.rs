@@ -6,6 +6,7 @@ pub use crate::audit::*;
 pub use crate::budget_calendar::*;
 use crate::erase::{EraseExecutions, ExecutionsErased};
 pub use crate::error_groups::*;
+pub use crate::groups::*;
 pub use crate::lookups::*;
 use crate::method::method;
 pub use crate::nodes::*;

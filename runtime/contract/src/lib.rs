@@ -28,6 +28,7 @@ mod events;
 mod executions;
 mod feed;
 mod flows;
+mod groups;
 mod keystore;
 mod leases;
 mod looking;

@@ -91,6 +91,8 @@ impl ExecutionTerms {
             ("quota_policy_id", quota_policy_id.map(|id| Value::from(id.to_string()))),
             ("quota_key", quota_key.as_deref().map(Value::from)),
             ("fair_key", execution.fair_key()?.as_deref().map(Value::from)),
+            ("group", execution.group()?.map(|(name, _)| Value::from(name))),
+            ("start_by", execution.start_by().map(|at| Value::from(at.0))),
             ("retention_ms", extras.and_then(|extras| extras.retention_ms).map(Value::from)),
         ];
         for (name, value) in further {

@@ -30,6 +30,9 @@ pub struct TaskTerms {
     /// The time at which the execution expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline_at: Option<TimestampMs>,
+    /// The time by which a first attempt must start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_by: Option<TimestampMs>,
 }
 
 impl TaskTerms {
@@ -44,11 +47,15 @@ impl TaskTerms {
             budget_ids: execution.budget_ids().to_vec(),
             attempt_timeout_at: execution.attempt_timeout_at(),
             deadline_at: execution.deadline_at,
+            start_by: execution.start_by().filter(|_| execution.total_attempt_count == 1),
         }
     }
 
     /// Returns true if the task may wait in a worker's buffer. Rates and time limits count from the claim.
     pub const fn may_wait(&self) -> bool {
-        self.quota_policy_id.is_none() && self.attempt_timeout_at.is_none() && self.deadline_at.is_none()
+        self.quota_policy_id.is_none()
+            && self.attempt_timeout_at.is_none()
+            && self.deadline_at.is_none()
+            && self.start_by.is_none()
     }
 }

@@ -159,7 +159,7 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
         // A retry waits for the handler that has timed out. The command that follows reports a damaged tag.
         .map(|at| (execution.lingers_until().ok().flatten().map_or(at, |until| until.max(at)), DueKind::Delay));
     let attempt = execution.attempt_timeout_at().map(|at| (at, DueKind::AttemptTimeout));
-    let deadline = execution.deadline_at.map(|at| (at, DueKind::Deadline));
+    let deadline = execution.expires_at().map(|at| (at, DueKind::Deadline));
     // A grant is void only after its last millisecond.
     let grant = execution.grant.as_ref().map(|grant| (grant.expires_at.plus(1), DueKind::Grant));
     let waits = execution.waits.and_then(|mark| mark.due_at).map(|at| (at, DueKind::Waits));

@@ -56,6 +56,7 @@ pub mod envelope;
 pub mod erasure;
 pub mod event;
 pub mod flow;
+pub mod group;
 pub mod hook;
 #[doc(hidden)]
 pub mod index;

@@ -92,7 +92,7 @@ fn normalize(policy: &mut Map<String, Value>) -> Result<(), EngineError> {
             return Err(invalid(format!("{}: a text contains the NUL character; remove it", shown(name))));
         }
         match name.as_str() {
-            "delay_until" => {
+            "delay_until" | "start_by" => {
                 let at = Instant::deserialize(&*value).map_err(|error| invalid(format!("{name}: {error}")))?;
                 *value = at.0.0.into();
             }

@@ -92,6 +92,8 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("run_deferred").free().touches_flow(),
     Operation::internal("act_in_bulk").touches_flow(),
     Operation::internal("keep_bulk"),
+    Operation::internal("keep_cut_off"),
+    Operation::internal("cancel_in_group").touches_flow(),
     Operation::internal("advance_journal").touches_flow(),
     Operation::internal("start_hook").grows(),
     Operation::internal("tend_mailbox"),

@@ -55,7 +55,7 @@ pub use worker::{
 };
 
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub use client::{ActorHandle, AskError, Asked};
+pub use client::{ActorHandle, AskError, Asked, CancelAll};
 pub use durable::{Address, DurableActor, Me, Method, Remind};
 pub use hook::Hook;
 pub use leasehold_contract::FindExecution;

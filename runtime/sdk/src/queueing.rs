@@ -2,6 +2,7 @@
 
 use crate::hook::Hook;
 use leasehold_core::mailbox::MailboxPolicy;
+use leasehold_core::time::TimestampMs;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -12,6 +13,14 @@ pub(crate) struct Queueing {
     pub hook: Option<Hook>,
     pub retries: Option<u32>,
     pub timeout: Option<Duration>,
+    pub group: Option<String>,
+    pub start_within: Option<Duration>,
+    pub start_by: Option<TimestampMs>,
+}
+
+/// Rounds up to milliseconds, because a limit of 0 has another meaning.
+pub(crate) fn ceil_ms(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 impl Queueing {
@@ -44,9 +53,17 @@ impl Queueing {
             policy["retry_policy"]["max_retries"] = json!(retries);
         }
         if let Some(timeout) = self.timeout {
-            // Rounds up, because 0 means no limit.
-            let ms = u64::try_from(timeout.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
-            policy["timeout_policy"]["attempt_timeout_ms"] = json!(ms);
+            policy["timeout_policy"]["attempt_timeout_ms"] = json!(ceil_ms(timeout));
+        }
+        if let Some(group) = &self.group {
+            policy["group"] = json!(group);
+        }
+        if let Some(time) = self.start_within {
+            policy["start_within_ms"] = json!(ceil_ms(time));
+        }
+        if let Some(at) = self.start_by {
+            leasehold_input::instant_ms(at.0).map_err(|_| "start_by: give a date as milliseconds since 1970")?;
+            policy["start_by"] = json!(at);
         }
         Ok(())
     }
@@ -91,6 +108,24 @@ macro_rules! queueing_options {
         /// Starts a task once it has failed or expired for good, after its undos. A text is the kind of that task.
         pub fn after_failure(mut self, task: impl Into<$crate::Hook>) -> Self {
             self.queueing().hook = Some(task.into());
+            self
+        }
+
+        /// Puts it and its descendants into a group, which `cancel_all` cancels. A name has 1 to 256 bytes.
+        pub fn group(mut self, name: impl Into<String>) -> Self {
+            self.queueing().group = Some(name.into());
+            self
+        }
+
+        /// Ends it as `expired` unless it starts within this time after it is due. Once started, it runs to its end.
+        pub fn start_within(mut self, time: std::time::Duration) -> Self {
+            self.queueing().start_within = Some(time);
+            self
+        }
+
+        /// Ends it as `expired` unless it starts before this time. Once started, it runs to its end.
+        pub fn start_by(mut self, at: leasehold_core::time::TimestampMs) -> Self {
+            self.queueing().start_by = Some(at);
             self
         }
 

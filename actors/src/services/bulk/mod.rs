@@ -156,7 +156,7 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, last: Option<Batch>) -> Engi
 }
 
 /// Passes on a result that belongs in the report. Fails with an error of the machinery, which repeats the turn.
-fn lasting<T>(result: EngineResult<T>) -> EngineResult<EngineResult<T>> {
+pub(super) fn lasting<T>(result: EngineResult<T>) -> EngineResult<EngineResult<T>> {
     let passes = |error: &EngineError| match error.root() {
         EngineError::Transport { .. } => error.is_retryable(),
         EngineError::Timeout { .. }

@@ -9,6 +9,7 @@ use leasehold_contract::{
 use leasehold_core::command::flow::{AdvanceFlow, ReplayFlowOutcome};
 use leasehold_core::envelope::{Likeness, compare};
 use leasehold_core::error::EngineError;
+use leasehold_core::group::GROUP_TAG;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::record::{BlobKey, BlobKind};
@@ -71,11 +72,13 @@ impl Operator for EngineHandle {
         // Nobody can tell whether an erased payload was another, and a repeat must stay a plain duplicate.
         let is_same_payload = execution.is_erased()
             || blobs.pop().flatten().is_some_and(|stored| compare(&stored, &request.input_payload) == Likeness::Same);
+        let group = request.preview(execution.spec.created_at).map(|same| same.tags.get(GROUP_TAG).cloned());
+        let policy = policy.ok().filter(|_| group.is_ok_and(|group| group.as_ref() == execution.tags.get(GROUP_TAG)));
         let same = [
             ("kind", execution.spec.kind == request.execution_kind),
             ("payload", is_same_payload),
             ("lane", execution.lane_id == request.lane_id),
-            ("policy", policy.is_ok_and(|policy| comparable(policy) == comparable(execution.spec.policy.clone()))),
+            ("policy", policy.is_some_and(|policy| comparable(policy) == comparable(execution.spec.policy.clone()))),
         ];
         Ok(same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect())
     }

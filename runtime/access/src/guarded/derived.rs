@@ -77,6 +77,7 @@ names! {
     ExportActors => |args| vec![Namespace(&mut args.namespace)];
     DeleteActors ForgetReminder
         => |args| vec![whole!(args), Label(&args.name), State(&args.name), Namespace(&mut args.namespace)];
+    CancelGroup => |args| vec![whole!(args), Label(&args.group), Namespace(&mut args.namespace)];
     EraseExecutions => |args| vec![whole!(args), Namespace(&mut args.namespace)];
 
     PutSchedule GetSchedule DeleteSchedule PauseSchedule ResumeSchedule TriggerSchedule

@@ -38,6 +38,15 @@ pub(super) struct Keys {
     /// Start a task of this kind, in the lane `default`, once it has failed or expired for good.
     #[arg(long, value_name = "KIND")]
     after_failure: Option<String>,
+    /// Put it and its descendants into a group, which `cancel-all` cancels.
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// Let it expire unless it starts within this time after it is due: 30s, 10m.
+    #[arg(long, value_name = "DURATION")]
+    start_within: Option<String>,
+    /// Let it expire unless it starts before this time: 2027-01-05T09:00+01:00.
+    #[arg(long, value_name = "TIME")]
+    start_by: Option<String>,
 }
 
 impl Keys {
@@ -64,6 +73,16 @@ impl Keys {
         }
         if let Some(kind) = &self.after_failure {
             policy["after_failure"] = json!({"execution_kind": kind});
+        }
+        if let Some(name) = &self.group {
+            policy["group"] = name.as_str().into();
+        }
+        if let Some(text) = &self.start_within {
+            let time = leasehold_input::duration(text).map_err(|error| invalid("--start-within", error))?;
+            policy["start_within_ms"] = leasehold_client::wire::millis(time).into();
+        }
+        if let Some(text) = &self.start_by {
+            policy["start_by"] = leasehold_input::instant(text).map_err(|error| invalid("--start-by", error))?.0.into();
         }
         if self.keep_key {
             policy["keep_key"] = true.into();

@@ -5,9 +5,10 @@
 //! worker or out of this worker's reach is skipped without an error, so that
 //! the next candidate is tried.
 
+use super::expire_execution::{ExpirePhase, expire};
 use super::grants::reclaim_execution;
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use super::{Decide, lanes};
+use super::{Decide, groups, lanes};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::handle::HandleKind;
@@ -78,6 +79,14 @@ impl Decide for Claim {
             return Ok(ClaimOutcome::Skipped(Skip::Mismatch));
         }
         if !lanes::hands_out(view, &execution.lane_id) {
+            return Ok(ClaimOutcome::Skipped(Skip::Gone));
+        }
+        // A claim may come before the cancel of the group reaches it, or before its timer fires.
+        if groups::cancel_if_covered(view, context, &execution, None)? {
+            return Ok(ClaimOutcome::Skipped(Skip::Gone));
+        }
+        if execution.has_missed_start(now) {
+            expire(view, &execution, ExpirePhase::ExecutionDeadline, context)?;
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
         let grantee = Grantee {

@@ -2,11 +2,12 @@
 
 use super::duplicates::{KeepsKey, holder_of, remember};
 use super::earlier_holders::note_earlier_holders;
-use super::{Decide, Duplicates, mailbox, steps, text};
+use super::{Decide, Duplicates, groups, mailbox, steps, text};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
+use crate::group::{GroupCancel, Membership};
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::mailbox::{MailboxPolicy, digest};
 use crate::policy::{ExecutionPolicy, Members};
@@ -138,9 +139,9 @@ impl CreateExecution {
         duplicates.check(reading.key.is_some() && dedup_window_ms(policy.as_ref()) > 0)?;
         let mailbox = reading.mailbox?;
         let extras = Extras::from_members(&reading.members)?;
-        if mailbox.is_some() {
-            let mut message = self.execution(policy, extras, NEVER, TimestampMs(0));
-            self.enrol(&mut message, mailbox, duplicates, None)?;
+        if mailbox.is_some() || extras.extensions.contains::<Membership>() {
+            let mut execution = self.execution(policy, extras, NEVER, TimestampMs(0))?;
+            self.enrol(&mut execution, mailbox, duplicates, None)?;
         }
         Ok(())
     }
@@ -204,6 +205,9 @@ impl Decide for CreateExecution {
         {
             keys.push(address.record_key(KeptKind::Mailbox));
         }
+        if let Ok(Some(group)) = Membership::from_members(&members) {
+            keys.push(GroupCancel::key_of(&self.namespace, &group.name));
+        }
         keys
     }
 
@@ -253,7 +257,7 @@ impl CreateExecution {
         let policy = self.policy(&members)?;
         let extras = Extras::from_members(&members)?;
         let duplicates = Duplicates::from_members(&members)?;
-        let mut execution = self.execution(policy, extras, duplicates.latest(now), now);
+        let mut execution = self.execution(policy, extras, duplicates.latest(now), now)?;
         self.enrol(&mut execution, MailboxPolicy::from_members(&members)?, duplicates, None)?;
         Ok(execution)
     }
@@ -273,6 +277,10 @@ impl CreateExecution {
         }
         if duplicates.changes_holder() {
             let detail = "policy.mailbox: `replace` and `debounce` would break the order; use an actor's reminder";
+            return Err(EngineError::invalid_input(detail));
+        }
+        if to.actor && next.has_extension::<Membership>() {
+            let detail = "policy.group: an actor is shared, so its messages are in no group; leave it out";
             return Err(EngineError::invalid_input(detail));
         }
         mailbox::enrol(next, &to, self.input_payload.len(), key_until)
@@ -312,9 +320,10 @@ impl CreateExecution {
         if duplicates.keeps_key() {
             extras.extensions.set(&KeepsKey)?;
         }
-        let mut execution = self.execution(policy, extras, duplicates.latest(now), now);
+        let mut execution = self.execution(policy, extras, duplicates.latest(now), now)?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
         self.enrol(&mut execution, mailbox?, duplicates, key.as_ref().map(|_| key_until))?;
+        groups::spare_root(view, &mut execution)?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
         if let Some(holder) = known.and_then(|known| holder_of(view, &known))
             && duplicates.meet(view, context, &holder, &execution, &self.input_payload, &members)?
@@ -359,7 +368,7 @@ impl CreateExecution {
         extras: Extras,
         latest: TimestampMs,
         now: TimestampMs,
-    ) -> Execution {
+    ) -> Result<Execution, EngineError> {
         let delay_until = self
             .delay_until
             .or_else(|| policy.as_ref().and_then(|policy| policy.delay_until))
@@ -379,7 +388,7 @@ impl CreateExecution {
             .map(|routing| routing.required_capabilities.clone())
             .unwrap_or_default();
         let park = if delay_until.is_some() { Park::Until(DelayReason::Requested) } else { Park::Eligible };
-        Execution {
+        let mut execution = Execution {
             id: self.execution_id,
             spec: Arc::new(ExecutionSpec {
                 namespace: self.namespace.clone(),
@@ -425,6 +434,9 @@ impl CreateExecution {
             result_encoding: None,
             waits: None,
             extras: Tail::new(extras),
-        }
+        };
+        execution.show_group()?;
+        execution.date_start_deadline()?;
+        Ok(execution)
     }
 }

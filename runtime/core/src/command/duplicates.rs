@@ -5,7 +5,7 @@
 use super::fencing::{FenceTriple, Source};
 use super::replay_choice::Selection;
 use super::steps::succession;
-use super::{CancelExecution, Decide, RescheduleExecution};
+use super::{CancelExecution, Decide, RescheduleExecution, groups};
 use crate::access::{denial, lane_owner};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
@@ -177,7 +177,7 @@ impl Duplicates {
         Ok(false)
     }
 
-    /// Gives the holder the delay and the deadline of the later create. A hold stays.
+    /// Gives the holder the delay, the deadlines and the group of the later create. A hold stays.
     fn postpone(
         self,
         view: &mut View<'_>,
@@ -187,7 +187,10 @@ impl Duplicates {
     ) -> Result<(), Rejection> {
         let latest = self.latest(holder.spec.created_at);
         let delay_until = wanted.delay_until.map(|until| until.min(latest)).filter(|until| *until > context.now);
-        let mut next = Execution { deadline_at: wanted.deadline_at, last_mutation_at: context.now, ..holder.clone() };
+        let mut next = Execution { last_mutation_at: context.now, ..holder.clone() };
+        next.take_deadlines(wanted)?;
+        // The last payload must run, also if a cancel of the group is about to reach the holder.
+        groups::rejoin(view, &mut next, wanted)?;
         let vector = holder.vector();
         if vector.eligibility_state() == EligibilityState::BlockedByOperator {
             next.delay_until = delay_until;

@@ -8,7 +8,7 @@ use super::{Decide, leasing};
 use crate::backoff::FailureClass;
 use crate::decision::{Context, Rejection};
 use crate::ids::{AttemptIndex, ExecutionId};
-use crate::record::Execution;
+use crate::record::{Execution, StartDeadline};
 use crate::state::{AttemptLifecycle, TerminalOutcome};
 use crate::view::View;
 use std::sync::Arc;
@@ -96,7 +96,7 @@ impl Decide for ExpireExecution {
             return Ok(ExpireOutcome::AlreadyTerminal);
         }
         let due = match self.phase {
-            ExpirePhase::ExecutionDeadline => execution.deadline_at,
+            ExpirePhase::ExecutionDeadline => execution.expires_at(),
             ExpirePhase::AttemptTimeout => execution
                 .attempt_timeout_at()
                 .filter(|_| self.attempt_index.is_none_or(|index| index == execution.current_attempt_index())),
@@ -124,7 +124,8 @@ pub(super) fn expire(
     let class = (phase == ExpirePhase::AttemptTimeout).then_some(FailureClass::Timeout);
     let category = class.map(FailureClass::as_str);
     leasing::end_attempt(&mut next, AttemptLifecycle::EndedFailure, Some(phase.as_str()), category, now);
-    next.failure_reason = Some(phase.as_str().to_owned());
+    let reason = if execution.has_missed_start(now) { StartDeadline::REASON } else { phase.as_str() };
+    next.failure_reason = Some(reason.to_owned());
     let retry = category
         .filter(|_| execution.deadline_at.is_none_or(|at| at > now))
         .and_then(|category| schedule_retry(view, &mut next, None, class, category, context));

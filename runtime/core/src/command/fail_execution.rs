@@ -93,6 +93,10 @@ impl Decide for FailExecution {
             OnLapse::Mark,
         )?;
         check_index(&held.execution, self.attempt_index)?;
+        // The cause may be a child that the cancel has reached first. That must start no hook and pause no mailbox.
+        if super::groups::cancel_if_covered(view, context, &held.execution, Some(held.lease.fence().into()))? {
+            return Ok(FailOutcome::TerminalFailed);
+        }
         let now = context.now;
         let mut next = (*held.execution).clone();
         let given =

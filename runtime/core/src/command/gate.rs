@@ -7,7 +7,8 @@ use super::flow::FlowCommand;
 use super::{Command, CreateExecution};
 use crate::error::EngineError;
 use crate::format::Format;
-use crate::record::{Effect, Extensions, Record, RecordKey, StoredCommand, Timer};
+use crate::record::{Effect, Extensions, Extras, Record, RecordKey, StoredCommand, Timer};
+use crate::steps::ChildRequest;
 use crate::view::View;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -72,7 +73,14 @@ fn of_command(command: &Command) -> Format {
         Command::Flow(FlowCommand::BuildFlow(build)) => {
             newest(build.nodes.iter().map(|node| node.create.first_format()))
         }
-        Command::AppendSteps(append) if append.write.is_of_version_2() => Format::FIVE,
+        Command::AppendSteps(append) => {
+            let requests = append.write.entries.iter().flat_map(|new| new.child.iter().chain(&new.undo));
+            let of_journal = append.write.is_of_version_2().then_some(Format::FIVE);
+            newest(requests.map(|request| of_request(request)).chain(of_journal))
+        }
+        Command::FinishMessages(finish) => {
+            newest(finish.messages.iter().flat_map(|message| &message.tells).map(of_request))
+        }
         Command::ChangeRetention(change) if change.keep_failed_ms.is_some() => Format::FOUR,
         Command::ApplyEffects(apply) => newest(apply.effects.iter().map(of_effect)),
         Command::Defer(defer) => {
@@ -81,6 +89,10 @@ fn of_command(command: &Command) -> Format {
         Command::RunDeferred(run) => of_command(&run.command),
         _ => Format::THREE,
     })
+}
+
+fn of_request(request: &ChildRequest) -> Format {
+    request.policy.as_ref().map_or(Format::THREE, |json| Extras::first_format_of(json.bytes()))
 }
 
 fn of_record(key: &RecordKey, record: &Record) -> Format {

@@ -13,6 +13,7 @@ mod audit;
 mod block_execution;
 mod bulk;
 mod cancel_execution;
+mod cancel_group;
 mod change_priority;
 mod claim;
 mod close_waitpoint;
@@ -39,6 +40,7 @@ mod gate;
 mod give_back;
 mod grant_grace;
 mod grants;
+mod groups;
 mod hold_execution;
 mod keep_losses;
 mod keyring;
@@ -77,6 +79,7 @@ mod steps;
 mod store_renewal;
 mod suspend;
 mod trim_log;
+mod verdict;
 mod wait_children;
 mod waiting;
 mod workers;
@@ -100,6 +103,8 @@ pub use block_execution::{AdmissionBlock, BlockExecution, BlockOutcome, UnblockE
 #[doc(hidden)]
 pub use bulk::{ActInBulk, BulkTurn, KeepBulk};
 pub use cancel_execution::{CancelExecution, Cancelled};
+#[doc(hidden)]
+pub use cancel_group::{CancelInGroup, ForgetCutOff, StoreCutOff};
 pub use change_priority::{ChangePriority, Changed};
 pub use claim::{Claim, ClaimOutcome, Skip};
 pub use close_waitpoint::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
@@ -182,6 +187,7 @@ pub use store_renewal::{RenewalStored, StoreRenewal};
 pub use suspend::Suspend;
 #[doc(hidden)]
 pub use trim_log::TrimLog;
+pub use verdict::{Decision, Verdict};
 #[doc(hidden)]
 pub use wait_children::WaitChildren;
 pub use waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
@@ -200,7 +206,7 @@ use crate::partition::Partition;
 use crate::record::limits::{Budget, Quota};
 use crate::record::{Effect, RecordKey, Storable, SuspendOutcome, WaitKey};
 use crate::text;
-use crate::view::{Need, Source};
+use crate::view::Source;
 use declare::commands;
 use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_step};
 use leasehold_operations::{Class, Operation as Row, named};
@@ -296,6 +302,9 @@ commands! {
         RecountFlow => bool, "recount_flow", THREE;
         ActInBulk => bool, "act_in_bulk", THREE;
         KeepBulk => Vec<std::sync::Arc<crate::record::bulk::BulkJob>>, "keep_bulk", THREE;
+        StoreCutOff => crate::time::TimestampMs, "keep_cut_off", SIX;
+        ForgetCutOff => (), "keep_cut_off", SIX;
+        CancelInGroup => bool, "cancel_in_group", SIX;
         SettleDelivery => bool, "settle_delivery", FOUR;
         GrantGrace => (), "grant_grace", SIX;
         AdvanceJournal => (), "advance_journal", FOUR;
@@ -388,39 +397,6 @@ impl Command {
             command => command,
         }
     }
-}
-
-/// The result of deciding a command.
-#[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "nearly all are decisions, and one is made per command")]
-pub enum Verdict {
-    /// These must be in memory, then it is decided anew.
-    Needs(Vec<Need>),
-    /// It is decided.
-    Decided(Decision),
-}
-
-impl Verdict {
-    /// The decision, if it is one.
-    pub fn decided(self) -> Option<Decision> {
-        match self {
-            Self::Decided(decision) => Some(decision),
-            Self::Needs(_) => None,
-        }
-    }
-}
-
-/// The outcome of a command: what to write, and what to say once it is
-/// written.
-#[derive(Clone, Debug)]
-pub struct Decision {
-    /// The changes to write.
-    pub changes: ChangeSet,
-    /// The reply or error for the caller.
-    pub outcome: Result<Reply, EngineError>,
-    /// The records the answer rests on. It must not leave before every
-    /// staged change to one of them is durable.
-    pub touched: Vec<RecordKey>,
 }
 
 /// Decides a command over the records in `source`, for a store of the newest format.

@@ -14,14 +14,14 @@
 
 use super::replay_choice::{Selection, StepChoice};
 use super::rule::{InFlow, Yields};
-use super::{Decide, duplicates, mailbox, standing, steps, text};
+use super::{Decide, duplicates, groups, mailbox, standing, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind};
 use crate::event::Fact;
 use crate::ids::ExecutionId;
 use crate::mailbox::ReplayKeepingSteps;
 use crate::record::flow::Beneath;
-use crate::record::{BlobKey, BlobKind, Execution, Pending, Progress, Replay, ResultRef};
+use crate::record::{BlobKey, BlobKind, Execution, Pending, Progress, Replay, ResultRef, StartDeadline};
 use crate::state::{PublicState, TerminalOutcome};
 use crate::steps::{NEVER, ReplaySteps};
 use crate::view::View;
@@ -145,7 +145,9 @@ impl ReplayExecution {
             return Ok(Replayed { execution_id: self.execution_id, public_state: execution.vector().public_state() });
         }
         duplicates::take_key_back(view, &execution, selection)?;
-        let prepared = view.execution(self.execution_id)?;
+        let mut prepared = (*view.execution(self.execution_id)?).clone();
+        prepared.remove_extension::<StartDeadline>();
+        groups::spare(view, &mut prepared)?;
         let public_state = self.reopen(view, context, &prepared, selection)?;
         match choice {
             StepChoice::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,

@@ -2,6 +2,8 @@
 
 use super::Decide;
 use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::group::GROUP_TAG;
 use crate::ids::ExecutionId;
 use crate::tags::validate_tags;
 use crate::view::View;
@@ -38,6 +40,10 @@ impl Decide for SetExecutionTag {
         validate_tags(&BTreeMap::from([(self.key.clone(), self.value.clone())]))?;
         let execution = view.execution(self.execution_id)?;
         if execution.tags.get(&self.key) != Some(&self.value) {
+            if self.key == GROUP_TAG {
+                let detail = format!("{GROUP_TAG}: this tag only shows the group; give `group` with the submit");
+                return Err(EngineError::invalid_input(detail).into());
+            }
             let mut tags = (*execution.tags).clone();
             tags.insert(self.key.clone(), self.value.clone());
             validate_tags(&tags)?;

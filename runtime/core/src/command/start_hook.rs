@@ -22,6 +22,9 @@ use uuid::Uuid;
 const REFUSED: [(&str, &str); 2] =
     [("after_failure", "give it retries instead"), ("mailbox", "let its handler send the message")];
 
+/// The members that would let a hook end unrun. Its task may have them for its other uses.
+const IGNORED: [&str; 3] = ["group", "start_by", "start_within_ms"];
+
 /// The command of the timer that creates a hook.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StartHook {
@@ -51,7 +54,7 @@ impl Hook {
     /// Returns its create, without id and payload. It inherits no lane or limit, since these may be the cause.
     fn create(&self, sender: Sender<'_>, failed_id: String) -> Result<CreateExecution, EngineError> {
         let (mut policy, mut tags) = (self.policy.clone().unwrap_or_default(), self.tags.clone().unwrap_or_default());
-        policy.retain(|_, value| !value.is_null());
+        policy.retain(|name, value| !value.is_null() && !IGNORED.contains(&name.as_str()));
         // An empty object is the default policy.
         policy.entry("retry_policy").or_insert_with(|| json!({}));
         tags.insert(HOOK_TAG.to_owned(), failed_id);

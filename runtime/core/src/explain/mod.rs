@@ -290,7 +290,7 @@ pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanat
         }
         _ => format!("ended as {state} at {since}"),
     };
-    let deadline_at = execution.deadline_at.filter(|_| !execution.vector().is_terminal()).map(Rfc3339);
+    let deadline_at = execution.expires_at().filter(|_| !execution.vector().is_terminal()).map(Rfc3339);
     let budgets = execution.budget_ids().iter().copied().map(LimitId::Budget);
     let limits = budgets.chain(execution.quota_policy_id().map(LimitId::Quota));
     let limits = limits.map(|limit| AttachedLimit::of(limit, facts)).collect();

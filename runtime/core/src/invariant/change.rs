@@ -3,9 +3,10 @@
 use super::{Violation, check_execution, ensure, steps};
 use crate::decision::ChangeSet;
 use crate::event::{Fact, LeaseFact, UNCLAIMED};
+use crate::group::Membership;
 use crate::ids::LeaseId;
 use crate::record::{Attempt, Execution, Lease, Record};
-use crate::state::{AttemptLifecycle, AttemptState, EligibilityState, OwnershipState};
+use crate::state::{AttemptLifecycle, AttemptState, EligibilityState, OwnershipState, TerminalOutcome};
 use std::sync::Arc;
 
 /// Checks everything one decision writes: each execution at rest, its change,
@@ -29,6 +30,10 @@ pub fn check_changes(set: &ChangeSet) -> Result<(), Violation> {
         match &change.old {
             None if facts.iter().any(|fact| matches!(fact, Fact::CreateRefused { .. })) => {
                 ensure(new, new.is_lost(), "a refused create is stored as failed")?;
+            }
+            None if new.has_extension::<Membership>() && new.has_parent() && new.is_lost() => {
+                let is_told = matches!(facts, [Fact::Completed { outcome: TerminalOutcome::Cancelled, .. }]);
+                ensure(new, is_told && new.attempt.is_none(), "a child in a cancelled group is created cancelled")?;
             }
             None => ensure(new, facts.is_empty() && new.attempt.is_none(), "a creation tells nothing")?,
             Some(Record::Execution(old)) => {

@@ -115,6 +115,7 @@ pub(crate) fn may_follow(mailbox: &Mailbox, front: &Execution, next: &Execution,
         && next.budget_ids().is_empty()
         && next.quota_policy_id().is_none()
         && next.deadline_at.is_none_or(|at| now < at)
+        && next.start_by().is_none()
         && next.attempt.is_none()
         && mailbox.reminders.iter().all(|reminder| reminder.message != Some(next.id))
 }

@@ -265,6 +265,12 @@ impl Execution {
         result
     }
 
+    /// Sets or removes one of its tags, as another execution has it.
+    pub(crate) fn copy_extension<T: Extension>(&mut self, from: &Self) -> Result<(), EngineError> {
+        self.remove_extension::<T>();
+        from.extension::<T>()?.map_or(Ok(()), |value| self.set_extension(&value))
+    }
+
     /// Returns true if this version lacks the last attempt of `old`, because its task was given back.
     pub const fn withdraws_attempt_of(&self, old: &Self) -> bool {
         self.total_attempt_count < old.total_attempt_count

@@ -94,6 +94,8 @@ tags! {
     EarlierHolders = 199 since SIX,
     Erasure = 200 since SIX,
     Told = 201 since SIX,
+    Membership = 230 since SIX,
+    StartDeadline = 231 since SIX,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

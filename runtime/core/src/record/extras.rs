@@ -1,7 +1,9 @@
 //! Holds the fields that most executions lack. They take no stored byte while all are unset.
 
-use super::Extensions;
+use super::{Extensions, StartDeadline};
 use crate::error::EngineError;
+use crate::format::Format;
+use crate::group::Membership;
 use crate::ids::QuotaPolicyId;
 use crate::policy::Members;
 use crate::trace::TraceContext;
@@ -39,6 +41,7 @@ impl Extras {
         "debounce_max_ms",
         "debounce_waits",
         "fair_key",
+        "group",
         "keep_key",
         "mailbox",
         "on_duplicate",
@@ -46,6 +49,8 @@ impl Extras {
         "quota_policy_id",
         "retention_ms",
         "spread",
+        "start_by",
+        "start_within_ms",
         "submit_token",
         "trace_context",
     ];
@@ -66,6 +71,11 @@ impl Extras {
         Self::read(&Members::split(json)?).map(drop)
     }
 
+    /// Returns the first format that may hold the tags of a policy. Its create refuses one that is malformed.
+    pub(crate) fn first_format_of(json: &[u8]) -> Format {
+        Self::read(&Members::of(json)).map_or(Format::THREE, |(extras, _)| extras.extensions.first_format())
+    }
+
     fn read(members: &Members<'_>) -> Result<(Self, Option<String>), EngineError> {
         // As for a deadline, 0 stands for none.
         let retention_ms = members.get::<u64>("retention_ms")?.filter(|ms| *ms > 0);
@@ -78,6 +88,8 @@ impl Extras {
         };
         members.get::<String>("fair_key")?.map_or(Ok(()), |key| extras.set_fair_key(&key))?;
         members.get::<serde_json::Value>("after_failure")?.map_or(Ok(()), |hook| extras.set_hook(&hook))?;
+        Membership::from_members(members)?.map_or(Ok(()), |group| extras.extensions.set(&group))?;
+        StartDeadline::from_members(members)?.map_or(Ok(()), |deadline| extras.extensions.set(&deadline))?;
         Ok((extras, members.get("quota_key")?))
     }
 }

@@ -28,6 +28,7 @@ mod named;
 mod post;
 pub(crate) mod schedule;
 mod signal;
+mod start_deadline;
 mod stored_command;
 mod suspend_dedup;
 mod suspension;
@@ -68,6 +69,7 @@ pub use post::{Post, PostMark, PostPlace};
 pub use signal::{
     INLINE_PAYLOAD_BYTES_MAX, Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, SignalPayload,
 };
+pub(crate) use start_deadline::StartDeadline;
 pub use stored_command::{STORED_COMMAND_BYTES_MAX, Storable, StoredCommand};
 pub use suspend_dedup::{IssuedWaitpoint, SuspendDedup, SuspendDedupKey, SuspendDetails, SuspendOutcome};
 pub use suspension::{

@@ -349,6 +349,10 @@ fn check(create: &CreateExecution) -> Result<(), EngineError> {
     if policy.as_deref().map(ExecutionPolicy::from_json).transpose()?.is_some_and(|read| read.delay_until.is_some()) {
         return Err(EngineError::invalid_input("policy: the schedule sets the time of each run; drop delay_until"));
     }
+    let members = crate::policy::Members::of(create.policy_json.as_deref().unwrap_or_default());
+    if members.get::<crate::time::TimestampMs>("start_by")?.is_some() {
+        return Err(EngineError::invalid_input("policy: all runs after start_by would expire; give start_within_ms"));
+    }
     Ok(())
 }
 

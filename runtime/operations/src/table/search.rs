@@ -52,6 +52,15 @@ macro_rules! rows_of_search {
                     POST "/v1/bulk/{bulk_id}/cancel" [needs(Operate, Bulk), repeatable, cli("bulk stop")];
                 /// List the last 100 jobs, newest first.
                 call list_bulks(ListBulks) -> BulkReports: GET "/v1/bulk" [needs(Read, Bulk), cli("bulk list")];
+                /// Cancel all open work of a group, with all its descendants.
+                ///
+                /// Work that is submitted after the first call goes on, and so do undos and hooks.
+                /// Repeat with `next` until it is null. From then on no cancelled member runs.
+                call cancel_group(CancelGroup) -> GroupCancelled:
+                    POST "/v1/groups/cancel" [
+                        needs(Submit, Filter), audited, topic(groups), added, in_namespace, repeatable,
+                        cli("cancel-all")
+                    ];
             }
             /// Counts from the memory of the partitions' owners.
             stats: Stats {

@@ -117,6 +117,7 @@ impl Submission {
         self.draft.encode_inline(&*self.target, None)?;
         let (args, _) = place(engine, self.draft)?;
         args.check()?;
+        engine.env().format.in_force().require(args.first_format(), "into_create")?;
         Ok(args)
     }
 }

@@ -22,6 +22,7 @@ mod durable;
 mod events;
 mod flow;
 mod follow;
+mod groups;
 mod key_order;
 mod keys;
 mod lanes;
@@ -48,6 +49,7 @@ pub use crate::DEFAULT_LANE;
 pub use asked::{AskError, Asked};
 pub use durable::{ActorHandle, Snapshot};
 pub use flow::Flow;
+pub use groups::CancelAll;
 pub use outcome::{Outcome, Submitted, SubmittedFlow};
 #[cfg(feature = "remote")]
 pub use remote::RemoteClient;

@@ -175,6 +175,18 @@ impl Schedule {
         self
     }
 
+    /// Puts each execution into a [group](super::Submission::group). Cancelling that does not stop the schedule.
+    pub fn group(mut self, name: impl Into<String>) -> Self {
+        self.queueing.get_or_insert_default().group = Some(name.into());
+        self
+    }
+
+    /// Lets each execution expire unless it [starts within](super::Submission::start_within) this time.
+    pub fn start_within(mut self, time: Duration) -> Self {
+        self.queueing.get_or_insert_default().start_within = Some(time);
+        self
+    }
+
     /// Starts a task for each execution that [fails for good](super::Submission::after_failure).
     pub fn after_failure(mut self, task: impl Into<Hook>) -> Self {
         self.queueing.get_or_insert_default().hook = Some(task.into());

@@ -32,6 +32,7 @@ pub(super) struct Review {
 
 impl Review {
     pub fn of(draft: &Draft) -> Self {
+        warn_of_own_group(draft);
         let compares = draft.args.idempotency_key.is_some() || draft.refuses_different;
         let limits = draft.budgets.iter().copied().map(Limit::Budget).chain(draft.quota.map(Limit::Quota));
         Self { compared: compares.then(|| Box::new(draft.clone())), limits: limits.collect() }
@@ -55,6 +56,15 @@ impl Review {
             Err(error) => tracing::warn!(%execution, %error, "a duplicate could not be compared"),
         }
         Ok(submitted)
+    }
+}
+
+/// Logs a submission that a handler puts into its own group. It is a new root, which a running cancel spares.
+fn warn_of_own_group(draft: &Draft) {
+    let named = draft.keys.queueing.as_ref().and_then(|queueing| queueing.group.as_deref());
+    if let Some(group) = named.filter(|name| crate::steps::Steps::runs_in_group(name)) {
+        let remedy = "spawn a detached child instead";
+        tracing::warn!(group, remedy, "a handler submits into its own group, so cancel_all may miss that work");
     }
 }
 

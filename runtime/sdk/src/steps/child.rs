@@ -2,7 +2,7 @@
 
 use super::handle::check_size;
 use crate::codec::Codec;
-use crate::queueing::{Queueing, queueing_options};
+use crate::queueing::{Queueing, ceil_ms, queueing_options};
 use bytes::Bytes;
 use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
 use leasehold_core::policy::ExecutionPolicy;
@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
-/// An execution that a step creates. It has its parent's lane, priority, budgets and quota unless it names its own.
+/// An execution that a step creates. It has its parent's lane, priority, limits and group unless it names its own.
 ///
 /// An argument that is refused becomes the final error of the step.
 #[must_use = "a child does nothing until it is given to Steps"]
@@ -22,6 +22,7 @@ pub struct Child {
     policy: Option<Value>,
     budgets: Vec<BudgetId>,
     quota: Option<QuotaPolicyId>,
+    delay: Option<Duration>,
     pub(crate) queueing: Queueing,
     /// Further members of the policy.
     members: Map<String, Value>,
@@ -34,7 +35,7 @@ impl Child {
     pub fn new(kind: impl Into<String>, payload: impl Into<Bytes>) -> Self {
         let request = ChildRequest::new(kind).with_payload(payload);
         let (queueing, members) = Default::default();
-        Self { request, policy: None, budgets: Vec::new(), quota: None, queueing, members, refused: None }
+        Self { request, policy: None, budgets: Vec::new(), quota: None, delay: None, queueing, members, refused: None }
     }
 
     /// Returns a child of a kind, with a payload that is written as JSON.
@@ -118,6 +119,17 @@ impl Child {
         self.with_member("retention_ms", u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
     }
 
+    /// Starts it no earlier than this long after its spawn. An undo and a message take no delay.
+    pub const fn delay(mut self, delay: Duration) -> Self {
+        self.delay = Some(delay);
+        self
+    }
+
+    /// Keeps it out of its parent's group. If it is also [detached](Self::detached), `cancel_all` does not reach it.
+    pub fn without_group(self) -> Self {
+        self.with_member("group", Value::Null)
+    }
+
     /// Lets it expire at this time. A number that can only be seconds is refused.
     pub fn deadline_at(mut self, at: TimestampMs) -> Self {
         match leasehold_input::instant_ms(at.0) {
@@ -140,6 +152,12 @@ impl Child {
     /// Lets the child run on when its parent ends without success. A chain of such children may have any length.
     pub const fn detached(mut self) -> Self {
         self.request.detached = true;
+        self
+    }
+
+    /// Counts its delay from the engine's time of the spawn.
+    pub(super) fn spawned_at(mut self, now: TimestampMs) -> Self {
+        self.request.delay_until = self.delay.take().map(|delay| now.plus(ceil_ms(delay)));
         self
     }
 
@@ -172,9 +190,12 @@ impl Child {
 
     /// Returns the request, or the reason why it is refused.
     pub(crate) fn into_request(self, codec: &Codec) -> Result<Box<ChildRequest>, String> {
-        let Self { mut request, policy, budgets, quota, queueing, members, refused } = self;
+        let Self { mut request, policy, budgets, quota, delay, queueing, members, refused } = self;
         if let Some(reason) = refused {
             return Err(reason);
+        }
+        if delay.is_some() {
+            return Err("delay: only a child that a step spawns takes one; sleep in its handler instead".to_owned());
         }
         let mut policy = policy.unwrap_or_default();
         leasehold_input::attach_limits(&mut policy, &budgets, quota);

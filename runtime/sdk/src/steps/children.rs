@@ -74,6 +74,7 @@ impl Spawned {
         if let Some(to) = &child.queueing.mailbox {
             site.check_order(to);
         }
+        let child = child.spawned_at(site.run.engine_now());
         let mut state = site.run.state();
         state.meets_mailboxes |= child.queueing.mailbox.is_some();
         let request = |child: Child| child.into_request(&site.run.context.codec);

@@ -20,6 +20,13 @@ impl Steps {
         let run = RUN.try_with(Arc::clone).ok().filter(|run| run.is_taken.load(Ordering::Relaxed) && !is_in_body())?;
         Some(Self { run, prefix: String::new() })
     }
+
+    /// Returns true if the caller runs in a handler with steps that is a member of this group.
+    #[cfg(any(feature = "engine", feature = "remote"))]
+    pub(crate) fn runs_in_group(name: &str) -> bool {
+        let tag = leasehold_core::group::GROUP_TAG;
+        RUN.try_with(|run| run.task.tags.get(tag).is_some_and(|own| own == name)).unwrap_or(false)
+    }
 }
 
 impl Step {

@@ -15,6 +15,7 @@ export const routes = {
   cancel_execution: ["POST", "/v1/executions/{execution_id}/cancel", false, []],
   cancel_flow: ["POST", "/v1/flows/{flow_id}/cancel", true, ["wait", "wait_ms"]],
   cancel_flow_header: ["POST", "/v1/flows/{flow_id}/cancel-header", true, []],
+  cancel_group: ["POST", "/v1/groups/cancel", true, ["namespace"]],
   capabilities: ["GET", "/v1/capabilities", true],
   cascade_completion: ["POST", "/v1/executions/{execution_id}/cascade", true, []],
   change_priority: ["PUT", "/v1/executions/{execution_id}/priority", true, []],

@@ -2,7 +2,7 @@
 
 use super::ledger::Ledger;
 use crate::command::replay_choice::{Selection, StepChoice};
-use crate::command::{CreateExecution, ReplayExecution, mailbox};
+use crate::command::{CreateExecution, ReplayExecution, groups, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{Likeness, compare};
 use crate::error::EngineError;
@@ -86,12 +86,20 @@ impl Ledger {
             if child.flow_id.is_some() {
                 return anew("has joined a flow");
             }
-            let child = Execution { deadline_at: wanted.deadline_at, ..(*child).clone() };
+            let child = renewed(view, &child, &wanted)?;
             resume(view, context, &child, self.execution.id, self.execution.keeps_steps())?;
         }
         self.journal.open_children -= u64::from(!link.is_reported && link.role == ChildRole::Attached);
         Ok(Ok(id))
     }
+}
+
+/// Returns a child with the deadlines and the group of the spawn that resumes it.
+pub(super) fn renewed(view: &mut View<'_>, child: &Execution, wanted: &Execution) -> Result<Execution, EngineError> {
+    let mut next = child.clone();
+    next.take_deadlines(wanted)?;
+    groups::rejoin(view, &mut next, wanted)?;
+    Ok(next)
 }
 
 /// Replays a settled child or undo, whatever its own limit of replays.

@@ -19,7 +19,7 @@ use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::mailbox::{RepeatOf, digest};
-use crate::record::{BlobKey, BlobKind, Execution, LossCause, PostBody, RecordKey, Replay};
+use crate::record::{BlobKey, BlobKind, LossCause, PostBody, RecordKey, Replay};
 use crate::state::PublicState;
 use crate::steps::{ChildRole, EntryKind, NOT_STARTED, Parent, PostedSpawn, Remains, StepEntry, StoredStep, Tie};
 use crate::time::TimestampMs;
@@ -153,7 +153,7 @@ pub(in crate::command) fn land(
     match view.execution(id) {
         Ok(child) if child.flow_id.is_none() && child.parent()?.is_some_and(is_own) => {
             if child.is_lost() && child.is_settled()? {
-                let child = Execution { deadline_at: wanted.preview(context.now)?.deadline_at, ..(*child).clone() };
+                let child = adopt::renewed(view, &child, &wanted.preview(context.now)?)?;
                 adopt::resume(view, context, &child, tie.link.id, keeps_steps)?;
             }
         }

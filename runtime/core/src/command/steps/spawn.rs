@@ -3,7 +3,7 @@
 use super::check;
 use super::ledger::Ledger;
 use crate::command::create_execution::Writer;
-use crate::command::{CreateExecution, CreateOutcome, Sender};
+use crate::command::{CreateExecution, CreateOutcome, Sender, groups};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::format::Format;
@@ -35,7 +35,13 @@ fn policy(parent: &Execution, child: &ChildRequest, is_undo: bool) -> Result<Opt
             Err(_) => return Ok(given),
         },
     };
-    let own = members.len();
+    let own = members.clone();
+    if is_undo {
+        // The cancel of a group starts undos, and the next one must not stop them.
+        members.remove("group");
+    } else {
+        groups::pass_on(parent, &mut members)?;
+    }
     if let Some(key) = parent.fair_key()? {
         members.entry("fair_key").or_insert_with(|| serde_json::json!(key));
     }
@@ -52,7 +58,7 @@ fn policy(parent: &Execution, child: &ChildRequest, is_undo: bool) -> Result<Opt
             members.entry("quota_key").or_insert_with(|| key.name.as_ref().into());
         }
     }
-    Ok(if members.len() == own { given } else { Some(Value::Object(members).to_string().into()) })
+    Ok(if members == own { given } else { Some(Value::Object(members).to_string().into()) })
 }
 
 /// Returns the default retries of an ask. Where nobody waits for the asker, they are as patient as its own.
@@ -120,10 +126,13 @@ pub(super) fn check_undo(view: &View<'_>, parent: &Execution, undo: Option<&Chil
     undo.map_or(Ok(()), |undo| create(view, parent, (undo, Uuid::nil()), ChildRole::Undo)?.0.check())
 }
 
-/// Creates a child in this partition, whatever the state of its lane.
+/// Creates a child in this partition, whatever the state of its lane. In a cancelled group it ends at once.
 pub(super) fn create_new(view: &mut View<'_>, context: &Context, wanted: &CreateExecution) -> Result<(), Rejection> {
     match wanted.create(view, context, Writer::Committed)? {
-        CreateOutcome::Created { .. } => Ok(()),
+        CreateOutcome::Created { execution_id, .. } => {
+            let child = view.execution(execution_id)?;
+            groups::cancel_if_covered(view, context, &child, None).map(drop)
+        }
         CreateOutcome::Duplicate { execution_id } => {
             Err(EngineError::invalid_input(format!("the id {execution_id} is taken")).into())
         }

@@ -1,6 +1,6 @@
 //! Asks before a change of one execution, and makes it.
 
-use super::{Subject, id, reason_field, replay};
+use super::{Subject, group, id, reason_field, replay};
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{
@@ -23,11 +23,12 @@ pub(super) enum Action {
     Release,
     Resume,
     Send,
+    CancelGroup,
 }
 
 impl Action {
     /// The first two stand beside the title, and the others in a menu.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Cancel,
         Self::Replay,
         Self::Promote,
@@ -37,6 +38,7 @@ impl Action {
         Self::Release,
         Self::Resume,
         Self::Send,
+        Self::CancelGroup,
     ];
 
     /// Returns the word of its path and its command, its label, and its scope.
@@ -51,6 +53,7 @@ impl Action {
             Self::Release => ("release-hold", "Release the hold", Scope::Operate),
             Self::Resume => ("resume", "Resume", Scope::Operate),
             Self::Send => ("send", "Send a message", Scope::Signal),
+            Self::CancelGroup => ("cancel-all", "Cancel group", Scope::Submit),
         }
     }
 
@@ -75,6 +78,7 @@ impl Action {
         cx.may(self.row().2)
             && match self {
                 Self::Cancel => is_open,
+                Self::CancelGroup => group::of(subject).is_ok(),
                 Self::Replay => !is_open && !is_barred && (state != PublicState::Completed || !subject.is_for_actor()),
                 Self::Promote => state == Delayed && subject.status.delay_until < Some(leasehold_core::steps::NEVER),
                 Self::Reschedule => matches!(state, Waiting | Delayed | RateLimited) && !is_held && !has_steps,
@@ -115,6 +119,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let topic = awaited_topic(&subject).unwrap_or_default();
     let (question, button, more, body): (_, _, &[&str], _) = match action {
         Action::Replay => return replay::question(cx, &subject, &name).await,
+        Action::CancelGroup => return group::question(cx, &subject),
         Action::Cancel => (
             format!("Cancel {name}?"),
             "Cancel the execution",
@@ -237,6 +242,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
                 .await?;
             "Cancelled the execution."
         }
+        Action::CancelGroup => group::cancel(cx, execution_id, reason).await.map(|()| "Cancelled the group.")?,
         Action::Replay => {
             match cx.query.parse("step")? {
                 Some(from) => {

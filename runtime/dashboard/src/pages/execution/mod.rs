@@ -10,6 +10,7 @@ mod chosen;
 mod details;
 mod download;
 mod events;
+mod group;
 mod history;
 mod journal;
 mod output;

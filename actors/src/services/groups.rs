@@ -1,0 +1,167 @@
+//! Cancels a group in three stages: fixes the cut-off, stores it in every partition, and ends the open members.
+//!
+//! After the second stage no member can add open work, so one pass over the open executions finds them all.
+
+use super::bulk::lasting;
+use super::search::scan;
+use crate::engine::EngineHandle;
+use futures::future::join_all;
+use leasehold_backend::{INBOX_PAGE_BYTES, PAGE_MAX};
+use leasehold_contract::{CancelGroup, EngineError, EngineResult, GROUP_WAIT_MS_MAX, GroupCancelled};
+use leasehold_core::command::{Admit, CancelInGroup, Operation, PAYLOAD_BYTES_MAX, StoreCutOff};
+use leasehold_core::format::Format;
+use leasehold_core::group::{GROUP_TAG, GroupCancel};
+use leasehold_core::ids::Namespace;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::Named;
+use leasehold_core::search::{Filter, Place};
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+use std::time::Duration;
+
+const OP: &str = "cancel_group";
+
+/// The members that are cancelled at once: a quarter of a partition's default permits.
+const AT_ONCE: usize = 256;
+
+/// The pause after a stage that could not end, so that a caller may repeat at once.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The work that is left once the cut-off is fixed.
+#[derive(Clone, Copy)]
+enum Stage {
+    Store,
+    /// Ends the members below a place.
+    Sweep(Option<Place>),
+}
+
+impl Stage {
+    fn cursor(self, cut_off: TimestampMs) -> String {
+        match self {
+            Self::Store => format!("{cut_off}_store"),
+            Self::Sweep(None) => format!("{cut_off}_sweep"),
+            Self::Sweep(Some(place)) => format!("{cut_off}_{place}"),
+        }
+    }
+
+    fn parse(cursor: &str) -> Option<(TimestampMs, Self)> {
+        let (cut_off, stage) = cursor.trim().split_once('_')?;
+        let stage = match stage {
+            "store" => Self::Store,
+            "sweep" => Self::Sweep(None),
+            place => Self::Sweep(Some(place.parse().ok()?)),
+        };
+        Some((TimestampMs(cut_off.parse().ok()?), stage))
+    }
+}
+
+pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> EngineResult<GroupCancelled> {
+    engine.env.format.in_force().require(Format::SIX, OP)?;
+    let wait_ms = args.wait_ms.unwrap_or(GROUP_WAIT_MS_MAX);
+    if wait_ms > GROUP_WAIT_MS_MAX {
+        return Err(EngineError::invalid_input(format!("wait_ms: {wait_ms}, at most {GROUP_WAIT_MS_MAX}")));
+    }
+    let clock = &engine.env.clock;
+    let end = clock.monotonic() + Duration::from_millis(wait_ms);
+    let namespace = args.namespace.unwrap_or_else(|| Namespace::new("default"));
+    let mut cancel = GroupCancel::new(namespace, args.group, args.reason, engine.env.time.now())?;
+    let (cut_off, mut stage) = match &args.cursor {
+        Some(cursor) => resume(engine, &cancel, cursor).await?,
+        None => (fix_cut_off(engine, cancel.clone()).await?, Stage::Store),
+    };
+    cancel.cut_off = cut_off;
+    let cancel = Arc::new(cancel);
+
+    let mut answer = GroupCancelled::default();
+    let mut must_advance = args.cursor.is_some();
+    while std::mem::take(&mut must_advance) || clock.monotonic() < end {
+        let advanced = match stage {
+            Stage::Store => store(engine, &cancel).await,
+            Stage::Sweep(place) => sweep(engine, &cancel, place, &mut answer.cancelled).await,
+        };
+        match lasting(advanced) {
+            Ok(next) => match next? {
+                Some(next) => stage = next,
+                None => return Ok(answer),
+            },
+            Err(error) => {
+                tracing::debug!(%error, "the cancel of a group goes on in the next call");
+                clock.sleep(PAUSE).await;
+                break;
+            }
+        }
+    }
+    answer.next = Some(stage.cursor(cut_off));
+    Ok(answer)
+}
+
+/// Reads a cursor. Refuses a cut-off that was never fixed, because later cancels would not get behind it.
+async fn resume(engine: &EngineHandle, cancel: &GroupCancel, cursor: &str) -> EngineResult<(TimestampMs, Stage)> {
+    let last = engine.load_named::<GroupCancel>(OP, Partition::SYSTEM, cancel.key()).await?;
+    let known = Stage::parse(cursor).filter(|(cut_off, _)| last.is_some_and(|last| *cut_off <= last.cut_off));
+    known.ok_or_else(|| {
+        EngineError::invalid_input("cursor: give the `next` of this group's last call within a day, or begin anew")
+    })
+}
+
+/// Returns a time that no acknowledged root of the group lies after.
+async fn fix_cut_off(engine: &EngineHandle, mut cancel: GroupCancel) -> EngineResult<TimestampMs> {
+    if engine.env.outside_writers {
+        admit_roots(engine, &cancel).await?;
+    }
+    // Another node's clock may be ahead, or the store's may have stepped back.
+    let newest = scan(engine, &Filter::default(), |_, _| true, None, 1, |found| Some(Place::of(found).0)).await?;
+    cancel.cut_off = newest.items.into_iter().fold(cancel.cut_off, TimestampMs::max);
+    engine.router.submit(StoreCutOff { partition: Partition::SYSTEM, cancel: Arc::new(cancel) }).await
+}
+
+/// Takes in the roots that an application has committed with its own transaction. Later they would count as new.
+async fn admit_roots(engine: &EngineHandle, cancel: &GroupCancel) -> EngineResult<()> {
+    let mut after = None;
+    loop {
+        let page = engine.env.backend.inbox(after, PAGE_MAX).await.map_err(engine.store_failed(OP))?;
+        for entry in &page {
+            let admit = Admit::new(entry.number, entry.execution, &entry.create);
+            // The inbox refuses an entry that cannot be read.
+            let root = admit.create().ok().and_then(|create| create.preview(cancel.cut_off).ok());
+            if root.map_or(Ok(false), |root| cancel.covers(&root))? {
+                engine.take_in(OP, entry.execution).await?;
+            }
+        }
+        // A page with room for any entry has left none out. Waiting for an empty one could follow a writer for ever.
+        let bytes: usize = page.iter().map(|entry| entry.create.len()).sum();
+        if page.len() < PAGE_MAX && bytes + 2 * PAYLOAD_BYTES_MAX < INBOX_PAGE_BYTES {
+            return Ok(());
+        }
+        after = page.last().map(|last| last.number);
+    }
+}
+
+async fn store(engine: &EngineHandle, cancel: &Arc<GroupCancel>) -> EngineResult<Option<Stage>> {
+    let command = |partition| (StoreCutOff { partition, cancel: cancel.clone() }.into_command(), false);
+    for reply in engine.router.submit_bulk(engine.env.options.partitions.flows().map(command).collect()).await {
+        reply?;
+    }
+    Ok(Some(Stage::Sweep(None)))
+}
+
+/// Ends the members of one page, and counts them also if some fail. Their partitions spare those after the cut-off.
+async fn sweep(
+    engine: &EngineHandle,
+    cancel: &GroupCancel,
+    below: Option<Place>,
+    cancelled: &mut u64,
+) -> EngineResult<Option<Stage>> {
+    let filter = Filter {
+        states: Filter::parse_states("open")?,
+        namespace: Some(cancel.namespace.clone()),
+        tag: Some(format!("{GROUP_TAG}={}", cancel.name)),
+        ..Filter::default()
+    };
+    let found = scan(engine, &filter, Filter::matches, below, AT_ONCE, |member| Some(member.id)).await?;
+    let calls = found.items.into_iter().map(|execution_id| engine.router.submit(CancelInGroup { execution_id }));
+    let answers = join_all(calls).await;
+    *cancelled += answers.iter().filter(|answer| matches!(answer, Ok(true))).count() as u64;
+    answers.into_iter().try_for_each(|answer| answer.map(drop))?;
+    Ok(found.next.map(|place| Stage::Sweep(Some(place))))
+}

@@ -1,0 +1,52 @@
+//! The types of `cancel_group`.
+
+use leasehold_core::ids::Namespace;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The longest and the default `wait_ms` of `cancel_group`.
+pub const GROUP_WAIT_MS_MAX: u64 = 5000;
+
+/// Arguments of `cancel_group`. Refused with `invalid_input`, and with `unavailable` before format 6.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CancelGroup {
+    /// The name that submits gave as `group`.
+    pub group: String,
+    /// The namespace; without it that of a confined key, or `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<Namespace>,
+    /// The reason that the members get; at most 256 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The `next` of the call before. Without it a new cancel begins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
+    /// The time after which the call returns a `next`; at most and by default 5000.
+    ///
+    /// A first call with 0 only fixes which work is meant. No repeat of a later call can then reach newer work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_ms: Option<u64>,
+}
+
+impl CancelGroup {
+    /// Returns the first call of a cancel. [`Self::following`] gives the others.
+    pub fn new(group: impl Into<String>) -> Self {
+        Self { group: group.into(), namespace: None, reason: None, cursor: None, wait_ms: Some(0) }
+    }
+
+    /// Returns the call that follows an answer, or `None` once no member is open.
+    pub fn following(self, answer: GroupCancelled) -> Option<Self> {
+        Some(Self { cursor: Some(answer.next?), wait_ms: None, ..self })
+    }
+}
+
+/// Answer of `cancel_group`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct GroupCancelled {
+    /// The members that this call has ended. Those that their parent or a claim has ended first do not count.
+    pub cancelled: u64,
+    /// The cursor of the next call; null once no member is open.
+    pub next: Option<String>,
+}

@@ -1,0 +1,126 @@
+//! The commands of `cancel_group`: they store its cut-off, end one member, and remove the cut-off a day later.
+
+use super::flow::{FlowView, Halt, On, member_step};
+use super::{Decide, Step, Subject, groups};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::group::GroupCancel;
+use crate::ids::ExecutionId;
+use crate::partition::Partition;
+use crate::record::{Named, RecordKey, StoredCommand, Timer};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+/// The time for which a cut-off waits for children that are still on their way between partitions.
+const KEPT_MS: u64 = 86_400_000;
+
+/// A timer that fires later than this has met an outage, which has held those children up too.
+const LATE_MS: u64 = 60_000;
+
+/// Stores a cancel with the timer that removes it, in place of an earlier one.
+fn keep(
+    view: &mut View<'_>,
+    partition: Partition,
+    mut cancel: GroupCancel,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
+    let key = cancel.key();
+    let timer_name = key.kept().map(|(_, name)| name).unwrap_or_default();
+    if let Some(old) = view.named::<GroupCancel>(&key) {
+        view.cancel_timer(old.kept_until, &timer_name);
+    }
+    cancel.kept_until = cancel.cut_off.max(now).plus(KEPT_MS);
+    let forget = StoredCommand::of(&ForgetCutOff { partition, key })?;
+    view.set_timer(Timer::new(cancel.kept_until, &timer_name, forget));
+    view.put_named(cancel);
+    Ok(())
+}
+
+/// Stores a cancel in one partition, and answers with the cut-off in force there.
+///
+/// The system partition gets each cancel first, and moves it behind the one before.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct StoreCutOff {
+    /// The partition.
+    pub partition: Partition,
+    /// The cancel.
+    pub cancel: Arc<GroupCancel>,
+}
+
+impl Step for StoreCutOff {
+    fn subject(&self) -> Subject {
+        Subject::Partition(self.partition)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![self.cancel.key()]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<TimestampMs, Halt> {
+        let stored = view.view.named::<GroupCancel>(&self.cancel.key()).map(|old| old.cut_off);
+        let cut_off = match stored.filter(|stored| *stored >= self.cancel.cut_off) {
+            None => self.cancel.cut_off,
+            Some(stored) if self.partition == Partition::SYSTEM => stored.plus(1),
+            Some(stored) => return Ok(stored),
+        };
+        keep(&mut view.view, self.partition, GroupCancel { cut_off, ..(*self.cancel).clone() }, on.context.now)?;
+        Ok(cut_off)
+    }
+}
+
+/// The command of the timer that removes a cancel.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct ForgetCutOff {
+    /// The partition.
+    pub partition: Partition,
+    /// The key of the cancel.
+    pub key: RecordKey,
+}
+
+impl Step for ForgetCutOff {
+    fn subject(&self) -> Subject {
+        Subject::Partition(self.partition)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        let Some(cancel) = view.view.named::<GroupCancel>(&self.key) else { return Ok(()) };
+        if on.context.now.since(cancel.kept_until) > LATE_MS {
+            return Ok(keep(&mut view.view, self.partition, Arc::unwrap_or_clone(cancel), on.context.now)?);
+        }
+        view.view.set(self.key.clone(), None);
+        Ok(())
+    }
+}
+
+/// Cancels an execution that the stored cancel of its group covers. Answers true if it was still open.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct CancelInGroup {
+    /// The execution.
+    pub execution_id: ExecutionId,
+}
+
+impl Step for CancelInGroup {
+    fn subject(&self) -> Subject {
+        Subject::Execution(self.execution_id)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Execution(self.execution_id.uuid())]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
+        member_step::decide(self, view, on)
+    }
+}
+
+impl Decide for CancelInGroup {
+    fn execution_id(&self) -> ExecutionId {
+        self.execution_id
+    }
+
+    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<bool, Rejection> {
+        let Some(execution) = view.find_execution(self.execution_id) else { return Ok(false) };
+        groups::cancel_if_covered(view, context, &execution, None)
+    }
+}

@@ -1,0 +1,76 @@
+//! Applies the stored cancel of a [group](crate::group) to its members, and passes a group on to children.
+
+use super::cancel_execution::CancelExecution;
+use super::fencing::{FenceTriple, Source};
+use super::rule::Decide;
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::group::{GroupCancel, Membership};
+use crate::log::Notice;
+use crate::record::Execution;
+use crate::view::View;
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+
+/// The source of the cancellation of a member.
+const CANCELLED_BY: &str = "group";
+
+/// Returns the stored cancel that applies to an execution. Reads nothing for one without a group.
+fn cancel_of(view: &mut View<'_>, execution: &Execution) -> Result<Option<Arc<GroupCancel>>, EngineError> {
+    let Some((name, _)) = execution.group()? else { return Ok(None) };
+    match view.named::<GroupCancel>(&GroupCancel::key_of(&execution.spec.namespace, &name)) {
+        Some(cancel) if cancel.covers(execution)? => Ok(Some(cancel)),
+        _ => Ok(None),
+    }
+}
+
+/// Moves the time of an execution behind the stored cut-off. It begins after that cancel, whatever the clocks say.
+pub(super) fn spare(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
+    let Some(cancel) = cancel_of(view, next)? else { return Ok(()) };
+    next.set_extension(&Membership { name: cancel.name.clone(), since: Some(cancel.cut_off.plus(1)) })
+}
+
+/// Spares a new execution, unless it has inherited its group.
+pub(super) fn spare_root(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
+    let is_root = next.extension::<Membership>()?.is_some_and(|own| own.since.is_none());
+    if is_root { spare(view, next) } else { Ok(()) }
+}
+
+/// Cancels an open execution whose group is cancelled, and then returns true.
+///
+/// `reporter` is the fence of a worker whose handler has returned. Its lease need not linger.
+pub(super) fn cancel_if_covered(
+    view: &mut View<'_>,
+    context: &Context,
+    execution: &Execution,
+    reporter: Option<FenceTriple>,
+) -> Result<bool, Rejection> {
+    let Some(cancel) = cancel_of(view, execution)?.filter(|_| !execution.vector().is_terminal()) else {
+        return Ok(false);
+    };
+    let source = if reporter.is_some() { Source::LeaseHolder } else { Source::Custom(CANCELLED_BY.to_owned()) };
+    let fence = reporter.unwrap_or_default();
+    CancelExecution { execution_id: execution.id, reason: cancel.reason.clone(), source, fence }
+        .decide(view, context)?;
+    let notice = Notice::CancelRequested { reason: cancel.reason.clone(), source: CANCELLED_BY.to_owned() };
+    view.notify_of(execution.id, context.now, notice);
+    Ok(true)
+}
+
+/// Puts the group of a parent into the policy of its child, unless that names another or `null`.
+pub(super) fn pass_on(parent: &Execution, policy: &mut Map<String, Value>) -> Result<(), EngineError> {
+    policy.remove(Membership::SINCE);
+    if let Some((name, since)) = parent.group()?
+        && *policy.entry("group").or_insert_with(|| json!(name)) == name
+    {
+        policy.insert(Membership::SINCE.to_owned(), json!(since));
+    }
+    Ok(())
+}
+
+/// Gives an execution the group of a later request for the same work.
+pub(super) fn rejoin(view: &mut View<'_>, next: &mut Execution, wanted: &Execution) -> Result<(), EngineError> {
+    next.copy_extension::<Membership>(wanted)?;
+    next.show_group()?;
+    spare_root(view, next)
+}

@@ -1,0 +1,62 @@
+//! Cancels all work of a group.
+
+use super::target::Target;
+use futures::future::{BoxFuture, FutureExt};
+use leasehold_contract::{CancelGroup, EngineResult};
+use leasehold_core::ids::Namespace;
+use std::sync::Arc;
+
+/// The cancel of a group that is not sent yet. Awaiting it gives the number of members that it has ended itself.
+#[must_use = "nothing is cancelled until it is awaited"]
+#[derive(Clone, Debug)]
+pub struct CancelAll {
+    target: Arc<dyn Target>,
+    args: CancelGroup,
+    namespace: Option<String>,
+}
+
+both_clients!(
+    impl Clients {
+        /// Cancels all open work of a [group](super::Submission::group), and returns once no member is open.
+        ///
+        /// Work that is submitted after its start goes on, and so do undos and hooks. After an error, call it again.
+        pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
+            CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }
+        }
+    }
+);
+
+impl CancelAll {
+    /// Sets the namespace. The default is that of a confined key, or else `default`.
+    pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
+        self.namespace = Some(namespace.into());
+        self
+    }
+
+    /// Sets the reason that the members get, in at most 256 bytes.
+    pub fn reason(mut self, reason: impl Into<String>) -> Self {
+        self.args.reason = Some(reason.into());
+        self
+    }
+
+    async fn send(mut self) -> EngineResult<u64> {
+        self.args.namespace = self.namespace.map(Namespace::try_new).transpose()?;
+        let mut next = Some(self.args);
+        let mut cancelled = 0;
+        while let Some(args) = next {
+            let answer = self.target.engine().cancel_group(args.clone()).await?;
+            cancelled += answer.cancelled;
+            next = args.following(answer);
+        }
+        Ok(cancelled)
+    }
+}
+
+impl IntoFuture for CancelAll {
+    type Output = EngineResult<u64>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        self.send().boxed()
+    }
+}
