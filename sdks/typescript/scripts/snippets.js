@@ -9,8 +9,8 @@ const ts = createRequire(import.meta.url)("typescript");
 const checkout = new URL("../../../", import.meta.url);
 const target = new URL("../test/docs/", import.meta.url);
 
-// examples/tutorial.py and interop/ai.test.ts run these.
-const ELSEWHERE = ["docs/tutorial.md", "docs/agents.md"];
+// examples/tutorial.py, interop/ai.test.ts and interop/nestjs.test.ts run these.
+const ELSEWHERE = ["docs/tutorial.md", "docs/agents.md", "docs/recipes/nestjs.md"];
 
 const ENGINE = 'declare const engine: import("leasehold/testing").Engine;';
 
