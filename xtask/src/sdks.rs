@@ -15,7 +15,7 @@ use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
 
 const USAGE: &str =
-    "sdks [--programs FOLDER] [python | typescript | interop | s3 | scenarios [ARGS...] | programs [ARGS...]]";
+    "sdks [--programs FOLDER] [python | typescript | interop | django | s3 | scenarios [ARGS...] | programs [ARGS...]]";
 
 /// The folder of a language, and the commands that run in it, in order.
 type Lane<'a> = (&'a str, &'a [&'a str]);
@@ -90,7 +90,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         ["python"] => (&[PYTHON, SITE, TWINS], None),
         ["typescript"] => (&[TYPESCRIPT, PEERS], None),
         ["interop"] => (&[INTEROP, AGENTS], None),
-        ["programs", ..] | ["s3"] => (&[], None),
+        ["programs", ..] | ["django" | "s3"] => (&[], None),
         ["scenarios", args @ ..] => (&[], Some(args)),
         _ => return Err(Failure::usage(USAGE)),
     };
@@ -102,6 +102,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     steps.push(Step::new("install", || both(|| tools.install_python(), || tools.install_typescript())));
     if !lanes.is_empty() {
         steps.push(Step::new("linters, tests and examples", || check(&tools, lanes)));
+    }
+    if part == ["django"] {
+        steps.push(Step::new("django", || on_django_6(workspace, &tools)));
     }
     if part == ["s3"] {
         let mut tests = tools.command(languages::PYTHON, "pytest -q tests/nightly_s3.py");
@@ -124,6 +127,13 @@ pub fn install(workspace: &Workspace) -> Outcome {
     let tools = Tools::locate(workspace, workspace.target().join("debug"))?;
     tools.install_python()?;
     tools.install_node_modules(languages::TYPESCRIPT)
+}
+
+/// Runs the tests of Django on Django 6, which needs a newer Python than the other checks.
+fn on_django_6(workspace: &Workspace, tools: &Tools) -> Outcome {
+    let python = conda::install(workspace, "django", &["python=3.12"])?.join("bin/python");
+    let postgres = Postgres::start(&PostgresConfig::default()).during("PostgreSQL")?;
+    execute(tools.command(languages::PYTHON, "interop/django.sh").arg(python).env(POSTGRES_VARIABLE, postgres.url()))
 }
 
 /// Runs two jobs side by side.

@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from .django.testing import Engine
+
+kit: Engine | None = None
+"""The test kit of the Django test that runs now."""
 
 
 def _connections() -> list[Any]:
@@ -16,11 +22,19 @@ def _connections() -> list[Any]:
 
 
 def release(*, is_last: bool) -> None:
-    """Returns this thread's connections to their pools. After the thread's last job, closes the others too."""
+    """Closes this thread's connections after a job. Those within `CONN_MAX_AGE` stay, unless it was the last job."""
     for connection in _connections():
         if is_last or connection.settings_dict["OPTIONS"].get("pool"):
             connection.close()
+        else:
+            connection.close_if_unusable_or_obsolete()
+
+
+def has_own_atomic(connection: Any) -> bool:
+    """Returns true inside `atomic`. The blocks that `TestCase` puts around a test do not count."""
+    blocks = getattr(connection, "atomic_blocks", None)  # Django 3 lacks the list.
+    return bool(connection.in_atomic_block) and not (blocks and blocks[-1]._from_testcase)
 
 
 def is_in_atomic() -> bool:
-    return any(connection.in_atomic_block for connection in _connections())
+    return any(map(has_own_atomic, _connections()))

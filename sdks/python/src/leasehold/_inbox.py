@@ -14,6 +14,7 @@ import time
 from typing import Any
 from uuid import UUID
 
+from . import _django
 from ._options import mailbox_of
 from ._sql import Sql
 from ._values import Json, dumps
@@ -21,50 +22,70 @@ from .task import Request, hook_of
 
 ELSEWHERE = "submit after the commit instead, as with Django's transaction.on_commit"
 
-_FORMAT_5 = """pg_proc WHERE pronamespace = CAST('"{}"' AS regnamespace) AND proname = 'refuse_older_program'
-    AND CAST(substring(prosrc FROM 'format ([0-9]+)') AS integer) >= 5"""
+LANE = r"[ -~]{1,64}"
+
+_HAS_FORMAT = """pg_proc WHERE pronamespace = CAST('"{}"' AS regnamespace) AND proname = 'refuse_older_program'
+    AND CAST(substring(prosrc FROM 'format ([0-9]+)') AS integer) >= {}"""
 """Each switch writes its format into that function. An application's role may not read the table of migrations."""
+
+_NEWER_MEMBERS = {
+    6: (
+        {"group", "start_within_ms", "start_by"},
+        "group, start_within and start_by need a store of format 6; finish the upgrade to 0.4.0",
+    ),
+    5: (
+        {"keep_key", "debounce_waits", "mailbox", "fair_key", "spread", "after_failure"},
+        "after_failure, ordered_by, fair_key, keep_key and after_end need a store of format 5; "
+        "finish the upgrade to 0.3.0",
+    ),
+}
+"""The members of a policy that each format has added, and their refusal on an older store."""
+
+_SQLITE_VERSIONS = {5: 8, 6: 9}
+"""The first `user_version` of each format."""
 
 
 async def create(connection: Any, schema: str | None, requests: list[Request], bodies: list[Json]) -> list[str]:
     """Returns the ids. Nothing is inserted unless all are valid."""
     for request, body in zip(requests, bodies, strict=True):
-        _check(request, body)
+        check(request, body, len(request.payload.data))
     sql = Sql(connection)
     if sql.dialect not in ("postgresql", "sqlite"):
         raise ValueError(f"within needs the store's own PostgreSQL or SQLite, not {sql.dialect}; {ELSEWHERE}")
     if not re.fullmatch(r"\w{1,63}", schema := schema or "leasehold", re.ASCII):
         raise ValueError(f"schema: {schema!r} is not the name of a store's schema")
+    if _django.kit and hasattr(connection, "on_commit"):
+        return _django.kit._submit_within(connection, requests, bodies)
     prefix = f'"{schema}".' if sql.dialect == "postgresql" else ""
     if not prefix:
         await _lock(sql)
     if not (await sql.has_table(f"{prefix}inbox") and await sql.has_table(f"{prefix}meta")):
         place = f"in the schema {schema}" if prefix else "in its file"
         raise ValueError(f"this database holds no store of Leasehold {place}; {ELSEWHERE}")
-    if any(
-        body.get("policy", {}).keys() & {"keep_key", "debounce_waits", "mailbox", "fair_key", "spread", "after_failure"}
-        for body in bodies
-    ):
-        format_5 = _FORMAT_5.format(schema) if prefix else "pragma_user_version WHERE user_version >= 8"
-        if not await sql.rows(f"SELECT 1 FROM {format_5}"):
-            raise ValueError(
-                "after_failure, ordered_by, fair_key, keep_key and after_end need a store of format 5; "
-                "finish the upgrade to 0.3.0"
-            )
+    await _check_format(sql, schema, bodies)
     ((count,),) = await sql.rows(f"SELECT flow_partitions FROM {prefix}meta")
     ids = []
     for request, body in zip(requests, bodies, strict=True):
-        id, key = _uuid7(), body.get("idempotency_key")
-        partition = partition_of(body.get("namespace", "default"), key, count) if key else secrets.randbelow(count)
-        if address := mailbox_of(body):
-            digest = hashlib.sha1("\0".join([*address, ""]).encode(), usedforsecurity=False).digest()
-            partition = binascii.crc_hqx(UUID(bytes=digest[:16], version=5).bytes, 0) % count
+        id, partition = uuid7(), choose_partition(body, count)
         policy = dumps(body["policy"]) if "policy" in body else None
         row = encode(partition, id, body, request.payload.data, "json" if request.payload.is_json else None, policy)
         insert = f"INSERT INTO {prefix}inbox (partition, execution, create_bytes) VALUES (?, ?, ?)"
         await sql.rows(insert, partition, id if prefix else id.bytes, row)
         ids.append(f"fp{partition}-{id}")
     return ids
+
+
+async def _check_format(sql: Sql, schema: str, bodies: list[Json]) -> None:
+    policies = [body.get("policy", {}) for body in bodies]
+    policies += [policy.get("after_failure", {}).get("policy", {}) for policy in policies]
+    for format, (members, refusal) in _NEWER_MEMBERS.items():
+        if any(policy.keys() & members for policy in policies):
+            if sql.dialect == "postgresql":
+                source = _HAS_FORMAT.format(schema, format)
+            else:
+                source = f"pragma_user_version WHERE user_version >= {_SQLITE_VERSIONS[format]}"
+            if not await sql.rows(f"SELECT 1 FROM {source}"):
+                raise ValueError(refusal)
 
 
 async def _lock(sql: Sql) -> None:
@@ -76,12 +97,22 @@ async def _lock(sql: Sql) -> None:
             raise
 
 
+def choose_partition(body: Json, count: int) -> int:
+    """Chooses the partition of a create, among `count`."""
+    if address := mailbox_of(body):
+        digest = hashlib.sha1("\0".join([*address, ""]).encode(), usedforsecurity=False).digest()
+        return binascii.crc_hqx(UUID(bytes=digest[:16], version=5).bytes, 0) % count
+    if key := body.get("idempotency_key"):
+        return partition_of(body.get("namespace", "default"), key, count)
+    return secrets.randbelow(count)
+
+
 def partition_of(namespace: str, key: str, count: int) -> int:
     """Brings equal keys to one partition, by CRC-16/XMODEM."""
     return binascii.crc_hqx(f"{namespace}\0{key}".encode(), 0) % count
 
 
-def _uuid7() -> UUID:
+def uuid7() -> UUID:
     data = bytearray((time.time_ns() // 1_000_000).to_bytes(6) + os.urandom(10))
     data[6], data[8] = 0x70 | data[6] & 0x0F, 0x80 | data[8] & 0x3F
     return UUID(bytes=bytes(data))
@@ -120,7 +151,9 @@ def _optional(value: int | str | bytes | None) -> bytes:
     return b"\0" if value is None else b"\x01" + _field(value)
 
 
-def _check(request: Request, body: Json) -> None:
+def check(request: Request, body: Json, size: int = 0) -> None:
+    """Raises `ValueError` for a create that the engine would refuse. `size` is that of the stored payload."""
+
     def require(holds: object, fault: str) -> None:
         if not holds:
             raise ValueError(fault)
@@ -135,9 +168,9 @@ def _check(request: Request, body: Json) -> None:
     text("kind", body["execution_kind"])
     text("namespace", body.get("namespace", "default"))
     text("the key", body.get("idempotency_key", "none"))
-    require(re.fullmatch(r"[ -~]{1,64}", body.get("lane_id", "default")), "lane: give 1 to 64 characters of ASCII")
+    require(re.fullmatch(LANE, body.get("lane_id", "default")), "lane: give 1 to 64 characters of ASCII")
     require(type(priority) is int and 0 <= priority <= 9000, f"priority: {priority!r}; give 0 to 9000")
-    require((size := len(request.payload.data)) <= 1 << 20, f"the payload has {size} bytes, at most {1 << 20}")
+    require(size <= 1 << 20, f"the payload has {size} bytes, at most {1 << 20}")
     require(len(tags) <= 64, f"tags: there are {len(tags)}, at most 64")
     for key, value in tags.items():
         text("the key of a tag", key)
@@ -148,7 +181,7 @@ def _check(request: Request, body: Json) -> None:
         require("\0" not in category, "retry_on: give categories without NUL")
     text("fair_key", policy.get("fair_key", "none"))
     if hook := policy.get("after_failure"):
-        _check(hook_of(request.options["after_failure"]), hook)
+        check(hook_of(request.options["after_failure"]), hook)
         require(len(hook.get("tags", ())) < 64 and len(dumps(hook)) <= 16_000, "after_failure: its task is too large")
     if "mailbox" in policy:
         require(
@@ -156,6 +189,8 @@ def _check(request: Request, body: Json) -> None:
             "ordered_by takes no delay, replacing or debounce",
         )
         require(len(tags) < 64, "tags: ordered_by needs one of the 64")
+    if "group" in policy:
+        require(len(tags) + ("mailbox" in policy) < 64, "tags: group needs one of the 64")
     if "quota_key" in policy:
         text("quota_key", policy["quota_key"])
         require("quota_policy_id" in policy, "quota_key needs a quota")

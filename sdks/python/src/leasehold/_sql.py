@@ -8,6 +8,8 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from typing import Any
 
+from ._django import has_own_atomic
+
 LIBRARIES = ("psycopg", "psycopg_pool", "asyncpg", "sqlalchemy", "django", "sqlite3")
 
 
@@ -87,7 +89,7 @@ class Sql:
             case "sqlite3":
                 return bool(self.handle.in_transaction)
             case "django":
-                return bool(self.handle.in_atomic_block)
+                return has_own_atomic(self.handle)
             case "sqlalchemy":
                 return bool(self.handle.in_transaction())
             case "asyncpg":
@@ -147,8 +149,10 @@ def _immediate(connection: Any) -> Iterator[None]:
 def _atomic(connection: Any) -> Iterator[None]:
     from django.db.transaction import atomic
 
-    connection.close_if_unusable_or_obsolete()
-    is_manual = not connection.get_autocommit()  # `atomic` then only sets a savepoint.
+    is_in_test = connection.in_atomic_block
+    if not is_in_test:
+        connection.close_if_unusable_or_obsolete()
+    is_manual = not (is_in_test or connection.get_autocommit())  # `atomic` then only sets a savepoint.
     try:
         with atomic(using=connection.alias):
             yield

@@ -68,21 +68,14 @@ class Engine:
         command += ["--db", os.fspath(db)] if db else []
         command += ["--now-ms", str(instant(now, "now"))] if now else []
         self._timeout = timeout
-        self._errors = tempfile.TemporaryFile()  # noqa: SIM115
-        self._server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors)
+        self._command = command
+        self._server: subprocess.Popen[bytes] | None = None
         self._running: list[tuple[Worker, Service, threading.Thread]] = []
         self._stubs: dict[str, Handler] = {}
         self._method_stubs: dict[object, Callable[..., Any]] = {}
         self._faults: list[str] = []
         self._poisons: set[str] = set()
-        assert self._server.stdout
-        if not (line := self._server.stdout.readline()):
-            self._errors.seek(0)
-            cause = self._errors.read().decode(errors="replace").strip().partition("\n")[0]
-            self._end_server()
-            remedy = f"it must have version {VERSION} or later" if "'dev'" in cause else "see its message"
-            raise LeaseholdError(f"{command[0]} does not start as a test server ({cause}); {remedy}")
-        self.url: str = json.loads(line)["url"]
+        self.url: str = self._open()
         """The server's address, for the application's own clients."""
         self.client = Client(self.url, token="", codec=codec)
         """A blocking client whose waits skip time. They raise `StillRunning` if the execution cannot end."""
@@ -90,6 +83,24 @@ class Engine:
         """The form of `client` for asyncio."""
         for client in self.client._async, self.async_client:
             client._skip_time = partial(self._skip_to_end, client)
+
+    def _open(self) -> str:
+        """Returns the address for clients."""
+        self._start_server()
+        return self._server_url
+
+    def _start_server(self) -> None:
+        command = self._command
+        with tempfile.TemporaryFile() as errors:
+            self._server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
+            assert self._server.stdout
+            if not (line := self._server.stdout.readline()):
+                errors.seek(0)
+                cause = errors.read().decode(errors="replace").strip().partition("\n")[0]
+                self._end_server()
+                remedy = f"it must have version {VERSION} or later" if "'dev'" in cause else "see its message"
+                raise LeaseholdError(f"{command[0]} does not start as a test server ({cause}); {remedy}")
+        self._server_url: str = json.loads(line)["url"]
 
     def start(self, worker: Worker, *, rerun: bool = False) -> None:
         """Runs a copy of the worker in a thread.
@@ -103,7 +114,7 @@ class Engine:
         ready: Future[Service] = Future()
 
         async def serve() -> None:
-            service = Service(worker, Transport(AsyncIo, self.url, "", None))
+            service = Service(worker, Transport(AsyncIo, self._server_url, "", None))
             settings = service.attempts.settings
             settings.reruns, settings.skips_time, settings.on_misuse = rerun, True, self._faults.append
             await service.run(lambda: ready.set_result(service))
@@ -193,22 +204,26 @@ class Engine:
 
     def close(self) -> None:
         """Ends the workers and the server. Raises `AssertionError` for a misuse or a poison that no call has shown."""
-        for _, service, _ in self._running:
-            service.stop(at_once=True)
-        for _, _, thread in self._running:
-            thread.join(self._timeout)
+        self._stop_workers()
         try:
-            if self._server.poll() is None:
+            if self._server and self._server.poll() is None:
                 drive(self._note_poison(self.client._async))
         finally:
             self.client.close()
             self._end_server()
         self._raise_faults()
 
+    def _stop_workers(self) -> None:
+        for _, service, _ in self._running:
+            service.stop(at_once=True)
+        for _, _, thread in self._running:
+            thread.join(self._timeout)
+
     def _end_server(self) -> None:
-        self._server.kill()
-        with self._server, self._errors:
-            pass
+        if server := self._server:
+            self._server = None
+            with server:
+                server.kill()
 
     def __enter__(self) -> Self:
         return self

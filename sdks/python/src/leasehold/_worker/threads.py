@@ -57,8 +57,9 @@ def _serve(job: Job) -> None:
         except Empty:
             with suppress(KeyError):
                 del _idle[jobs]
-                return
+                break
             job = jobs.get()
+    _django.release(is_last=True)
 
 
 def _start(job: Job) -> None:

@@ -1,18 +1,14 @@
-"""The Django app. It adds `manage.py leasehold_worker MODULE:WORKER`."""
+"""The Django app. It adds `manage.py leasehold_worker`. See also the modules `backend` and `testing`."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, contextmanager
 
-import django
 from asgiref.sync import sync_to_async
-from django.apps import apps as registry
 from django.db import close_old_connections, reset_queries
 
-from .. import _cli
 from ..context import Context, SyncContext
-from ..worker import Worker
 
 __all__ = ["fresh_connections"]
 
@@ -43,12 +39,3 @@ async def _in_djangos_thread() -> AsyncIterator[None]:
         yield
     finally:
         await sync_to_async(_clean)()
-
-
-def _load(target: str) -> Worker:
-    if not registry.ready:  # A spawned process starts without Django.
-        django.setup()
-    worker = _cli.load(target)
-    if fresh_connections not in worker._middleware:
-        worker._middleware.insert(0, fresh_connections)
-    return worker

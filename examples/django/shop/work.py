@@ -1,0 +1,6 @@
+"""The shop's own worker, which adds a schedule."""
+
+from leasehold import Schedule, Worker
+
+worker = Worker(slots=8)
+worker.schedules("shop", [Schedule("report", "shop.tasks.report", cron="0 6 * * *", retries=3)])

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Runs the tests of Django on Django 6, without the backport: `django.sh PYTHON`, which is 3.12 or later.
+# `cargo xtask sdks django` calls it with LEASEHOLD_BINARY and LEASEHOLD_TEST_POSTGRES.
+set -eu
+cd "$(dirname "$0")/.."
+venv=$(mktemp -d)
+trap 'rm -rf "$venv"' EXIT
+"${1:?name the program of Python}" -m venv "$venv"
+grep -v '^Django==' requirements-dev.txt >"$venv/constraints.txt"
+"$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -c "$venv/constraints.txt" \
+    '.[encryption]' Django==6.1.4 'psycopg[binary]' pytest pytest-django
+"$venv/bin/pytest" -q -p no:cacheprovider tests/test_django.py

@@ -1,0 +1,166 @@
+"""Translates between an execution and Django's `TaskResult`."""
+
+from __future__ import annotations
+
+import copy
+import json
+import pkgutil
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.conf import settings
+from django.utils import timezone
+from pydantic import BaseModel, ConfigDict
+
+from .._values import Json, time_of
+from .._worker.outcome import NOTE, decisive
+from ..client import Client
+from ..errors import Refused
+from ..execution import ENDS
+from ._framework import base
+
+Status = base.TaskResultStatus
+
+PRIORITY_OFFSET = 100
+"""Django's priorities go from -100 to 100, and the engine's begin at 0."""
+
+_CLASS_MARK = "\nexception class: "
+
+
+class Call(BaseModel):
+    """The arguments of a Django task."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    args: list[Any] = []
+    kwargs: dict[str, Any] = {}
+    backend: str | None = None
+    run_after: datetime | timedelta | None = None
+
+
+class TaskError(base.TaskError):  # type: ignore[misc]
+    @property
+    def exception_class(self) -> Any:
+        """Also finds a class inside a class, such as `Order.DoesNotExist`."""
+        found = pkgutil.resolve_name(self.exception_class_path)
+        return found if isinstance(found, type) and issubclass(found, BaseException) else super().exception_class
+
+
+def as_json(value: Any, subject: str) -> Any:
+    """Returns a value as it arrives after JSON. The classes of the errors are those of Django's own backends."""
+    try:
+        return json.loads(json.dumps(base.normalize_json(value), allow_nan=False, ensure_ascii=False).encode())
+    except (TypeError, ValueError, RecursionError) as error:
+        remedy = "use text, numbers, lists and dicts, such as a model's pk or a date's isoformat()"
+        kind = TypeError if isinstance(error, TypeError) else ValueError
+        raise kind(f"{subject} is not JSON serializable ({error}); {remedy}") from None
+
+
+def update(frozen: Any, **fields: Any) -> None:
+    """Sets fields of a task or a result, which only a backend may do."""
+    for name, value in fields.items():
+        object.__setattr__(frozen, name, value)
+
+
+def moment(ms: int | None) -> datetime | None:
+    """Returns a time that compares with `timezone.now()`."""
+    if ms is None:
+        return None
+    return time_of(ms) if settings.USE_TZ else timezone.make_naive(time_of(ms), timezone.get_default_timezone())
+
+
+def new_result(task: Any, id: str, call: Call) -> Any:
+    return base.TaskResult(
+        task=task,
+        id=id,
+        status=Status.READY,
+        enqueued_at=None,
+        started_at=None,
+        last_attempted_at=None,
+        finished_at=None,
+        args=call.args,
+        kwargs=call.kwargs,
+        backend=task.backend,
+        errors=[],
+        worker_ids=[],
+    )
+
+
+def stored_result(declared: Any, alias: str, execution: Json, call: Call) -> Any:
+    """Returns the result of a task as it was enqueued. `using` would refuse a queue that the settings have lost."""
+    task = copy.copy(declared)
+    priority = min(execution["priority"] - PRIORITY_OFFSET, base.TASK_MAX_PRIORITY)
+    update(task, backend=alias, queue_name=execution["lane_id"], priority=priority, run_after=call.run_after)
+    result = new_result(task, execution["id"], call)
+    update(result, enqueued_at=moment(int(execution["created_at"])))
+    return result
+
+
+def note_class(error: BaseException) -> str:
+    """Lets the stored reason end with the path of the error's class, or of a base that can be imported."""
+    kind = next(kind for kind in type(error).__mro__ if "<locals>" not in kind.__qualname__)
+    path = f"{kind.__module__}.{kind.__qualname__}"
+    vars(decisive(error))[NOTE] = _CLASS_MARK + path
+    return path
+
+
+def _error(reason: str, *, is_timeout: bool) -> TaskError:
+    """Describes an end without an exception, such as a cancellation."""
+    path = "builtins.TimeoutError" if is_timeout else "leasehold.errors.ExecutionFailed"
+    return TaskError(exception_class_path=path, traceback=f"{path.rpartition('.')[2]}: {reason}\n")
+
+
+def _error_of(attempt: Json) -> TaskError:
+    reason, category = attempt.get("failure_reason") or "", attempt.get("failure_category") or ""
+    text, mark, path = reason.rpartition(_CLASS_MARK)
+    if not mark or category == "extractor_payload_decode":  # That reason quotes the payload's keys.
+        return _error(reason, is_timeout="timeout" in category or "deadline" in category)
+    # The engine stores the message first, and Python prints it last.
+    message, file, frames = text.partition('\n  File "')
+    if not file:
+        message = f"{path}: {message}"
+    traceback = f"Traceback (most recent call last):{file}{frames}\n{message}\n"
+    return TaskError(exception_class_path=path, traceback=traceback)
+
+
+def add_attempts(client: Client, result: Any) -> list[Json]:
+    """Reads the attempts into a result, and returns them. Django does not count one that still runs."""
+    page = client.call("list_attempts", execution_id=result.id)
+    attempts: list[Json] = page["attempts"]
+    while page.get("next_cursor") is not None:
+        page = client.call("list_attempts", execution_id=result.id, cursor=page["next_cursor"])
+        attempts += page["attempts"]
+    if attempts := [attempt for attempt in attempts if attempt.get("started_at")]:
+        update(
+            result,
+            started_at=moment(attempts[0]["started_at"]),
+            last_attempted_at=moment(attempts[-1]["started_at"]),
+            worker_ids=[attempt["worker_instance_id"] for attempt in attempts if attempt.get("ended_at")],
+            errors=[_error_of(attempt) for attempt in attempts if attempt["lifecycle"] == "ended_failure"],
+        )
+    return attempts
+
+
+def add_state(client: Client, result: Any, info: Json) -> None:
+    """Reads all that has happened since the enqueue into a result."""
+    state, attempts = info["public_state"], add_attempts(client, result)
+    if state == "active":
+        update(result, status=Status.RUNNING)
+    elif state == "completed":
+        update(result, status=Status.SUCCESSFUL, _return_value=_return_value(client, result.id))
+    elif state in ENDS:
+        update(result, status=Status.FAILED)
+        last = attempts[-1] if attempts else {}
+        if last.get("lifecycle") != "ended_failure" or last["ended_at"] != info["completed_at_ms"]:
+            result.errors.append(_error(f"{state}: {info.get('reason') or 'no reason'}", is_timeout=state == "expired"))
+    if state in ENDS:
+        update(result, finished_at=moment(info["completed_at_ms"]))
+
+
+def _return_value(client: Client, id: str) -> Any:
+    try:
+        return json.loads(client.call("get_execution_result", execution_id=id) or "null")
+    except Refused as refusal:
+        if refusal.code != "result_not_found":
+            raise
+        return None

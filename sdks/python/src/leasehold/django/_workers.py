@@ -1,0 +1,103 @@
+"""Builds the project's worker, for `leasehold_worker` and for the test kit.
+
+The task framework is imported only if `TASKS` names our backend, because Django 5 may lack it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+import django
+from django.apps import apps
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.utils.module_loading import autodiscover_modules, import_string
+
+from .. import _cli
+from ..worker import Worker
+from . import fresh_connections
+
+if TYPE_CHECKING:
+    from .backend import LeaseholdBackend
+
+BACKEND = "leasehold.django.backend.LeaseholdBackend"
+
+
+def backends() -> dict[str, LeaseholdBackend]:
+    """Returns our backends and their subclasses, by alias."""
+    found = {}
+    for alias, params in getattr(settings, "TASKS", {}).items():
+        if isinstance(params, dict) and "BACKEND" in params:  # Before Django 6, the setting may mean anything.
+            kind = import_string(params["BACKEND"])
+            if any(f"{base.__module__}.{base.__name__}" == BACKEND for base in kind.__mro__):
+                found[alias] = kind(alias=alias, params=params)
+    return found
+
+
+def named_worker() -> Worker | None:
+    """Returns the worker of the setting `LEASEHOLD_WORKER`, with the handlers that each app's `tasks` adds."""
+    if not (path := getattr(settings, "LEASEHOLD_WORKER", None)):
+        return None
+    remedy = 'give the path of a Worker, such as "shop.work.worker"'
+    try:
+        worker = import_string(str(path).replace(":", "."))
+    except ImportError as error:
+        raise ImproperlyConfigured(f"LEASEHOLD_WORKER: {error}; {remedy}") from error
+    if not isinstance(worker, Worker):
+        raise ImproperlyConfigured(f"LEASEHOLD_WORKER: {path} is a {type(worker).__name__}; {remedy}")
+    autodiscover_modules("tasks")
+    return worker
+
+
+def add_tasks(worker: Worker) -> None:
+    """Gives a worker the Django tasks that it lacks. Unless it names its lanes, it gets all queues too."""
+    if not (found := backends()):
+        return
+    from . import _handlers, _registry
+
+    _registry.discover()
+    for path, task in list(_registry.tasks.items()):
+        if path not in worker._handlers:
+            worker._add(_handlers.handler_of(task, found, task.func))
+    if worker._lanes is None:
+        queues = [queue for backend in found.values() for queue in backend.queues]
+        worker._lanes = sorted({*queues, *(worker._lanes_of(actors=False) or ())})
+
+
+def _plain_worker() -> Worker:
+    connections = [backend._connection for backend in backends().values()]
+    if not connections:
+        raise SystemExit(f"leasehold: there is nothing to run; give TASKS the backend {BACKEND}, or name a worker")
+    if any(connection != connections[0] for connection in connections):
+        raise SystemExit(
+            "leasehold: the backends in TASKS differ in url, token, ca_file, proxy or codec; "
+            "make these equal, or name a worker for each as MODULE:WORKER"
+        )
+    return Worker("django", **connections[0])
+
+
+def load(target: str, *, queues: Sequence[str] | None, slots: int | None) -> Worker:
+    """Returns the worker of `leasehold_worker`. An empty target stands for the project's."""
+    if not apps.ready:  # A spawned process starts without Django.
+        django.setup()
+    worker = _cli.load(target) if target else named_worker() or _plain_worker()
+    add_tasks(worker)
+    if not (target or worker._handlers):
+        raise SystemExit("leasehold: the project has no task; declare one with @task in an installed app's tasks.py")
+    _cli.log_to_stderr()
+    if queues:
+        _check_queues(queues, worker)
+        worker._lanes = list(queues)
+    worker._slots = slots or worker._slots
+    if fresh_connections not in worker._middleware:
+        worker._middleware.insert(0, fresh_connections)
+    return worker
+
+
+def _check_queues(queues: Sequence[str], worker: Worker) -> None:
+    """Refuses a queue that nothing can fill. An empty `QUEUES` allows any name."""
+    listed = [backend.queues for backend in backends().values()]
+    known = set(worker.lanes).union(*listed)
+    if listed and all(listed) and (unknown := [queue for queue in queues if queue not in known]):
+        raise SystemExit(f"leasehold: there is no queue {unknown[0]!r}; give some of {','.join(sorted(known))}")

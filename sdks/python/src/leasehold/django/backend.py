@@ -1,0 +1,221 @@
+"""The backend for `django.tasks`. The kind is the function's path, the lane is the queue, and the ids are the same."""
+
+from __future__ import annotations
+
+import base64
+import copy
+import re
+import secrets
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from difflib import get_close_matches
+from functools import lru_cache, partial
+from typing import Any
+
+from django.apps import apps
+from django.core import checks
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
+from django.db.transaction import TransactionManagementError
+from django.utils import timezone
+
+from .. import _django, _inbox, _tracing
+from .._io import drive
+from .._placement import FRESH
+from .._values import Json, When, decode, present
+from ..client import Client
+from ..errors import LeaseholdError, Refused
+from ..task import Request, SubmitOptions
+from . import _commit, _registry
+from ._framework import BaseTaskBackend, InvalidTask, TaskResultDoesNotExist, signals
+from ._results import PRIORITY_OFFSET, Call, add_state, as_json, new_result, stored_result, update
+
+__all__ = ["LeaseholdBackend"]
+
+_OF_CONNECTION = ("url", "token", "ca_file", "proxy", "codec")
+_OF_FAILURES = ("retries", "backoff", "retry_on", "timeout", "deadline", "start_within", "after_failure")
+_OF_SUBMIT = (*_OF_FAILURES, "retention", "quota", "budgets", "requires", "tags", "group", "namespace", "schema")
+_OPTIONS = (*_OF_CONNECTION, *_OF_SUBMIT, "within")
+
+_ID = re.compile(r"fp\d{1,5}-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.ASCII)
+
+# Django makes a backend for each thread and each asynchronous request. They share their connections.
+_shared_client = lru_cache(maxsize=32)(Client)
+
+
+class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
+    """Stores Django's tasks in Leasehold. `manage.py leasehold_worker` runs them.
+
+    It has all features: `supports_defer`, `supports_async_task`, `supports_get_result` and `supports_priority`.
+    """
+
+    supports_defer = True
+    supports_async_task = True
+    supports_get_result = True
+    supports_priority = True
+
+    def __init__(self, alias: str, params: Json) -> None:
+        super().__init__(alias, params)
+        self._connection = {name: self.options[name] for name in _OF_CONNECTION if name in self.options}
+        self._submit = {name: self.options[name] for name in _OF_SUBMIT if name in self.options}
+        try:
+            self._check_options()
+        except (TypeError, ValueError) as error:
+            raise ImproperlyConfigured(f"TASKS[{alias!r}]: {error}") from None
+
+    def _check_options(self) -> None:
+        for name in self.options.keys() - _OPTIONS:
+            near = get_close_matches(name.lower(), _OPTIONS, 1)
+            remedy = f"did you mean {near[0]!r}?" if near else f"the options are {', '.join(_OPTIONS)}"
+            raise ValueError(f"{name!r} is no option; {remedy}")
+        if (within := self.options.get("within")) is not None and within not in connections:
+            raise ValueError(f'within: {within!r} is not in DATABASES; give an alias, such as "default"')
+        request = Request.of("task", None, self._submit, SubmitOptions)
+        _inbox.check(request, request.body())
+        _shared_client(**self._connection)
+
+    def _client(self) -> Client:
+        if kit := _django.kit:  # No test may reach the server that the settings name.
+            return _shared_client(kit.url, token="", codec=self.options.get("codec"))
+        return _shared_client(**self._connection)
+
+    def check(self, **kwargs: Any) -> Iterator[Any]:
+        """Yields the findings of `manage.py check`."""
+        if not apps.is_installed("leasehold.django"):
+            hint = 'Add "leasehold.django" to INSTALLED_APPS.'
+            yield checks.Warning("The command leasehold_worker is missing.", hint=hint, id="leasehold.W001")
+
+    def validate_task(self, task: Any) -> None:
+        """Raises `InvalidTask`, or else registers the function. Django calls it for each task that is declared."""
+        if isinstance(task.run_after, timedelta):  # Django documents a duration, but its own check fails on one.
+            replace(task, run_after=None)
+            return
+        if not isinstance(task.run_after, datetime | None):
+            raise InvalidTask(f"run_after is {task.run_after!r}; give a datetime or a timedelta")
+        super().validate_task(task)
+        if task.func.__module__ == "__main__" or task.name == "<lambda>":
+            raise InvalidTask(f"no worker can find {task.module_path}; define it with def in an app's tasks.py")
+        if not re.fullmatch(_inbox.LANE, task.queue_name):
+            raise InvalidTask(f"{task.queue_name!r} is no name of a queue; give 1 to 64 characters of ASCII")
+        _registry.register(task)
+
+    def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        """Stores the task. Inside `atomic` it does so with the commit, but raises for bad input at once."""
+        self.validate_task(task)
+        path = task.module_path
+        call = Call(
+            args=[as_json(value, f"argument {place} of {path}") for place, value in enumerate(args, 1)],
+            kwargs={name: as_json(value, f"the argument {name!r} of {path}") for name, value in kwargs.items()},
+            backend=self.alias,
+            run_after=task.run_after,
+        )
+        own = present(lane=task.queue_name, priority=int(task.priority) + PRIORITY_OFFSET, delay=_delay(task))
+        opened = _commit.open_connections()
+        is_test = bool(_django.kit) or any(map(_commit.is_in_test, opened))
+        if (within := self.options.get("within")) and not is_test:
+            connection = connections[within]
+            result = new_result(
+                task, self._client().submit(path, call, within=connection, **self._submit, **own).id, call
+            )
+            _commit.after_commit(partial(self._announce, result), [connection], result)
+            return result
+        for connection in filter(_commit.is_manual, opened):
+            raise TransactionManagementError(
+                f"{path} cannot wait for the commit of {connection.alias!r}, whose autocommit is off; "
+                'turn it on and use atomic, or give the backend the option "within"'
+            )
+        body = self._body(Request.of(path, call, self._submit | own, SubmitOptions))
+        # The caller needs the id before the commit. It also makes the create safe to repeat.
+        partition = 0 if is_test else secrets.choice(_partitions(self._client(), time.monotonic() // FRESH))
+        result = new_result(task, f"fp{partition}-{_inbox.uuid7()}", call)
+        _commit.after_commit(partial(self._send, result, body | {"execution_id": result.id}), opened, result)
+        return result
+
+    def _body(self, request: Request) -> Json:
+        body = request.body(time.time_ns() // 1_000_000)
+        try:
+            _inbox.check(request, body, self._client()._async._transport.codec._size(len(request.payload.data)))
+        except ValueError as error:
+            raise ValueError(f"{request.task.kind} is too large ({error}); pass an id in place of the data") from None
+        if trace := _tracing.current():
+            body.setdefault("policy", {})["trace_context"] = trace
+        return body
+
+    def _send(self, result: Any, body: Json) -> None:
+        if kit := _django.kit:
+            self._announce(result)
+            kit._enqueue(result, body, self._create)
+            return
+        try:
+            self._create(body)
+        except LeaseholdError as error:
+            error.add_note(f"This concerns the task {result.task.module_path}, with the id {result.id}.")
+            raise
+        self._announce(result)
+
+    def _create(self, body: Json) -> None:
+        drive(self._client()._async._transport.call("create_execution", body, repeat=True))
+
+    def _announce(self, result: Any) -> None:
+        update(result, enqueued_at=timezone.now())
+        signals.task_enqueued.send(type(self), task_result=result)
+
+    def get_result(self, result_id: str) -> Any:
+        """Reads a task's state. Raises `TaskResultDoesNotExist`, also once retention has removed it."""
+        if not _ID.fullmatch(str(result_id)):
+            raise TaskResultDoesNotExist(result_id)
+        for result in _unsent():
+            if result and result.id == result_id:
+                return copy.copy(result)
+        try:
+            return self._read(self._client(), result_id)
+        except Refused as refusal:
+            if refusal.code not in ("execution_not_found", "invalid_input"):
+                raise
+            raise TaskResultDoesNotExist(result_id) from None
+
+    def _read(self, client: Client, id: str) -> Any:
+        if self.options.get("within"):
+            client.call("wait_terminal", execution_id=id, timeout_ms=0)  # Makes the server read its inbox.
+        info = client.execution(id).status()
+        if info["namespace"] != (self.options.get("namespace") or info["namespace"]):
+            raise TaskResultDoesNotExist(id)
+        if (kind := info["execution_kind"]) not in _registry.tasks:
+            _registry.discover()
+        if kind not in _registry.tasks:
+            remedy = "declare it with @task in the tasks.py of an installed app"
+            raise TaskResultDoesNotExist(f"{id} is of {kind!r}, which is no registered task; {remedy}")
+        payload = base64.b64decode(client.call("read_execution_context", execution_id=id)["input_payload"])
+        try:
+            call = decode(payload, Call)
+        except ValueError:  # Another program has sent none, or one whose fault the result's errors show.
+            call = Call()
+        result = stored_result(_registry.tasks[kind], self.alias, info, call)
+        add_state(client, result, info)
+        return result
+
+
+def _delay(task: Any) -> When | None:
+    when: When | None = task.run_after
+    if isinstance(when, datetime) and timezone.is_naive(when):  # Django allows that without USE_TZ.
+        return when.replace(tzinfo=timezone.get_default_timezone())
+    return when
+
+
+@lru_cache(maxsize=32)
+def _partitions(client: Client, period: float) -> list[int]:
+    """Reads the server's partitions once in each period."""
+    try:
+        return list(drive(client._async._transport.call("placement", {}))["partitions"])
+    except Refused:  # A proxy may lack the route. The create itself reports any other refusal.
+        return [0]
+
+
+def _unsent() -> Iterator[Any]:
+    """Yields the results of the tasks that wait for this thread's commit, or for a test's `advance`."""
+    for connection in _commit.open_connections():
+        yield from (hook.result for hook in _commit.hooks(connection))
+    if kit := _django.kit:
+        yield from (result for result, _ in list(kit._held))

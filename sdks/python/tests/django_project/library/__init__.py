@@ -1,0 +1,1 @@
+"""A Django project of one app, for the tests of the backend, the command and the test kit."""

@@ -1,0 +1,43 @@
+import asyncio
+import re
+
+from .framework import task
+from .models import Book
+
+
+@task
+def echo(*args, **kwargs):
+    return [args, kwargs]
+
+
+@task
+def add(title):
+    Book.objects.create(title=title)
+
+
+@task
+def read(pk):
+    return Book.objects.get(pk=pk).title
+
+
+@task
+async def aread(pk):
+    return (await Book.objects.aget(pk=pk)).title
+
+
+@task(takes_context=True)
+def flaky(context, failures):
+    if context.attempt <= failures:
+        raise ConnectionError(f"try {context.attempt}")
+    result = context.task_result
+    return [context.attempt, result.id, result.status, len(result.errors), result.worker_ids]
+
+
+@task(backend="limited")
+def hang():
+    re.match(r"(\w+\s?)+$", "word" * 20 + "!")
+
+
+@task(backend="limited")
+async def ahang():
+    await asyncio.Event().wait()

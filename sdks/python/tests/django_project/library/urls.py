@@ -1,0 +1,8 @@
+from .framework import task
+
+urlpatterns = []
+
+
+@task
+def beside_views():
+    return "found"
