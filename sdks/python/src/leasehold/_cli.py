@@ -1,38 +1,38 @@
-"""Runs a worker in one process or in several."""
+"""The command that runs a worker, in this process or under a supervisor."""
 
 from __future__ import annotations
 
 import argparse
 import importlib
 import logging
-import multiprocessing
 import os
-import signal
 import sys
-import threading
-import time
 from collections.abc import Callable
-from multiprocessing.connection import wait
+from functools import partial
 
-from .errors import Refused
+from ._supervisor.limits import Limits, parse_memory
+from ._supervisor.pool import Pool
 from .worker import Worker
-
-REFUSED = 78
-"""The exit code of a process whose worker a restart cannot mend."""
-
-log = logging.getLogger("leasehold")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("worker", metavar="MODULE:WORKER", help="the worker, such as work:worker")
-    parser.add_argument("--processes", type=int, default=1, metavar="N", help="run it in N processes")
+    add_options(parser)
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    effect = "Each of these starts a supervisor, which replaces a process that dies or hangs past a time limit."
+    group = parser.add_argument_group("supervision", effect)
+    group.add_argument("--processes", type=int, metavar="N", help="run the worker in N processes, 1 or more")
+    group.add_argument("--max-tasks", type=int, metavar="N", help="replace a process that has claimed N tasks")
+    group.add_argument("--max-memory", metavar="SIZE", help="replace a process that uses more, such as 500MB")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m leasehold", description="Runs a worker until SIGTERM or Ctrl-C.")
     add_arguments(parser)
     arguments = parser.parse_args()
-    run(load, arguments.worker, arguments.processes)
+    run(load, arguments.worker, arguments.processes, arguments.max_tasks, arguments.max_memory)
 
 
 def load(target: str) -> Worker:
@@ -49,53 +49,35 @@ def load(target: str) -> Worker:
         raise SystemExit(f"leasehold: there is no module {path!r}; run this in the folder that holds it") from None
     if not isinstance(worker := getattr(module, name or "worker", None), Worker):
         raise SystemExit(f"leasehold: {path} has no Worker named {name or 'worker'!r}; name it as MODULE:WORKER")
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+    log_to_stderr()
     return worker
 
 
-def run(load: Callable[[str], Worker], target: str, processes: int) -> None:
-    """Spawns the processes, replaces one that dies, and passes a stop on to all."""
-    if processes < 1:
-        raise SystemExit(f"leasehold: --processes is {processes}; give 1 or more")
-    worker = load(target)
-    if processes == 1:
-        return worker.run()
-    stops: list[int] = []
-    for number in signal.SIGTERM, signal.SIGINT:
-        signal.signal(number, lambda *_: stops.append(0))
-    children: list[multiprocessing.process.BaseProcess] = []
-    while not stops:
-        while len(children) < processes:
-            children.append(multiprocessing.get_context("spawn").Process(target=_child, args=(load, target)))
-            children[-1].start()
-        wait([child.sentinel for child in children], timeout=0.2)
-        for child in [child for child in children if child.exitcode is not None and not stops]:
-            children.remove(child)
-            if child.exitcode == REFUSED:
-                stops.append(1)
-            else:
-                log.warning("the process %s has ended with %s; starting another", child.pid, child.exitcode)
-                time.sleep(1)
-    for child in children:
-        child.terminate()
-    for child in children:
-        child.join()
-    sys.exit(max(stops))
+def log_to_stderr() -> None:
+    """Does nothing if the application has configured logging."""
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
 
 
-def _child(load: Callable[[str], Worker], target: str) -> None:
-    worker = load(target)
-
-    def stop_with_parent() -> None:
-        if parent := multiprocessing.parent_process():
-            parent.join()
-            worker.stop()
-
-    threading.Thread(target=stop_with_parent, daemon=True).start()
+def run(
+    load: Callable[[str], Worker],
+    target: str,
+    processes: int | None,
+    max_tasks: int | None = None,
+    max_memory: str | None = None,
+) -> None:
+    """Runs the worker under a supervisor if any option is given. Each process then gets `load` as a pickle."""
+    if processes is None and max_tasks is None and max_memory is None:
+        return load(target).run()
+    for flag, count in ("--processes", processes), ("--max-tasks", max_tasks):
+        if count is not None and count < 1:
+            raise SystemExit(f"leasehold: {flag} is {count}; give 1 or more")
     try:
-        worker.run()
-    except SystemExit as exit:
-        if isinstance(exit.__cause__, Refused | ValueError):
-            print(exit, file=sys.stderr)
-            sys.exit(REFUSED)
-        raise
+        limits = Limits(max_tasks, None if max_memory is None else parse_memory(str(max_memory)))
+    except ValueError as error:
+        raise SystemExit(f"leasehold: {error}") from None
+    size = processes or 1
+    if size > 1:
+        # Reports a faulty import once. An application for one process may take a port or a GPU as it is imported.
+        load(target)
+    log_to_stderr()
+    sys.exit(Pool(partial(load, target), size, limits).run())

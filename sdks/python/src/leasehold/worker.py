@@ -14,6 +14,7 @@ from ._transport import Transport
 from ._values import Duration, ms
 from ._worker.handler import Handler, Middleware
 from ._worker.method import MethodHandler
+from ._worker.retirement import Supervision
 from ._worker.service import Service
 from ._worker.signals import stopping
 from .actors.actor import Actor
@@ -36,7 +37,7 @@ class Worker:
     * The default `lanes` are those of its tasks. `capabilities` meet the `requires` of a task.
     * It claims up to `prefetch` further tasks, which wait for a slot.
     * The tasks of a dead worker run elsewhere after `lease`, and a blocked one keeps its leases for `blocked_max`.
-    * At a stop, handlers have `grace` to end.
+    * At a stop, handlers have `grace` to end. A supervisor gives a cancelled handler the same time.
     * `journal_cache` is the memory in bytes for journals between runs.
     * `step_defaults` and `on_bug` apply where a task has none of its own.
     """
@@ -82,6 +83,7 @@ class Worker:
         self._middleware: list[Middleware] = []
         self._schedules: dict[tuple[str, str | None], list[Schedule]] = {}
         self._service: Service | None = None
+        self._supervision: Supervision | None = None
         self._is_stopped_early = False
 
     def on(self, task: Task[Any, Any] | str) -> Callable[[Function], Function]:

@@ -8,6 +8,7 @@ import traceback
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 
 from .. import _older, _tracing
 from .._once import Once
@@ -68,6 +69,11 @@ def _log_failure(lease: Lease, handler: Handler, error: BaseException, report: R
     else:
         trace = None if isinstance(error, Permanent | Transient) else error
         lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
+
+
+def _unwind(run: Run, handler: asyncio.Task[Report]) -> None:
+    run.lease.outlast(handler)  # It may hang between two steps.
+    run.close()
 
 
 async def _forget_cancellation() -> None:
@@ -189,6 +195,7 @@ class Attempts:
             while ending is None or isinstance(ending, Rerun):
                 run = Run(lease, journal, self.settings, defaults | handler.task.step_defaults)
                 task = run.start(self._handle(lease, handler, run))
+                lease.on_interrupt = partial(_unwind, run, task)
                 ending = await drive(run)
                 has_failed = isinstance(ending, Report) and ending.operation == "fail"
                 # A failure starts the undos too, and a thread may have outlasted its step's timeout.

@@ -17,8 +17,10 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from types import ModuleType
 from weakref import WeakKeyDictionary, WeakSet
 
+from .._supervisor.link import Link
 from .._transport import Servers
 from ..errors import LeaseholdError, Refused
 from . import keeper_process
@@ -39,21 +41,23 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_drop_pipes)
 
 
-def _script() -> list[str]:
-    """Returns the command that runs the keeper. Raises `OSError` if there is none."""
+def script_command(module: ModuleType) -> list[str]:
+    """Returns the command that runs a module on the standard library alone. Raises `OSError` if there is none."""
     if getattr(sys, "frozen", False) or not sys.executable:
         raise OSError("the program has no separate interpreter")
-    path = keeper_process.__file__  # In a zipapp this is no file.
+    path = module.__file__ or ""  # In a zipapp this is no file.
     return [
         sys.executable,
         "-I",
         "-S",
-        *([path] if os.path.isfile(path) else ["-c", inspect.getsource(keeper_process)]),
+        *([path] if os.path.isfile(path) else ["-c", inspect.getsource(module)]),
     ]
 
 
 class Keeper:
-    def __init__(self, servers: Servers, lease: float, blocked_max: float, log: logging.Logger) -> None:
+    def __init__(
+        self, servers: Servers, lease: float, blocked_max: float, grace: float, link: Link | None, log: logging.Logger
+    ) -> None:
         self.held: dict[str, Lease] = {}
         self._log, self._loop = log, asyncio.get_running_loop()
         proxy = servers.proxy and [servers.proxy.host, servers.proxy.headers]
@@ -65,7 +69,10 @@ class Keeper:
         if can_signal:
             faulthandler.register(signal.SIGURG, file=2)
             os.register_at_fork(after_in_child=lambda: faulthandler.unregister(signal.SIGURG))
-        self._lease, self._arguments = lease, [str(lease), str(blocked_max), str(can_signal)]
+        descriptor = link.socket.fileno() if link and sys.platform != "win32" else -1
+        self._inherited = [descriptor] if descriptor >= 0 else []
+        self._lease = lease
+        self._arguments = [str(value) for value in (lease, blocked_max, can_signal, grace, descriptor)]
         self._unsent: list[str] = []
         self._process: subprocess.Popen[bytes] | None = None
         self._lapses: WeakKeyDictionary[Lease, float] = WeakKeyDictionary()
@@ -76,8 +83,10 @@ class Keeper:
 
     def _start(self) -> None:
         try:
-            command = [*_script(), *self._arguments]
-            self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+            command = [*script_command(keeper_process), *self._arguments]
+            self._process = subprocess.Popen(
+                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, pass_fds=self._inherited
+            )
         except OSError as error:
             self._failure = f"it cannot start: {error}"
             return

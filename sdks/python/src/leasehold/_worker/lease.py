@@ -100,6 +100,9 @@ class Lease:
         """True from a cancellation or a timeout until the worker lets go. Undos, retries and successors wait."""
         self.work: set[asyncio.Future[Any]] = set()
         """The tasks and threads that may still cause effects after the handler's end."""
+        self.on_work: Callable[[Lease, asyncio.Task[Any], asyncio.Future[Any]], None] | None = None
+        self.kill_wait = 0.0
+        """The seconds beyond the grace for which it lingers, because a supervisor is going to kill its work."""
         self.is_ending = False
         """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
         self.writes = 0
@@ -140,6 +143,8 @@ class Lease:
         for end in ends:
             self.work.add(end)
             end.add_done_callback(self.work.discard)
+            if self.on_work:
+                self.on_work(self, task, end)
 
     @property
     def is_shielded(self) -> bool:

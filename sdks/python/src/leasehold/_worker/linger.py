@@ -14,23 +14,27 @@ from ..steps.cache import read
 from ..steps.entries import Entry
 from ..steps.journal import TIMED_OUT, Journal
 from ..steps.run import Run
+from .keeper_process import LINGER_MS_MAX
 from .lease import Lease, LeaseLost
-
-LINGER_MS_MAX = 3_600_000
 
 UNWIND_TIME = 0.02
 """The seconds in which most handlers unwind, so that they need no write."""
 
 
 async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
-    """Waits for the lease's work, at most for the grace, stores the results, and gives the lease back."""
-    end, pause = time.monotonic() + grace, UNWIND_TIME
+    """Waits for the lease's work, stores the results, and gives the lease back.
+
+    The wait ends with the grace, unless other work waits for this lease and a supervisor is going to kill the process.
+    """
+    end = grace_end = time.monotonic() + grace
+    pause = UNWIND_TIME
     is_kept = lease.lingers and (lease.has_steps_2 or not run)
     while True:
         if lease.work:
             await asyncio.wait(lease.work, timeout=max(min(pause, end - time.monotonic()), UNWIND_TIME))
         if is_kept and (lease.work or (run and run.queue)):
             is_kept = await _keep(lease, run)
+            end = grace_end + (lease.kill_wait if is_kept else 0)
         if not (run and run.late) and (not lease.work or time.monotonic() >= end):
             break
         pause = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX) / 3000

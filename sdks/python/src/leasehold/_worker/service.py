@@ -25,6 +25,7 @@ from .keeper import Keeper
 from .keeper_process import STALL
 from .lease import ADVICE_MAX, Lease
 from .polls import PollIds
+from .retirement import Retirement
 from .slots import CREDITS_MAX, Slots, Turn
 from .suspects import Suspects
 
@@ -43,7 +44,7 @@ HELD_FACTOR = 4
 HELD_PAUSE = 0.02
 
 STUCK_MAX = 60
-"""The seconds for which cancelled handlers may hold all slots."""
+"""The seconds for which cancelled handlers may hold all slots of a worker without a supervisor."""
 
 
 class Service:
@@ -68,6 +69,11 @@ class Service:
             if (lanes := worker._lanes_of(actors=has_actors)) is not None
         }
         self._held_max = HELD_FACTOR * (worker._slots * len(self._slots) + worker._prefetch)
+        self._retirement: Retirement | None = None
+        if worker._supervision:
+            self._retirement = Retirement(worker._supervision, self._slots, worker._grace, worker._blocked_max)
+        self._is_retired = False
+        self._polling: list[asyncio.Task[None]] = []
         self._poll_ids = PollIds()
         self.has_met_mailboxes = False
         self._tasks: set[asyncio.Task[None]] = set()
@@ -79,6 +85,10 @@ class Service:
     def _stops(self) -> bool:
         return self.is_stopping
 
+    @property
+    def _claims(self) -> bool:
+        return not (self.is_stopping or (self._retirement and self._retirement.reason))
+
     def stop(self, *, at_once: bool = False) -> None:
         """Begins the stop. Any thread and a signal's handler may call it."""
         self.is_stopping = True
@@ -89,18 +99,24 @@ class Service:
 
     async def run(self, on_start: Callable[[], object]) -> None:
         """Works until it is stopped or cancelled. Raises the error that no repeat can mend."""
-        worker = self._worker
+        worker, retirement = self._worker, self._retirement
         self._transport.io()  # Imports aiohttp, which must not count as a blocked loop.
-        self._keeper = Keeper(self._transport.servers(), worker._lease_ms / 1000, worker._blocked_max, self._log)
+        times = worker._lease_ms / 1000, worker._blocked_max, worker._grace
+        self._keeper = Keeper(self._transport.servers(), *times, retirement.link if retirement else None, self._log)
         chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
         chores.append(self._chore(self._poll_ids.watch_version(self._transport)))
         try:
+            if retirement:
+                retirement.check_idle_memory()
+                chores.append(self._chore(retirement.obey(self.stop)))
+                chores.append(self._chore(retirement.watch(self._keeper.held.values(), self._end_retired)))
             lanes = worker._lanes_of(actors=False) or []
             chores.append(self._chore(keep_declared(self._transport, worker._handlers.values(), lanes, self._log)))
             for lane in {*lanes} & {*(worker._lanes_of(actors=True) or ())}:
                 self._log.warning("the tasks of the lane %r can take all slots of its actors; give each a lane", lane)
             pause = await self._declare()
             polling = [self._chore(self._poll(slots, waits=waits)) for slots in self._slots for waits in (True, False)]
+            self._polling = polling
             chores += [*polling, self._chore(self._stay_listed()), self._chore(self._keep_declared(pause))]
             self._log.info("worker %s polls %s", worker.name, ", ".join(worker.lanes))
             on_start()
@@ -108,8 +124,10 @@ class Service:
                 await self._stopped.wait()
             finally:
                 self.stop()
-                await self._drain(polling)
+                if not self._is_retired:
+                    await self._drain(polling)
         finally:
+            leaves_work = bool(retirement and retirement.leaves_work)
             self.attempts.is_closed = True
             for task in (*chores, *self._tasks):
                 task.cancel()
@@ -121,8 +139,15 @@ class Service:
                     gone = {"worker_instance_id": self._instance, "reason": "stopped"}
                     await self._transport.call("mark_worker_dead", gone)
             await self._transport.close()
+            if retirement:
+                retirement.end(leaves_work=leaves_work)
         if self._error:
             raise self._error
+
+    def _end_retired(self) -> None:
+        if all(poll.done() for poll in self._polling):  # An open poll may still bring tasks, which must go back.
+            self._is_retired = True
+            self.stop()
 
     def _chore(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         def stop_at_error(task: asyncio.Task[None]) -> None:
@@ -139,9 +164,7 @@ class Service:
 
     async def _drain(self, polling: list[asyncio.Task[None]]) -> None:
         for slots in self._slots:
-            slots.advance()
-            slots.freed.set()
-            slots.backlog.set()
+            slots.close()
         poll_end = time.monotonic() + (0 if self._hangs_up else POLL_WAIT + 1)
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=self._grace)
@@ -167,7 +190,7 @@ class Service:
     async def _poll(self, slots: Slots, *, waits: bool) -> None:
         """Sends one poll after another. The loop that does not wait for work rests without a backlog."""
         room_min, is_busy = 1, False
-        while not self.is_stopping:
+        while self._claims:
             if not (waits or is_busy):
                 slots.backlog.clear()
                 is_busy = await slots.backlog.wait()
@@ -193,16 +216,17 @@ class Service:
         lease_ms, batcher = self._worker._lease_ms, self._batcher
         fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
         fixed["max_wait_ms"] = POLL_WAIT * 1000 if waits else 0
-        credits = slots.ask(0, is_busy=is_busy)
+        at_most = self._retirement.tasks_left if self._retirement else CREDITS_MAX
+        credits = slots.ask(0, is_busy=is_busy, at_most=at_most)
         id = self._poll_ids.first()
         outages = 0
 
         def request() -> Json:
             nonlocal credits
-            credits = slots.ask(credits, is_busy=is_busy)
+            credits = slots.ask(credits, is_busy=is_busy, at_most=at_most)
             return present(**fixed, credits=credits, request_id=id)
 
-        while not self.is_stopping:
+        while self._claims:
             sent = time.monotonic()
             try:
                 answer = await (
@@ -231,7 +255,7 @@ class Service:
         leases = [Lease(task, self._batcher, self._log, self._warned, self._worker._codec) for task in tasks]
         if leases:
             self._keeper.hold(leases)
-        admitted, no_slot = list(filter(self._suspects.admits, leases)), self._loop.create_future()
+        admitted, no_slot = list(filter(self._admits, leases)), self._loop.create_future()
         turns = dict(zip(admitted, slots.enter(admitted, self._is_limited), strict=True))
         no_slot.set_result(False)
         for lease in leases:
@@ -239,10 +263,18 @@ class Service:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
+    def _admits(self, lease: Lease) -> bool:
+        return self._suspects.admits(lease) and (not self._retirement or self._retirement.admits(lease))
+
+    def _free_slot(self, slots: Slots, lease: Lease) -> None:
+        if self._retirement and lease in slots.running:
+            self._retirement.check_memory()
+        slots.leave(lease)
+
     def _is_limited(self, lease: Lease) -> bool:
         """Returns true if a wait in this worker would break a task's rate, or use up its time."""
         if lease.terms:
-            return any(map(lease.terms.get, ("quota_policy_id", "attempt_timeout_at", "deadline_at")))
+            return any(map(lease.terms.get, ("quota_policy_id", "attempt_timeout_at", "deadline_at", "start_by")))
         handler = self._worker._handlers.get(lease.task["execution_kind"])
         return handler is not None and any(map(handler.options.get, ("quota", "timeout", "deadline")))
 
@@ -250,7 +282,7 @@ class Service:
         self.has_met_mailboxes |= bool(lease.mailbox)
         try:
             await self._suspects.alone(lease)
-            while await self.attempts.run(lease, turn, lambda: slots.leave(lease), is_late=is_late):
+            while await self.attempts.run(lease, turn, lambda: self._free_slot(slots, lease), is_late=is_late):
                 (turn,) = slots.enter([lease], self._is_limited)
         except Exception:
             lease.log.exception("%s cannot be run, so its lease lapses", lease.id)
@@ -268,10 +300,11 @@ class Service:
             self._keeper.tick()
             if now - last > STALL:
                 self._log.warning("the event loop was blocked for %.0f s; standard error has the stacks", now - last)
-            if all(sum(map(_is_stuck, slots.running)) < slots.count for slots in self._slots):
+            if self._retirement or all(sum(map(_is_stuck, slots.running)) < slots.count for slots in self._slots):
                 useful = now
             elif now - useful > STUCK_MAX:
-                raise LeaseholdError("cancelled handlers hold all slots; let long handlers watch ctx.cancelled")
+                remedy = "let long handlers watch ctx.cancelled, or start the worker with --processes"
+                raise LeaseholdError(f"cancelled handlers hold all slots; {remedy}")
             last = now
 
     async def _stay_listed(self) -> None:

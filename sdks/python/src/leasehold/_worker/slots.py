@@ -29,6 +29,7 @@ class Slots:
         self.running: set[Lease] = set()
         self._prefetch, self._prefetch_from, self._claimed = prefetch, 0.0, 0
         self._has_had_task = False
+        self._is_closed = False
         self.freed = asyncio.Event()
         self.backlog = asyncio.Event()
         """Wakes the second loop of polls."""
@@ -57,10 +58,10 @@ class Slots:
     def is_large(self) -> bool:
         return self.count + self.prefetch >= SPLIT_FROM
 
-    def ask(self, held: int, *, is_busy: bool) -> int:
+    def ask(self, held: int, *, is_busy: bool, at_most: int = CREDITS_MAX) -> int:
         """Returns the credits of a poll that holds `held` so far. `release` must follow."""
         share = (self.count + self.prefetch + 1) // 2 if is_busy and self.is_large else CREDITS_MAX
-        credits = min(max(held + self.unasked, 1), share, CREDITS_MAX)
+        credits = min(max(held + self.unasked, 1), share, at_most, CREDITS_MAX)
         self._asked += credits - held
         return credits
 
@@ -106,9 +107,20 @@ class Slots:
         self.freed.set()
         self.advance()
 
+    def wake(self) -> None:
+        """Wakes both loops of polls, so that they can end."""
+        self.freed.set()
+        self.backlog.set()
+
+    def close(self) -> None:
+        """Gives no further task a slot."""
+        self._is_closed = True
+        self.advance()
+        self.wake()
+
     def advance(self) -> None:
         """Fills the free slots. Once the worker stops, it ends every wait without a slot."""
-        is_stopping = self._is_stopping()
+        is_stopping = self._is_closed or self._is_stopping()
         while self._priorities and (is_stopping or len(self.running) < self.count):
             lease = next(iter(self._waiting[self._priorities[-1]]))
             self._end_wait(lease, has_slot=not is_stopping)

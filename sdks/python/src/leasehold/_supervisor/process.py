@@ -1,0 +1,126 @@
+"""One supervised process: its state, and the rules for killing it. Times are on the pool's clock."""
+
+from __future__ import annotations
+
+import logging
+import math
+import multiprocessing
+import os
+import signal
+import socket
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+
+from .._worker.keeper_process import STALL
+from .._worker.retirement import overdue_reason
+from ..worker import Worker
+from . import child
+from .limits import Limits
+from .link import RETIRE, Link, Word
+
+EXIT_TIME = 1
+"""The seconds for exit hooks in a process whose cancelled handlers still run."""
+
+RETURN_TIME = 10
+"""The seconds after the grace in which a worker whose supervisor has died can give its tasks back."""
+
+log = logging.getLogger("leasehold")
+
+
+class Process:
+    def __init__(self, load: Callable[[], Worker], limits: Limits, *, is_replacement: bool) -> None:
+        own_end, end = socket.socketpair()
+        self._lifeline, lifeline = socket.socketpair()
+        self.link = Link(own_end)
+        with end, lifeline:
+            arguments = (load, limits, is_replacement, end, lifeline)
+            self._process = multiprocessing.get_context("spawn").Process(target=child.main, args=arguments)
+            self._process.start()
+        assert self._process.pid
+        self.pid = self._process.pid
+        self.is_loaded = False
+        self.is_retiring = False
+        self.is_killed = False
+        self.overdue: str | None = None
+        """The execution for which it asks to retire."""
+        self.failure: str | None = None
+        self._is_spent = False
+        self._grace = 0.0
+        self._blocked_max = math.inf
+        self._heard_at = 0.0
+        self._stopped_at = math.inf
+        self._exit_by = math.inf
+
+    @property
+    def exit_code(self) -> int | None:
+        return self._process.exitcode
+
+    def listen(self, now: float) -> None:
+        for word, details in self.link.receive():
+            if word not in (Word.FROZEN, Word.SPENT):
+                self._heard_at = now
+            self._is_spent = word is Word.SPENT
+            self.overdue = details if word in (Word.OVERDUE, Word.FROZEN, Word.SPENT) else None
+            match word:
+                case Word.LOADED:
+                    self.is_loaded = True
+                    self._grace, self._blocked_max = details
+                    with suppress(ConnectionError):  # It has no guard.
+                        self._lifeline.send(str(self._grace + RETURN_TIME).encode())
+                case Word.FAILED:
+                    self.failure = details
+                case Word.RETIRING if not self.is_retiring:
+                    self.is_retiring = True
+                    log.info("the process %s retires, because %s", self.pid, details)
+                case Word.ENDED:
+                    self._exit_by = now + (EXIT_TIME if details else max(self._grace, STALL))
+
+    def retire(self) -> None:
+        """Grants its request to retire."""
+        assert self.overdue
+        self.is_retiring = True
+        log.warning("the process %s retires, because %s", self.pid, overdue_reason(self.overdue))
+        with suppress(ConnectionError):  # It has just died.
+            self.link.socket.send(RETIRE)
+
+    def stop(self, now: float) -> None:
+        if now < self._stopped_at:
+            self._stopped_at = now
+            self._process.terminate()
+
+    def kill_if_due(self, now: float) -> None:
+        if not self.is_killed and (reason := self._reason_to_kill(now)):
+            log.warning("killing the process %s with its subprocesses, because %s", self.pid, reason)
+            self.kill()
+
+    def _reason_to_kill(self, now: float) -> str | None:
+        if self._exit_by < math.inf:
+            return "its worker has ended, and other code still runs" if now > self._exit_by else None
+        if self._is_spent:
+            return f"it is frozen, and the grace of {self.overdue} is over"
+        silence = now - self._heard_at
+        if silence < STALL:  # A worker that is not frozen ends its stop by itself.
+            return None
+        if now > self._stopped_at + self._grace:
+            return "it is frozen, and the grace of the stop is over"
+        if silence > self._blocked_max:
+            return f"it has been frozen for longer than blocked_max ({self._blocked_max:g} s)"
+        return None
+
+    def kill(self) -> None:
+        """Kills its group. The guard is a member, so no other process can have taken that id."""
+        if self.is_killed:
+            return
+        self.is_killed = True
+        self._process.kill()  # It may have no group yet.
+        if sys.platform != "win32":
+            with suppress(ProcessLookupError, PermissionError):  # macOS refuses a group that has only zombies.
+                os.killpg(self.pid, signal.SIGKILL)
+
+    def close(self) -> None:
+        """Kills what an ended process has left behind."""
+        self.kill()
+        self._process.close()
+        self.link.socket.close()
+        self._lifeline.close()

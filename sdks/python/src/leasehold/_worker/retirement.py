@@ -1,0 +1,122 @@
+"""Retires a supervised worker: it claims no more, and ends once only overdue handlers are left."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from dataclasses import dataclass
+
+from .._supervisor.limits import MIB, Limits, format_memory, resident_memory
+from .._supervisor.link import Link, Word
+from .lease import Lease
+from .overdue import Overdue
+from .slots import CREDITS_MAX, Slots
+
+LOOK_PAUSE = 0.2
+
+
+@dataclass(frozen=True)
+class Supervision:
+    link: Link
+    limits: Limits
+    is_replacement: bool
+
+
+def overdue_reason(execution_id: str) -> str:
+    return f"a cancelled handler of {execution_id} has outlasted its grace"
+
+
+class Retirement:
+    def __init__(self, supervision: Supervision, slots: Collection[Slots], grace: float, blocked_max: float) -> None:
+        self.link = supervision.link
+        self.reason: str | None = None
+        """Set once the worker retires."""
+        self._limits = supervision.limits
+        self._is_replacement = supervision.is_replacement
+        self._slots = slots
+        self._blocked_max = blocked_max
+        self._overdue = Overdue(grace)
+        self._claimed = 0
+
+    def check_idle_memory(self) -> None:
+        """Refuses a limit that no process can keep. A replacement is spared, because it would end a running pool."""
+        limit = self._limits.memory
+        if limit is not None and not self._is_replacement and (used := resident_memory()) > limit:
+            fault = f"--max-memory is {format_memory(limit)}, but the idle worker already uses {format_memory(used)}"
+            raise ValueError(f"{fault}; leave room for its tasks, as with --max-memory {2 * used // MIB}MiB")
+
+    def check_memory(self) -> None:
+        """Retires above the limit, but not before the first task, so that each process does some work."""
+        limit = self._limits.memory
+        if limit is not None and self._claimed and (used := resident_memory()) > limit:
+            self._retire_now(f"it uses {format_memory(used)}, which is above --max-memory")
+
+    @property
+    def tasks_left(self) -> int:
+        return CREDITS_MAX if self._limits.tasks is None else self._limits.tasks - self._claimed
+
+    def admits(self, lease: Lease) -> bool:
+        """Counts a claimed task. Returns false if it must go back, because its poll was open at the retirement."""
+        if self.reason:
+            return False
+        lease.on_work = self._overdue.watch
+        lease.kill_wait = self._blocked_max
+        self._claimed += 1
+        if not self.tasks_left:
+            self._retire(f"it has reached --max-tasks {self._claimed}")
+        return True
+
+    def _retire(self, reason: str) -> None:
+        if not self.reason:
+            self.reason = reason
+            self.link.send(Word.RETIRING, reason)  # The last task may freeze the process at once.
+            for slots in self._slots:
+                slots.wake()
+
+    def _retire_now(self, reason: str) -> None:
+        """Also gives the prefetched tasks back."""
+        self._retire(reason)
+        for slots in self._slots:
+            slots.close()
+
+    async def obey(self, stop: Callable[[], None]) -> None:
+        """Retires when the supervisor allows it, and stops when that has died."""
+        with suppress(ConnectionError):
+            while await asyncio.get_running_loop().sock_recv(self.link.socket, 1):
+                self._retire_now("a cancelled handler has outlasted its grace")
+        stop()
+
+    async def watch(self, held: Collection[Lease], on_drained: Callable[[], None]) -> None:
+        """Reports the worker's state. Calls `on_drained` while it retires and has no healthy work."""
+        while True:
+            self.check_memory()
+            overdue, in_time = self._overdue.look()
+            spent = {lease for lease in overdue if lease.reason and not lease.open_calls}
+            if overdue:
+                self._ask_to_retire(min(lease.id for lease in overdue), spent)
+            elif not self.reason:
+                self.link.send(Word.WORKING)
+            if self.reason:
+                self.link.send(Word.RETIRING, self.reason)
+                if not in_time and spent.issuperset(held):
+                    on_drained()
+            await asyncio.sleep(LOOK_PAUSE)
+
+    def _ask_to_retire(self, execution_id: str, spent: set[Lease]) -> None:
+        """Healthy handlers may take long. So a worker that has some works on until a replacement can start."""
+        self.link.send(Word.OVERDUE, execution_id)
+        if self.reason or all(slots.running <= spent for slots in self._slots):
+            self._retire_now(overdue_reason(execution_id))
+
+    @property
+    def leaves_work(self) -> bool:
+        return self._overdue.has_work
+
+    def end(self, *, leaves_work: bool) -> None:
+        """Lets the supervisor kill a process that does not exit."""
+        self.link.send(Word.ENDED, leaves_work)
+        if sys.stdout:
+            with suppress(OSError, ValueError):  # It is closed.
+                sys.stdout.flush()
