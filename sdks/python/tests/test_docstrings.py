@@ -7,7 +7,8 @@ from itertools import zip_longest
 from pathlib import Path
 
 PACKAGE = Path(__file__).parent.parent / "src/leasehold"
-MODULES = "__init__ codec/__init__ django/__init__ testing transact agents/openai_agents agents/pydantic_ai"
+MODULES = "__init__ codec/__init__ testing transact agents/openai_agents agents/pydantic_ai"
+MODULES += " django/__init__ django/backend django/testing"
 
 
 @cache
