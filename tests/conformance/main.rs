@@ -20,6 +20,7 @@ mod fencing;
 mod flows;
 mod frames;
 mod grants;
+mod groups;
 mod handles;
 mod journal;
 mod leases;

@@ -63,7 +63,7 @@ usage: cargo xtask <command>
                              the same programs on every store and on the memory model
   sim --seeds N [--from S]   the seeded simulation
   proof NAME [--debug] [args...]
-                             a test with real processes: orders, wallets, follow-ups, fires, older, footprint,
+                             a test with real processes: orders, wallets, follow-ups, groups, fires, older, footprint,
                              or one of the next five
   kills --rounds N [--from S]
                              kill -9 of a node under load, and the account afterwards

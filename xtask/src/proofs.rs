@@ -8,7 +8,7 @@ use crate::workspace::{Workspace, execute, profile};
 use crate::{services, upgrade};
 
 /// The subcommands of the program `proofs`.
-pub const NAMES: [&str; 11] = [
+pub const NAMES: [&str; 12] = [
     "kills",
     "faults",
     "cluster",
@@ -17,6 +17,7 @@ pub const NAMES: [&str; 11] = [
     "orders",
     "wallets",
     "follow-ups",
+    "groups",
     "fires",
     "older",
     "footprint",

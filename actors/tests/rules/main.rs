@@ -17,6 +17,7 @@ mod fair;
 mod fixture;
 mod flows;
 mod grace;
+mod groups;
 mod history;
 mod inbox;
 mod keys;

@@ -165,6 +165,25 @@ pub async fn an_unknown_execution_is_an_answer(case: &mut Case) {
     }
 }
 
+pub async fn a_start_deadline_ends_only_what_has_not_started(case: &mut Case) {
+    const SOON: &str = r#"{"start_within_ms":500}"#;
+    let started = case.leased_under(SOON).await.execution.execution_id;
+    let (expired, passed_over) = (case.created_under(SOON).await, case.created_under(SOON).await);
+    assert_eq!(case.timer(expired).await, Some(case.now().plus(500)));
+    case.pass(499).await;
+    assert_eq!(expire(case, expired, ExpirePhase::ExecutionDeadline).await, ExpireOutcome::NotYetDue);
+    case.pass(1).await;
+    assert_eq!(expire(case, started, ExpirePhase::ExecutionDeadline).await, ExpireOutcome::NotArmed);
+    assert_eq!(expire(case, expired, ExpirePhase::ExecutionDeadline).await, ExpireOutcome::Expired);
+    let poll = leasehold_contract::PollTasks { max_wait: std::time::Duration::ZERO, ..case.poll() };
+    assert!(case.engine.poll_assignments(poll).await.unwrap().is_empty(), "a claim may come before the timer");
+    for id in [expired, passed_over] {
+        assert_eq!(case.record(id).await.failure_reason.as_deref(), Some("start_deadline"));
+    }
+    case.engine.replay_execution(leasehold_tests::harness::act::replay(expired)).await.unwrap();
+    assert_eq!(crate::journal::claim(case).await.id, expired);
+}
+
 crate::suite::cases! {
     past_its_deadline_a_waiting_execution_ends
     #[in_process] past_its_deadline_it_ends_wherever_it_waits // HTTP refuses this input at its edge.
@@ -177,4 +196,5 @@ crate::suite::cases! {
     a_timeout_ends_only_the_attempt_it_was_armed_for
     what_has_ended_stays_as_it_ended
     an_unknown_execution_is_an_answer
+    a_start_deadline_ends_only_what_has_not_started
 }

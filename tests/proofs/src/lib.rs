@@ -8,6 +8,7 @@ mod faults;
 mod fires;
 mod follow_ups;
 mod footprint;
+mod groups;
 mod kills;
 mod older;
 mod options;
@@ -38,6 +39,7 @@ pub fn run(proof: &Proof) -> Fallible {
         Proof::OrderWorker(args) => block_on(orders::worker::run(args)),
         Proof::Wallets(args) => block_on(wallets::run(args)),
         Proof::WalletWorker { is_new, urls } => block_on(wallets::worker::run(*is_new, urls)),
+        Proof::Groups(args) => block_on(groups::run(args)),
         Proof::FollowUps(args) => block_on(follow_ups::run(args)),
         Proof::Fires(args) => block_on(fires::run(args)),
         Proof::Older(args) => block_on(older::run(args)),

@@ -48,6 +48,8 @@ pub enum Proof {
     },
     /// Runs a long chain of detached children, and one message with many tells through kills of the node.
     FollowUps(FollowUps),
+    /// Cancels half of the customers' endless chains on a cluster, through the kill of a node.
+    Groups(Groups),
     /// Kills, freezes and restarts node processes under schedules, and accounts for every time.
     Fires(Fires),
     /// Runs a worker of an older program beside workers with steps.
@@ -260,6 +262,18 @@ pub struct FollowUps {
     /// The `leasehold` program; by default the one beside this program.
     #[arg(long)]
     pub program: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub struct Groups {
+    /// The stores, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
+    pub backend: Vec<Server>,
+    #[command(flatten)]
+    pub shape: Shape,
+    /// The number of customers.
+    #[arg(long, default_value = "200", value_parser = value_parser!(u32).range(40..=2000))]
+    pub customers: u32,
 }
 
 #[derive(Debug, Args)]

@@ -282,3 +282,16 @@ async fn format_5_takes_a_hook_and_the_name_of_a_limit() {
     assert!(engine.list_quota_policies(ListQuotaPolicies::default()).await.unwrap().items[0].name.is_some());
     assert_eq!(formats(&cluster), [5]);
 }
+
+#[tokio::test]
+async fn format_5_refuses_groups_and_start_deadlines() {
+    use leasehold_contract::{Bulk, CancelGroup, Executions};
+    let cluster = of_format(5, 1).await;
+    let engine = cluster.engine(0);
+    for policy in [r#"{"group":"g"}"#, r#"{"start_within_ms":5}"#] {
+        let mut create = cluster.nodes[0].create_args(cluster.id_at(0));
+        create.policy_json = Some(policy.into());
+        assert_eq!(engine.create_execution(create).await.unwrap_err().code(), "unavailable");
+    }
+    assert_eq!(engine.cancel_group(CancelGroup::new("g")).await.unwrap_err().code(), "unavailable");
+}

@@ -140,6 +140,7 @@ impl Program {
             | Call::MarkWorkerDead(MarkWorkerDead { namespace, .. })
             | Call::ExportActors(ExportActors { namespace, .. })
             | Call::EraseExecutions(EraseExecutions { namespace, .. })
+            | Call::CancelGroup(CancelGroup { namespace, .. })
             | Call::ListTasks(ListTasks { namespace, .. })
             | Call::ListWorkers(ListWorkers { namespace, .. })
             | Call::FindExecution(FindExecution { namespace, .. })

@@ -1,10 +1,10 @@
 //! Chooses calls that create executions.
 
-use super::{Chooser, NUL, TEXTS};
+use super::{Batches, Chooser, NUL, TEXTS};
 use crate::arguments;
 use crate::call::Call;
 use bytes::Bytes;
-use leasehold_contract::CreateExecution;
+use leasehold_contract::{CancelGroup, CreateExecution};
 use leasehold_core::ids::{ExecutionId, Namespace};
 use std::collections::BTreeMap;
 
@@ -45,6 +45,20 @@ impl Chooser<'_> {
             args.execution_kind = if dice.one_in(8) { "other" } else { "work" }.into();
         }
         Call::CreateExecution(args)
+    }
+
+    /// Chooses the create of a group's root, and at times the cancel of that group.
+    pub(super) fn grouping(&mut self) -> Vec<Call> {
+        let mut args = self.creation();
+        // The members of a group end in no fixed order, and stores may differ in it.
+        let names = if self.profile.batches == Batches::Any { 2 } else { u64::from(u32::MAX) };
+        let name = format!("org-{}", self.dice.below(names));
+        let within_ms = self.dice.pick(&[300, 4000, 3_600_000]);
+        args.policy_json = Some(format!(r#"{{"group":"{name}","start_within_ms":{within_ms}}}"#).into());
+        let mut cancel = CancelGroup::new(name);
+        cancel.namespace = Some(args.namespace.clone());
+        cancel.wait_ms = None;
+        [args.into()].into_iter().chain(self.dice.one_in(2).then(|| cancel.into())).collect()
     }
 
     /// Several in one call.

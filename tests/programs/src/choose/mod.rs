@@ -108,6 +108,7 @@ impl Chooser<'_> {
             9 if self.dice.one_in(2) => return self.keying(),
             9 if self.has_room() => return self.finding(),
             10 if self.has_room() => return if self.dice.one_in(2) { self.messaging() } else { self.tending() },
+            11 if self.has_room() => return self.grouping(),
             _ => {}
         }
         match self.dice.below(100) {

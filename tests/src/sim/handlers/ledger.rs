@@ -1,6 +1,6 @@
 //! Keeps what the handlers and the callers of the act have seen.
 
-use super::{keys, orders, schedules};
+use super::{groups, keys, orders, schedules};
 use crate::sim::Outcome;
 use crate::sim::world::World;
 use leasehold_backend::{Clock, ManualClock};
@@ -18,6 +18,7 @@ const KEPT_MAX: usize = 8;
 #[derive(Default)]
 pub struct Seen {
     pub orders: BTreeMap<u64, orders::Seen>,
+    pub groups: groups::Seen,
     pub schedules: schedules::Seen,
     pub keys: keys::Seen,
     /// The orders of wallets that have had their one failure.

@@ -1,9 +1,11 @@
-//! An act with the SDK's workers and client, which judges [`orders`] with steps, [`schedules`] and [`keys`].
+//! An act with the SDK's workers and client, which judges [`orders`] with steps, [`schedules`], [`keys`] and
+//! [`groups`].
 //!
 //! Every node runs a worker while the store and the nodes fail. A caller repeats each call until it is answered.
 //! Then the faults end, and all work must come to rest. One seed in two keeps ended executions for only a second.
 
 pub(super) mod actors;
+mod groups;
 mod keys;
 mod ledger;
 mod orders;
@@ -27,6 +29,7 @@ use tokio::task::JoinHandle;
 /// The cases that a long run must meet, or its judges had nothing to judge.
 pub const HANDLER_CASES: &[&str] = &[
     "child_undone",
+    "group_cancelled",
     "hook_runs",
     "key_is_full",
     "order_completes",
@@ -163,7 +166,7 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
         })
         .await;
     let calls = orders::calls(&dice, &ledger).into_iter().chain(keys::calls(&dice, &ledger));
-    let calls = calls.chain([schedules::calls(&ledger, first)]);
+    let calls = calls.chain([schedules::calls(&ledger, first), groups::calls(&dice, &ledger)]);
     let callers = calls.map(|calls| Caller { calls: calls.into(), sending: None }).collect();
     world.disturb_slowly(seed, 0.1);
     let mut act = Act {
@@ -172,7 +175,7 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
         ledger,
         callers,
         workers: Vec::new(),
-        handlers: &[orders::handle, schedules::handle, keys::handle],
+        handlers: &[orders::handle, schedules::handle, keys::handle, groups::handle],
     };
     for _ in 0..STORM_STEPS {
         act.step().await;
@@ -183,6 +186,7 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
     let Act { mut world, ledger, .. } = act;
     if is_at_rest {
         orders::judge(&ledger);
+        groups::judge(&ledger);
         schedules::judge(&mut world, &ledger, first).await;
         keys::judge(&mut world, &ledger).await;
     }

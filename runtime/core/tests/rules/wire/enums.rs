@@ -23,6 +23,7 @@ operations! {
         DeclareTasks ExpireDeclaration AwaitHandler
         FinishMessages ReplayKeepingSteps SendMessages ReadMailbox EditActor RemoveActor StopMailbox StartMailbox
         FireReminder LookAtMailbox RemoveReminder EndUnrun NoteLoss ForgetLoss Erase EraseReasons
+        StoreCutOff ForgetCutOff CancelInGroup
         GiveBack SettleDelivery FreeSlot
         AppendSteps SendMessage ReplaySteps AdvanceJournal
         StoreSchedule ChangeSchedule FireSchedule TriggerRun BackfillRuns DeclareSet

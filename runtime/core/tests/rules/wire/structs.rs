@@ -24,6 +24,9 @@ structs! {
     EraseReasons { execution_ids keys }
     NoteLoss { lost }
     ForgetLoss { key }
+    StoreCutOff { partition cancel }
+    ForgetCutOff { partition key }
+    CancelInGroup { execution_id }
     Lost { cause namespace kind execution_id reason at }
     GrantIssued { execution_id expires_at }
     ClaimExecution {

@@ -43,6 +43,21 @@ async fn each_reason_has_its_remedy_beside_it() {
 }
 
 #[tokio::test]
+async fn a_group_is_cancelled_from_a_member_in_the_namespace_of_that() {
+    let site = Site::new().await;
+    let member = |namespace| site.client.submit("sync", "{}").group("<b>org 1").namespace(namespace);
+    let (first, second) = (site.submit(member("prod")).await, site.submit(member("prod")).await);
+    let (root, foreign) = (site.root().await, site.submit(member("default")).await);
+    let question = root.get(&root.get(&path(first)).await.link("Cancel group")).await;
+    question.says("Cancel the group <b>org 1?").says("cancel-all '--group=<b>org 1' --namespace=prod");
+    assert_eq!(root.confirm(&question, &[("reason", "left")]).await.text("#why .error"), "left");
+    assert_eq!([site.state(second).await, site.state(foreign).await], [PublicState::Cancelled, PublicState::Waiting]);
+
+    let lone = site.submit(site.client.submit("sync", "{}")).await;
+    root.post(&format!("{}/cancel-all", path(lone)), &[]).await.says("in no group");
+}
+
+#[tokio::test]
 async fn bad_input_names_its_field_and_changes_nothing() {
     let site = Site::new().await;
     let (root, id) = (site.root().await, site.submit(site.client.submit("mail.send", "{}")).await);

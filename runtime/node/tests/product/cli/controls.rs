@@ -75,3 +75,16 @@ async fn a_lane_gets_weights_and_loses_its_turns() {
     assert_eq!(server.json(&["describe-lane", "mail"]).await["fair"], true);
     assert_eq!(server.json(&["lane", "fair", "mail", "--off"]).await["fair"], false);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_is_cancelled_in_one_namespace_and_a_start_deadline_is_explained() {
+    let server = Server::start().await;
+    let id = server.submit(&["sync", "--group", "org 1", "--namespace", "prod", "--start-within", "1h"]).await;
+    assert!(server.run(&["explain", &id]).await.data.contains("It expires at"));
+    assert_eq!(server.json(&["cancel-all", "--group", "org 1"]).await["cancelled"], 0);
+    let cancelled = server.run(&["cancel-all", "--group", "org 1", "--namespace", "prod", "--reason", "left"]).await;
+    assert_eq!(cancelled.data.trim(), "cancelled: 1");
+    server.run(&["cancel-all", "--group", ""]).await.says(1, "group");
+    server.run(&["submit", "sync", "--start-by", "soon"]).await.says(1, "--start-by");
+    server.run(&["submit", "sync", "--start-within", "0s"]).await.says(1, "nothing starts within 0");
+}

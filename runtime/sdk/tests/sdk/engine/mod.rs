@@ -8,6 +8,7 @@ mod codec;
 mod current;
 pub mod durable;
 mod flows;
+mod groups;
 mod handlers;
 mod inputs;
 mod keys;

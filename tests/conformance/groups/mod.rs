@@ -1,0 +1,3 @@
+//! Groups of executions.
+
+pub mod cancel_group;
