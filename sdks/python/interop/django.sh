@@ -9,4 +9,4 @@ trap 'rm -rf "$venv"' EXIT
 grep -v '^Django==' requirements-dev.txt >"$venv/constraints.txt"
 "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -c "$venv/constraints.txt" \
     '.[encryption]' Django==6.1.4 'psycopg[binary]' pytest pytest-django
-"$venv/bin/pytest" -q -p no:cacheprovider tests/test_django.py
+"$venv/bin/pytest" -q -p no:cacheprovider -m '' tests/test_django.py

@@ -37,9 +37,9 @@ def database(monkeypatch):
         assert not admin.execute("SELECT 1 FROM pg_database WHERE datname LIKE %s", [f"test_{name}%"]).fetchall()
 
 
-def run(*arguments, cwd=PROJECT, code=0):
+def run(*arguments, cwd=PROJECT):
     ran = subprocess.run([sys.executable, *arguments], cwd=cwd, capture_output=True, text=True, timeout=5 * PATIENCE)
-    assert ran.returncode == code, ran.stdout + ran.stderr
+    assert ran.returncode == 0, ran.stdout + ran.stderr
     return ran.stdout + ran.stderr
 
 
@@ -59,6 +59,7 @@ def test_the_backend_and_the_kit_on_postgres(database):
     run(*PYTEST)
 
 
+@pytest.mark.interop
 def test_the_kit_on_sqlite(monkeypatch):
     monkeypatch.delenv("PGDATABASE", raising=False)
     run(*PYTEST, "test_kit.py")
@@ -72,11 +73,6 @@ def test_the_command_finds_the_tasks_and_runs_only_committed_ones(database, tmp_
 
 def test_a_task_that_hangs_beyond_its_limit_stops_no_other(leasehold):
     play("time_limit", "library.work:worker", "--processes=1", "--slots=1", "--queues=default")
-
-
-def test_the_command_refuses_an_unknown_queue(leasehold):
-    output = run(*manage("leasehold_worker", "--queues=post"), code=1)
-    assert output == "leasehold: there is no queue 'post'; give some of default,mail\n"
 
 
 def test_the_example_passes_under_both_runners(database, tmp_path):

@@ -242,6 +242,18 @@ def test_each_thread_returns_its_connection_to_djangos_pool(leasehold, postgres,
     assert seats(postgres, name) == 6
 
 
+@pytest.mark.parametrize("age", [0, None])
+def test_an_idle_thread_keeps_djangos_connection_only_for_its_age(leasehold, alias, age):
+    name, used = alias(CONN_MAX_AGE=age), []
+
+    async def on_loop(steps):
+        await steps.transact("look", connections[name], lambda own: used.append(own.connection))
+
+    result(leasehold, on_loop)
+    assert used[0].closed == (age == 0)
+    used[0].close()
+
+
 def test_a_park_inside_atomic_is_logged_with_its_line(leasehold, postgres, caplog):
     unwound = threading.Semaphore(0)
 

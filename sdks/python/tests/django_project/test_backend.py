@@ -20,6 +20,7 @@ from library.tasks import add, ahang, aread, echo, flaky, read
 
 from leasehold import ExecutionFailed, Schedule
 from leasehold.codec import Codec, CodecError, Encryption
+from leasehold.django import _workers
 from leasehold.django.backend import LeaseholdBackend
 
 pytestmark = [pytest.mark.django_db(databases="__all__"), pytest.mark.usefixtures("leasehold")]
@@ -315,6 +316,23 @@ def test_a_namespace_and_a_codec_apply(leasehold, configure, ran):
         leasehold.client.call("read_execution_context", execution_id=result.id)
     with pytest.raises(exceptions.TaskResultDoesNotExist):
         configure(OPTIONS={"namespace": "prod"}).get_result(result.id)
+
+
+def test_a_worker_connects_as_its_backends_do(leasehold, configure, settings):
+    load = partial(_workers.load, "", queues=None, slots=None)
+    configure(OPTIONS={"url": leasehold.url, "token": "secret"})
+    assert load()._transport.servers().headers["Authorization"] == "Bearer secret"
+    settings.TASKS = settings.TASKS | {"second": {"BACKEND": settings.BACKEND}}
+    with pytest.raises(SystemExit, match="differ in url"):
+        load()
+    settings.TASKS = {}
+    with pytest.raises(SystemExit, match="give TASKS the backend"):
+        load()
+
+
+def test_the_command_refuses_an_unknown_queue():
+    with pytest.raises(SystemExit, match=r"there is no queue 'post'; give some of default,mail$"):
+        _workers.load("", queues=["post"], slots=None)
 
 
 def test_wrong_settings_name_their_remedy(configure, settings):

@@ -14,7 +14,7 @@ from asgiref.sync import async_to_sync
 from .._options import retried_as
 from .._transport import is_outage
 from .._values import Json
-from .._worker.handler import Handler
+from .._worker.handler import Handler, Undecodable
 from .._worker.outcome import completed, decisive, failed
 from ..context import SyncContext
 from ..errors import Delay, LeaseholdError, Permanent, Transient
@@ -48,15 +48,26 @@ def handler_of(task: Any, backends: Mapping[str, LeaseholdBackend], function: Ca
     """Returns a blocking handler, also for a coroutine. So each task has a thread and its own database connections."""
     home = backends.get(task.backend) or next(iter(backends.values()))
 
-    def handle(call: Call | None, ctx: SyncContext) -> Any:
-        call = call or Call()  # A schedule need give no payload.
+    def handle(payload: Any, ctx: SyncContext) -> Any:
+        call = _call_of(payload, ctx)
         backend = backends.get(call.backend or "", home)
         return _run(backend, _started(task, backend, call, ctx), function, ctx)
 
     handle.__doc__ = task.func.__doc__
     options = {name: value for name, value in home._submit.items() if name in Options.__optional_keys__}
     options |= {"lane": task.queue_name, "priority": int(task.priority) + PRIORITY_OFFSET}
-    return Handler(Task(task.module_path, Call | None, **options), handle)
+    # With `Call` as its type, each test's worker would derive and declare the same schema for every task.
+    return Handler(Task(task.module_path, **options), handle)
+
+
+def _call_of(payload: Any, ctx: SyncContext) -> Call:
+    try:
+        return Call() if payload is None else Call.model_validate(payload)  # A schedule need give no payload.
+    except ValueError:
+        remedy = 'a Django task takes {"args": [...], "kwargs": {...}}'
+        raise Undecodable(
+            f"the payload does not fit {ctx.kind!r}; {remedy}", category="extractor_payload_decode"
+        ) from None
 
 
 def _started(task: Any, backend: LeaseholdBackend, call: Call, ctx: SyncContext) -> Any:

@@ -113,7 +113,7 @@ def _error(reason: str, *, is_timeout: bool) -> TaskError:
 def _error_of(attempt: Json) -> TaskError:
     reason, category = attempt.get("failure_reason") or "", attempt.get("failure_category") or ""
     text, mark, path = reason.rpartition(_CLASS_MARK)
-    if not mark or category == "extractor_payload_decode":  # That reason quotes the payload's keys.
+    if not mark:
         return _error(reason, is_timeout="timeout" in category or "deadline" in category)
     # The engine stores the message first, and Python prints it last.
     message, file, frames = text.partition('\n  File "')

@@ -5,6 +5,7 @@ The task framework is imported only if `TASKS` names our backend, because Django
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -15,6 +16,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import autodiscover_modules, import_string
 
 from .. import _cli
+from .._values import present
 from ..worker import Worker
 from . import fresh_connections
 
@@ -51,7 +53,7 @@ def named_worker() -> Worker | None:
 
 
 def add_tasks(worker: Worker) -> None:
-    """Gives a worker the Django tasks that it lacks. Unless it names its lanes, it gets all queues too."""
+    """Gives a worker the Django tasks that it lacks. It gets the queues and the codec, unless it has its own."""
     if not (found := backends()):
         return
     from . import _handlers, _registry
@@ -60,32 +62,41 @@ def add_tasks(worker: Worker) -> None:
     for path, task in list(_registry.tasks.items()):
         if path not in worker._handlers:
             worker._add(_handlers.handler_of(task, found, task.func))
+    for backend in found.values():
+        if not worker._codec._is_set:
+            worker._codec = backend.options.get("codec") or worker._codec
     if worker._lanes is None:
         queues = [queue for backend in found.values() for queue in backend.queues]
         worker._lanes = sorted({*queues, *(worker._lanes_of(actors=False) or ())})
 
 
-def _plain_worker() -> Worker:
-    connections = [backend._connection for backend in backends().values()]
-    if not connections:
-        raise SystemExit(f"leasehold: there is nothing to run; give TASKS the backend {BACKEND}, or name a worker")
-    if any(connection != connections[0] for connection in connections):
+def _connect(worker: Worker) -> None:
+    """Gives a worker without an address the connection of the backends."""
+    url, token, ca_file = worker._transport._given
+    given = [backend._connection for backend in backends().values()]
+    if url or not any(given):
+        return
+    if any(connection != given[0] for connection in given):
         raise SystemExit(
             "leasehold: the backends in TASKS differ in url, token, ca_file, proxy or codec; "
-            "make these equal, or name a worker for each as MODULE:WORKER"
+            "make these equal, or name a worker with its own url as MODULE:WORKER"
         )
-    return Worker("django", **connections[0])
+    transport = Worker(**given[0] | present(token=token, ca_file=ca_file))._transport
+    if transport._given != worker._transport._given or transport._proxy:
+        worker._transport = transport
 
 
 def load(target: str, *, queues: Sequence[str] | None, slots: int | None) -> Worker:
     """Returns the worker of `leasehold_worker`. An empty target stands for the project's."""
     if not apps.ready:  # A spawned process starts without Django.
         django.setup()
-    worker = _cli.load(target) if target else named_worker() or _plain_worker()
+    worker = _cli.load(target) if target else named_worker() or Worker("django")
+    _connect(worker)
     add_tasks(worker)
     if not (target or worker._handlers):
-        raise SystemExit("leasehold: the project has no task; declare one with @task in an installed app's tasks.py")
-    _cli.log_to_stderr()
+        remedy = "declare a @task in an installed app's tasks.py" if backends() else f"give TASKS the backend {BACKEND}"
+        raise SystemExit(f"leasehold: the project has no task to run; {remedy}")
+    _log_to_stderr()
     if queues:
         _check_queues(queues, worker)
         worker._lanes = list(queues)
@@ -93,6 +104,13 @@ def load(target: str, *, queues: Sequence[str] | None, slots: int | None) -> Wor
     if fresh_connections not in worker._middleware:
         worker._middleware.insert(0, fresh_connections)
     return worker
+
+
+def _log_to_stderr() -> None:
+    is_configured = bool(logging.root.handlers)
+    _cli.log_to_stderr()
+    if settings.DEBUG and not is_configured:  # Django then prints its own records, which would appear twice.
+        logging.root.handlers[0].addFilter(lambda record: record.name.partition(".")[0] != "django")
 
 
 def _check_queues(queues: Sequence[str], worker: Worker) -> None:

@@ -195,8 +195,7 @@ class Engine(testing.Engine):
 
 def _plain_worker(lanes: list[str] | None = None) -> Worker:
     """Returns a worker with one slot, so that tasks run in the same order each time."""
-    codecs = (backend.options.get("codec") for backend in _workers.backends().values())
-    return Worker("django", slots=1, lanes=lanes, codec=next(filter(None, codecs), None))
+    return Worker("django", slots=1, lanes=lanes)
 
 
 def _set_url(url: str | None) -> None:
