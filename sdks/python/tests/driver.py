@@ -12,7 +12,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
-from driver_handler import IS_ASYNC, Interpreter, answers, braced, done, native, policy, say, span, styled
+from driver_handler import IS_ASYNC, Interpreter, answers, braced, done, native, policy, say, span, start_times, styled
 from pydantic import BaseModel, StrictInt
 
 import leasehold
@@ -89,10 +89,9 @@ def schedule(given):
 
 def submission(given):
     same = ("lane", "priority", "tags", "idempotency_key", "keep_key", "quota", "quota_key", "singleton", "replacing")
-    same += ("ordered_by", "fair_key", "after_failure")
+    same += ("ordered_by", "fair_key", "after_failure", "group")
     options = {name: given[name] for name in same if name in given} | policy(given.get("policy") or {})
-    if "delay_ms" in given:
-        options["delay"] = span(given["delay_ms"])
+    options |= start_times(given)
     if "budget" in given:
         options["budgets"] = [given["budget"]]
     if "debounce" in given:
@@ -154,6 +153,8 @@ async def serve(call):
             await done(getattr(run, vote)(call["step"], by=call["by"], timeout=0))
         case "cancel" | "promote" | "replay" as name:
             await done(getattr(run, name)())
+        case "cancel_all":
+            return await done(client.cancel_all(group=call["group"], reason="by the script"))
         case "replay_from":
             await done(run.replay(from_step=call["step"]))
         case "flow":

@@ -71,6 +71,13 @@ def span(ms):
     return None if ms is None else timedelta(milliseconds=ms)
 
 
+def start_times(given):
+    options = {name: span(given[f"{name}_ms"]) for name in ("delay", "start_within") if f"{name}_ms" in given}
+    if "start_by_ms" in given:
+        options["start_by"] = datetime.fromtimestamp(given["start_by_ms"] / 1000, UTC)
+    return options
+
+
 def policy(given):
     limits, options = given.get("timeout_policy", {}), {}
     options["retries"], options["retry_on"] = given.get("max_retries"), given.get("retryable_categories")
@@ -240,7 +247,8 @@ class Interpreter:
             case {"sleep": name, "until_ms": ms}:
                 await done(steps.sleep(name, datetime.fromtimestamp(0, UTC) + span(ms)))
             case {"spawn": name, "child": child}:
-                await done(steps.spawn(name, "scenario", child, detached=line.get("detached", False)).id())
+                options = {option: line[option] for option in ("detached", "group") if option in line}
+                await done(steps.spawn(name, "scenario", child, **options, **start_times(line)).id())
             case {"chain": _}:
                 await self.chain(line, steps)
             case {"ask": name, "key": key, "do": lines}:

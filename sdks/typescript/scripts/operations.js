@@ -3,8 +3,23 @@ import { readFileSync } from "node:fs";
 
 const read = (name) => readFileSync(new URL(`../../../docs/${name}`, import.meta.url), "utf8");
 const rows = read("operations.md").split("\n");
+const { paths, components } = JSON.parse(read("openapi.json"));
+
+/** Returns the members of an object, or of the items of a list. */
+function membersOf({ $ref, properties, allOf = [], oneOf = [], items } = {}) {
+  if ($ref) return membersOf(components.schemas[$ref.split("/").at(-1)]);
+  return Object.assign({}, properties, ...[...allOf, ...oneOf, items].filter(Boolean).map(membersOf));
+}
+
+function namespaceHolder(query, requestBody) {
+  const body = membersOf(requestBody?.content["application/json"]?.schema);
+  if (query.includes("namespace") || body.namespace) return "";
+  return Object.keys(body).find((name) => membersOf(body[name]).namespace);
+}
+
 const lines = [];
-for (const [path, methods] of Object.entries(JSON.parse(read("openapi.json")).paths)) {
+const holders = [];
+for (const [path, methods] of Object.entries(paths)) {
   for (const [lower, { operationId, parameters = [], requestBody, responses }] of Object.entries(methods)) {
     const answers = Object.entries(responses).filter(([status]) => status < 300);
     if (answers.some(([, { content }]) => content && !content["application/json"])) continue;
@@ -14,6 +29,8 @@ for (const [path, methods] of Object.entries(JSON.parse(read("openapi.json")).pa
     const query = parameters.filter((parameter) => parameter.in === "query").map(({ name }) => name);
     const route = [method, path, repeatable, ...(requestBody ? [query] : [])];
     lines.push(`  ${operationId}: ${JSON.stringify(route).replaceAll(",", ", ")},`);
+    const holder = namespaceHolder(query, requestBody);
+    if (holder !== undefined) holders.push(`  ${operationId}: "${holder}",`);
   }
 }
 console.log(`// Written by \`npm run generate\` from docs/openapi.json and docs/operations.md.
@@ -23,4 +40,9 @@ export type Route = readonly [method: string, path: string, repeatable: boolean,
 
 export const routes = {
 ${lines.sort().join("\n")}
-} satisfies Record<string, Route>;`);
+} satisfies Record<string, Route>;
+
+/** The operations that take a namespace, each with the argument that holds it, or "" if it is an argument itself. */
+export const namespaceHolders: Partial<Record<string, string>> = {
+${holders.sort().join("\n")}
+};`);

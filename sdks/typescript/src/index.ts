@@ -24,6 +24,7 @@ export type { EventOptions, FeedEvent } from "./client/events.js";
 export type { Execution, VoteOptions, WaitOptions } from "./client/execution.js";
 export type { Flow, FlowRun, Member, MemberOptions } from "./client/flow.js";
 export type { FollowItem, FollowOptions } from "./client/follow.js";
+export type { CancelAllOptions } from "./client/groups.js";
 export { type Schedule, schedule, type ScheduleOptions } from "./client/schedule.js";
 export { type CreateOptions, fairLanes } from "./client/submit.js";
 export { Transcript } from "./client/transcript.js";

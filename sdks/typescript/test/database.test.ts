@@ -359,5 +359,17 @@ test.for(["postgres", "sqlite"])(
       await expect(client.submit("ship", 1, { within, ...newer })).rejects.toThrow("format 5");
       await within.query("ROLLBACK", []);
     }
+    for (const newer of [{ group: "g" }, { startWithin: { hours: 1 } }, { startBy: new Date("2100-01-01") }]) {
+      await within.query("BEGIN", []);
+      await client.submit("ship", 1, { within, ...newer });
+      await within.query(
+        dialect === "postgres"
+          ? "CREATE OR REPLACE FUNCTION leasehold.refuse_older_program() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; /* format 5 */ END'"
+          : "PRAGMA user_version = 8",
+        [],
+      );
+      await expect(client.submit("ship", 1, { within, ...newer })).rejects.toThrow("format 6");
+      await within.query("ROLLBACK", []);
+    }
   },
 );

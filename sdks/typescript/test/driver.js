@@ -136,7 +136,7 @@ const LINES = {
     await steps.sleep(line.sleep, ms(line.ms) ?? new Date(line.until_ms));
   },
   async spawn(line, steps) {
-    await steps.spawn(line.spawn, KIND, line.child, { detached: line.detached });
+    await steps.spawn(line.spawn, KIND, line.child, { detached: line.detached, ...startOptions(line) });
   },
   async call(line, steps) {
     return [await steps.call(line.call, KIND, line.child, line.spread ? { spread: true } : {})];
@@ -250,6 +250,15 @@ function toSchedule({ name, payload, every_ms, cron, time_zone, overlap }) {
 
 const payloadOf = (given) => ("bytes" in given ? Buffer.from(given.bytes, "base64") : given.payload);
 
+function startOptions({ group, delay_ms, start_within_ms, start_by_ms }) {
+  return {
+    ...option("group", group),
+    ...option("delay", ms(delay_ms)),
+    ...option("startWithin", ms(start_within_ms)),
+    ...option("startBy", start_by_ms && new Date(start_by_ms)),
+  };
+}
+
 function policyOf({ lane, priority, tags, budget, quota, quota_key, policy = {} }) {
   const { timeout_policy, max_reclaim_count } = policy;
   return {
@@ -261,11 +270,12 @@ function policyOf({ lane, priority, tags, budget, quota, quota_key, policy = {} 
 }
 
 async function submit(client, given) {
-  const { idempotency_key, delay_ms, singleton, replacing, debounce, fair_by } = given;
+  const { idempotency_key, singleton, replacing, debounce, fair_by } = given;
   const run = await client.submit(given.kind, payloadOf(given), {
     ...policyOf(given),
-    ...{ idempotencyKey: idempotency_key, delay: ms(delay_ms), singleton, replacing, fairBy: fair_by },
+    ...{ idempotencyKey: idempotency_key, singleton, replacing, fairBy: fair_by },
     debounce: debounce && { key: debounce.key, wait: ms(debounce.ms), ...option("afterEnd", debounce.after_end) },
+    ...startOptions(given),
     ...option("keepKey", given.keep_key),
     ...option("orderedBy", given.ordered_by),
     ...option("fairKey", given.fair_key),
@@ -322,6 +332,7 @@ const CALLS = {
   approve: ({ step, by }, _client, run) => run.approve(step, { by }),
   reject: ({ step, by }, _client, run) => run.reject(step, { by }),
   cancel: (_call, _client, run) => run.cancel(),
+  cancel_all: ({ group }, client) => client.cancelAll({ group, reason: "by the script" }),
   promote: (_call, _client, run) => run.promote(),
   replay: (_call, _client, run) => run.replay(),
   replay_from: ({ step }, _client, run) => run.replay({ from: step }),

@@ -33,7 +33,18 @@ from .steps.api import Spawned, Steps
 from .steps.blocking import SyncSpawned, SyncSteps
 from .steps.choice import Branch, Won
 from .steps.tries import Step, StepOptions
-from .task import Backoff, Child, Debounce, Failure, Options, StepDefaults, SubmitOptions, Task, TaskOptions
+from .task import (
+    Backoff,
+    Child,
+    ChildOptions,
+    Debounce,
+    Failure,
+    Options,
+    StepDefaults,
+    SubmitOptions,
+    Task,
+    TaskOptions,
+)
 from .transcript import Transcript
 from .wait import Resumed, Signal, Wait, WaitOptions, Waitpoint
 from .worker import Worker
@@ -50,6 +61,7 @@ __all__ = [
     "Branch",
     "BudgetExceeded",
     "Child",
+    "ChildOptions",
     "Client",
     "Context",
     "Debounce",

@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from difflib import get_close_matches
 from typing import Any
+from uuid import UUID
 
-from ._values import Duration, Json, ms, present
+from ._values import Duration, Json, instant, ms, present
 from .limits import limit_id
 
 ORDERED = "ordered"
@@ -52,6 +53,32 @@ def check_mailbox(name: str, key: str, *, is_actor: bool = False) -> None:
         raise ValueError(f"the name {name!r} is reserved; give the actor another")
     if not 1 <= (size := len(key.encode())) <= 256 or "\0" in key:
         raise ValueError(f"the key for {name!r} has {size} bytes; give 1 to 256, without NUL")
+
+
+def group_name(given: object) -> str:
+    name = str(given) if isinstance(given, str | int | UUID) else ""
+    if not 1 <= len(name.encode()) <= 256 or "\0" in name:
+        raise ValueError(f"group: {given!r:.60} is no name of a group; give a text of 1 to 256 bytes, without NUL")
+    return name
+
+
+def _start_policy(options: Mapping[str, Any]) -> Json:
+    policy = Json()
+    if (within := options.get("start_within")) is not None:
+        policy["start_within_ms"] = ms(within, "start_within")
+        if not policy["start_within_ms"]:
+            raise ValueError("start_within: nothing can start within 0 s; give more, or None for no limit")
+    if (by := options.get("start_by")) is not None:
+        if not isinstance(by, datetime):
+            raise ValueError(f"start_by: {by!r} is no time; give a datetime, or a duration as start_within")
+        policy["start_by"] = instant(by, "start_by")
+    return policy
+
+
+def refuse_start_by(options: Mapping[str, Any], subject: str) -> None:
+    """Refuses a fixed time in options that apply to many executions."""
+    if options.get("start_by") is not None:
+        raise ValueError(f"start_by would expire every later run of {subject}; give start_within")
 
 
 def mailbox_of(body: Json) -> tuple[str, str, str] | None:
@@ -105,6 +132,8 @@ def own_policy(options: Mapping[str, Any]) -> Json:
                 policy["quota_policy_id"] = limit_id(given, "quota")
             case "quota_key" | "fair_key":
                 policy[name] = str(given)
+            case "group":
+                policy[name] = group_name(given)
             case "ordered_by":
                 check_mailbox(options.get("mailbox") or ORDERED, key := str(given))
                 policy["mailbox"] = present(name=options.get("mailbox"), key=key, on_failure=options.get("on_failure"))
@@ -119,7 +148,7 @@ def own_policy(options: Mapping[str, Any]) -> Json:
     for name, members in ("retry_policy", retry), ("timeout_policy", limits):
         if members:
             policy[name] = {**policy.get(name, {}), **members}
-    return policy
+    return policy | _start_policy(options)
 
 
 def lanes_of(options: Mapping[str, Any]) -> list[str]:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 from uuid import uuid4
 
-from . import _inbox, _tracing
+from . import _django, _groups, _inbox, _tracing
 from ._options import listed, mailbox_of
 from ._outbox import Create, Outbox
 from ._placement import GeneratedKey
@@ -78,6 +78,7 @@ async def submit(
     is_within = options.get("within") is not None
     now = time.time_ns() // 1_000_000 if is_within else 0  # The outbox adds the server's time.
     bodies = [request.body(now) for request in requests]
+    _groups.warn_of_own_group(bodies)
     if trace := _tracing.current():
         for body in bodies:
             body.setdefault("policy", {}).setdefault("trace_context", trace)
@@ -110,4 +111,6 @@ async def submit(
             warn_of_difference("submit", task.kind, execution)
     if bodies:
         await client._check_limits(task, bodies[0].get("policy", {}), requests[0].options)
+    if _django.kit:
+        _django.kit._run_eagerly()
     return executions

@@ -44,9 +44,22 @@ _OPTIONAL = ("exchange", "placement")
 
 @cache
 def operations() -> dict[str, list[str]]:
-    """Returns the method, the path and the query parameters of each operation."""
+    """Returns the method, the path and the query parameters of each operation.
+
+    A further `@` says that it takes a namespace, and `@filter` that this member of its body does.
+    """
     table: dict[str, str] = json.loads(resources.files(__package__).joinpath("operations.json").read_bytes())
     return {"advance_clock": ["POST", "/v1/test/advance"]} | {name: row.split() for name, row in table.items()}
+
+
+def omits_namespace(operation: str, arguments: Json) -> bool:
+    """Returns true if the operation takes a namespace, and the arguments do not mention it."""
+    for mark in operations().get(operation, []):
+        if mark.startswith("@"):
+            given = arguments if mark == "@" else arguments.get(mark[1:])
+            holders = given if isinstance(given, list) else [given]
+            return any(isinstance(holder, dict) and "namespace" not in holder for holder in holders)
+    return False
 
 
 def is_outage(error: BaseException) -> bool:

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from typing import Any, Literal, Self, Unpack, overload
 from uuid import UUID, uuid4
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from . import _tracing
+from . import _groups, _tracing
 from ._blocking import blocking
 from ._io import AsyncIo, BlockingIo, Io, drive
 from ._once import Once
-from ._options import listed
+from ._options import group_name, listed
 from ._outbox import Outbox
 from ._submit import submit
-from ._transport import DEADLINE, operations
+from ._transport import DEADLINE, omits_namespace, operations
 from ._values import Duration, Json, encode, ms, present
 from .actors.definition import A, Address, Key
 from .actors.handle import ActorHandle, AsyncActorHandle
@@ -32,6 +33,8 @@ from .task import In, Out, SubmitOptions, Task, as_task
 from .wait import Waitpoint
 
 _NOT_JSON = ("get_execution_result", "backup", "metrics", "exchange")
+
+log = logging.getLogger("leasehold")
 
 
 class AsyncClient:
@@ -107,6 +110,14 @@ class AsyncClient:
         execution._earlier_holders = found.get("earlier_holders", [])
         return execution
 
+    async def cancel_all(self, *, group: str | int | UUID, reason: str | None = None) -> int:
+        """Cancels a group in this client's namespace, and returns once no member is open. Later submits go on.
+
+        Returns the number of executions that it has cancelled itself, which may be fewer than all members.
+        """
+        arguments = present(group=group_name(group), reason=reason, **self._namespace)
+        return await _groups.cancel_all(self._transport, arguments)
+
     async def events(self, **options: Unpack[EventOptions]) -> AsyncGenerator[Event]:
         """Returns the feed of the events after this call, or after `cursor`. It outlasts broken connections."""
         return await subscribe(self._transport, {**self._namespace, **options})
@@ -129,6 +140,7 @@ class AsyncClient:
 
     async def _submit_flow(self, flow: Flow[Any], id: str | UUID | None) -> AsyncFlowRun:
         body = {"flow_id": str(id or uuid4()), **self._namespace, **flow._body()}
+        _groups.warn_of_own_group(body["members"])
         if trace := _tracing.current():
             body["members"] = [
                 {**member, "policy": {"trace_context": trace, **member.get("policy", {})}} for member in body["members"]
@@ -233,11 +245,20 @@ class AsyncClient:
         return answer
 
     async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:
-        """Calls any operation of the HTTP API by its name. The arguments fill its path, its query and its body."""
+        """Calls any operation of the HTTP API by its name. The arguments fill its path, its query and its body.
+
+        It adds no namespace. A client that has one warns if the arguments leave it out.
+        """
         given = {**(arguments or {}), **more}
         if operation in ("follow_execution", "watch_actor") or operation.startswith("subscribe_"):
             raise ValueError(
                 f"{operation} is a stream, which call cannot return; see events, Execution.follow and ActorHandle.watch"
+            )
+        if self._namespace and omits_namespace(operation, given) and self._checked.is_new(("call", operation)):
+            log.warning(
+                "call(%r) does not add the client's namespace %r, so it may reach others; name it in the arguments",
+                operation,
+                self._namespace["namespace"],
             )
         wait_ms = max(given.get(name) or 0 for name in ("timeout_ms", "wait_ms", "max_wait_ms", "block_ms"))
         return await self._transport.call(
@@ -328,6 +349,7 @@ class Client(BlockingCalls):
         """Begins a flow. A second submit under one `id` creates nothing."""
         return Flow(kind, lambda flow: FlowRun(self._await(self._async._submit_flow(flow, id))))
 
+    cancel_all = blocking(AsyncClient.cancel_all)
     signal = blocking(AsyncClient.signal)
     put_schedule = blocking(AsyncClient.put_schedule)
     get_schedule = blocking(AsyncClient.get_schedule)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any, Literal, Unpack
 
+from ._options import refuse_start_by
 from ._values import Duration, instant, ms, present, time_of
 from .flow import Flow
 from .task import In, Options, Request, Task
@@ -44,6 +45,7 @@ class Schedule:
             raise ValueError(f"schedule {name!r}: give cron or every")
         if isinstance(task, Flow) and (options or payload is not None):
             raise ValueError(f"schedule {name!r}: give payloads and options to the members of the flow")
+        refuse_start_by(options, f"the schedule {name!r}")
         target = (
             {"flow": task._body()}
             if isinstance(task, Flow)

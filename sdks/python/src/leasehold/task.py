@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar, Unp
 from uuid import UUID
 
 from ._options import Backoff as Backoff
-from ._options import check_options, lane_of, own_policy
+from ._options import check_options, lane_of, own_policy, refuse_start_by
 from ._values import Duration, Encoded, Json, Misfit, When, decode, encode, instant, is_negative, ms, present
 from .errors import Delay, Permanent
 
@@ -83,6 +83,12 @@ class Options(TypedDict, total=False):
     """The limit of one run of the handler."""
     deadline: When
     """The limit of the whole execution."""
+    start_within: Duration | None
+    """Expires it unless it starts within this time after it is due. It never ends one that has started."""
+    start_by: datetime | None
+    """Expires it unless it starts by this time. A task's declaration and a schedule take only `start_within`."""
+    group: str | int | UUID | None
+    """The name by which `Client.cancel_all` cancels it. Children inherit it, and leave it with `None`."""
     after_failure: Task[Failure, Any] | str | None
     """The task that starts once this one has failed or expired for good, after its undos."""
     retention: Duration
@@ -111,6 +117,13 @@ class Options(TypedDict, total=False):
     """Places a child in any partition, and not in that of its parent."""
     policy: Mapping[str, Any]
     """Further members of the policy, in the form of the HTTP API."""
+
+
+class ChildOptions(Options, total=False):
+    """The options of `Steps.spawn` and `Steps.call`."""
+
+    delay: When
+    """Starts it after this duration, or at this time."""
 
 
 class SubmitOptions(Options, total=False):
@@ -206,6 +219,7 @@ class Task(Generic[In, Out]):
         if not isinstance(kind, str):
             raise TypeError(f"{kind!r} is no task; give a Task, or its kind as text")
         policy_of(check_options(options, TaskOptions))
+        refuse_start_by(options, f"the task {kind!r}")
         self.step_defaults, self.on_bug = handling(options.pop("step_defaults", None), options.pop("on_bug", None))
         self.kind, self.input, self.output = kind, input, output
         self.options: Options = options
@@ -218,12 +232,17 @@ class Child:
     """A task with its payload, such as the undo of a step."""
 
     def __init__(self, task: Task[In, Any] | str, payload: In | None = None, **options: Unpack[Options]) -> None:
-        self._request = Request.of(task, payload, child_options(options))
+        if "delay" in options:
+            raise TypeError("an undo takes no delay; let its handler begin with steps.sleep")
+        if options.get("group") is not None:
+            raise TypeError("an undo takes no group, because it must run after cancel_all; leave group out")
+        self._request = Request.of(task, payload, child_options(options) | {"group": None})
 
 
 def child_options(options: Mapping[str, Any]) -> Json:
     """Turns a time limit that has run out into 1 ms, because 0 means no limit."""
-    return {**options, **{name: 0.001 for name in ("timeout", "deadline") if is_negative(options.get(name))}}
+    limits = ("timeout", "deadline", "start_within")
+    return {**options, **{name: 0.001 for name in limits if is_negative(options.get(name))}}
 
 
 def as_task(task: Task[In, Out] | str) -> Task[In, Out]:

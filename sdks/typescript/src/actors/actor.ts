@@ -22,7 +22,7 @@ export const MESSAGE_BYTES_MAX = 192 << 10;
 const RESERVED = "ask submit tell state watch readToken key remind forget delete ctx now at then".split(" ");
 
 /** The options of one message. Its mailbox is that of its actor. */
-export type MessageOptions = Omit<Policy, "orderedBy" | "mailbox" | "spread">;
+export type MessageOptions = Omit<Policy, "orderedBy" | "mailbox" | "spread" | "group">;
 
 /** The options of a tell or an ask, from a client, a step or a method. */
 export interface TellOptions extends MessageOptions {
@@ -188,6 +188,8 @@ export function message(
   const task = taskOf(actor, method);
   const made = posted(request(task, argument, childPolicy(options), log, codec), codec);
   if (made.policy?.mailbox) throw new TypeError("A message has its actor's mailbox; leave orderedBy out");
+  if (made.policy?.group)
+    throw new TypeError("A message takes no group, because its actor serves others too; leave group out");
   if (made.input_payload !== undefined) throw new TypeError(`The argument of ${task.kind} is bytes; send JSON`);
   if (idempotencyKey !== undefined && (typeof idempotencyKey !== "string" || !idempotencyKey)) {
     throw new TypeError("idempotencyKey needs a text as key");

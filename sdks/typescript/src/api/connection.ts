@@ -4,7 +4,7 @@ import { builtin, env, isNode } from "../core/node.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { olderCode, olderFault } from "./older.js";
-import { type Route, routes } from "./operations.js";
+import { namespaceHolders, type Route, routes } from "./operations.js";
 import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
 import type { Answer, Arguments, Operation, Wire } from "./types.js";
@@ -207,6 +207,9 @@ const NEWER_FIELDS = [
   "fair_key",
   "spread",
   "after_failure",
+  "group",
+  "start_within_ms",
+  "start_by",
 ];
 
 /** Turns the server's refusal into an error. A wrong token and an older server get their remedy. */
@@ -268,6 +271,14 @@ export function segment(value: unknown, name: string): string {
   const text = typeof value === "string" || typeof value === "number" ? String(value) : "";
   if (/^\.{0,2}$/.test(text)) throw new TypeError(`${name} must be a text other than "", "." and ".."`);
   return encodeURIComponent(text);
+}
+
+/** Returns true if the operation takes a namespace, and the arguments do not mention it. */
+export function omitsNamespace(name: Operation, args: object = {}): boolean {
+  const holder = namespaceHolders[name];
+  if (holder === undefined) return false;
+  const given = holder ? (args as Record<string, unknown>)[holder] : args;
+  return [given ?? []].flat().some((one) => !("namespace" in Object(one)));
 }
 
 /** Puts each argument into the path, the query or the body. */

@@ -1,7 +1,7 @@
 // The client: submits work and reaches every other operation.
 import { type Actor, actor, type AnyActor } from "../actors/actor.js";
 import { type ActorHandle, Actors } from "../actors/handle.js";
-import type { ConnectionOptions } from "../api/connection.js";
+import { type ConnectionOptions, omitsNamespace } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { CodedConnection } from "../codec/connection.js";
 import type { Codec } from "../codec/envelope.js";
@@ -19,6 +19,7 @@ import { Creator } from "./creator.js";
 import { type EventOptions, type FeedEvent, subscribe } from "./events.js";
 import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
+import { cancelAll, type CancelAllOptions, warnOfOwnGroup } from "./groups.js";
 import { LimitCheck } from "./limits.js";
 import type { Schedule } from "./schedule.js";
 import { checkWithin, type CreateOptions, toDraft, warnOfDifference } from "./submit.js";
@@ -107,6 +108,7 @@ export class Client {
     const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
     const { create, ready } = toDraft(task, payload, rest, now, this[link].logger, this[link].connection.codec);
     create.namespace = this.#namespace;
+    warnOfOwnGroup(create.policy?.group);
     if (trace_context) create.policy = { ...create.policy, trace_context };
     if (within) {
       await ready;
@@ -140,6 +142,14 @@ export class Client {
     if (!holder) return undefined;
     if (holder.kind !== kind) throw new TypeError(`The key stands for ${holder.id}, which has the kind ${holder.kind}`);
     return new Execution(this[link], holder.id, toTask(task).output, false, [], holder.earlier_holders);
+  }
+
+  /**
+   * Cancels a group in this client's namespace, and resolves once no member is open. Later submits go on.
+   * Returns the number of executions that it has cancelled itself, which may be fewer than all members.
+   */
+  cancelAll(options: CancelAllOptions): Promise<number> {
+    return cancelAll(this[link].connection, options, this.#namespace);
   }
 
   /** Returns the feed of the events after this call, or after `cursor`. It outlasts broken connections. */
@@ -255,12 +265,21 @@ export class Client {
     for (const warning of (answer as { warnings?: string[] }).warnings ?? []) this[link].logger.warn(warning);
   }
 
-  /** Calls any operation of the HTTP API by its `operationId`. Path, query and body share one object. */
+  /**
+   * Calls any operation of the HTTP API by its `operationId`. Path, query and body share one object.
+   * It adds no namespace. A client that has one warns if the arguments leave it out.
+   */
   call<Name extends Operation>(
     operation: Name,
     args: Arguments<Name>,
     options: { signal?: AbortSignal } = {},
   ): Promise<Answer<Name>> {
+    if (this.#namespace && omitsNamespace(operation, args)) {
+      this[link].warnOnce(
+        `call("${operation}") does not add the client's namespace ${JSON.stringify(this.#namespace)}, ` +
+          "so it may reach others; name it in the arguments.",
+      );
+    }
     const { timeout_ms, wait_ms, block_ms, max_wait_ms } = (args ?? {}) as Record<string, number | undefined>;
     const waitMs = Number(timeout_ms ?? wait_ms ?? block_ms ?? max_wait_ms) || 5000;
     return this[link].connection.call(operation, args, { ...options, waitMs });

@@ -1,7 +1,7 @@
 // Schedules, as values that a client stores or a worker declares.
 import type { Wire } from "../api/types.js";
 import { refuseUnknown } from "../core/errors.js";
-import { CHECKED_LATER, type Policy, request, type TaskLike, withoutUndefined } from "../core/task.js";
+import { CHECKED_LATER, type Policy, refuseStartBy, request, type TaskLike, withoutUndefined } from "../core/task.js";
 import { type Duration, epochMs, toMs } from "../core/time.js";
 import { Flow } from "./flow.js";
 
@@ -45,6 +45,7 @@ export function schedule<Sent>(
   const { replaceUnclaimed, jitter, startsAt, endsAt, ...policy } = more;
   if ((cron === undefined) === (every === undefined)) throw new TypeError(`Give ${name} either cron or every`);
   if (task instanceof Flow) refuseUnknown(policy, "The schedule of a flow");
+  refuseStartBy(policy, `the schedule ${name}`);
   const text = (time: Date | undefined, field: string) => time && new Date(epochMs(time, field)).toISOString();
   const timing = withoutUndefined({
     cron,

@@ -5,7 +5,7 @@ import { checkSize, encode, type Schema, sizeOf, toBase64 } from "./codec.js";
 import { type Delay, type Permanent, refuseUnknown, type Transient } from "./errors.js";
 import type { Logger } from "./log.js";
 import { limitId } from "./names.js";
-import { type Duration, ifNegative, toMs } from "./time.js";
+import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "./time.js";
 
 /**
  * A fixed pause, or one that grows from `initial` by `multiplier` up to `max`. With `jitter`, each is a random part of
@@ -100,6 +100,12 @@ export interface Policy extends Retries {
   timeout?: Duration;
   /** The time limit of the whole execution. */
   deadline?: Duration;
+  /** Expires it unless it starts within this time after it is due. It never ends one that has started. */
+  startWithin?: Duration;
+  /** Expires it unless it starts by this time. A task's declaration and a schedule take only `startWithin`. */
+  startBy?: Date;
+  /** The name by which `client.cancelAll` cancels it. Children inherit it, and leave it with `null`. */
+  group?: string | null;
   /** The task that starts once this one has failed or expired for good, after its undos. `null` means none. */
   afterFailure?: TaskLike<Failure> | null;
   /** The time for which it is kept after its end. */
@@ -149,6 +155,7 @@ export function task<In = unknown, Out = unknown, Sent = In>(
   for (const [name, schema] of Object.entries({ input, output })) {
     if (schema && !schema["~standard"]) throw new TypeError(`${name} must be a Standard Schema, such as one of Zod`);
   }
+  refuseStartBy(policy, `the task ${kind}`);
   const made = { kind, description, input, output, policy, ...stepSettings(options) };
   request(made, undefined, {});
   return made;
@@ -169,7 +176,7 @@ export interface Request {
   lane_id?: string;
   priority?: number;
   tags?: Record<string, string>;
-  policy?: Wire["ExecutionPolicy"];
+  policy?: Wire["ExecutionPolicy"] & { group?: string | null; start_within_ms?: number; start_by?: number };
 }
 
 /** An execution that undoes a step. Make one with `child`. */
@@ -180,12 +187,19 @@ export interface Child {
 
 /** Names the execution that undoes a step. */
 export function child<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, policy: Policy = {}): Child {
-  return { request: request(task, payload, childPolicy(policy), undefined, CHECKED_LATER) };
+  if ("delay" in policy) throw new TypeError("An undo takes no delay; let its handler begin with steps.sleep");
+  if (policy.group) throw new TypeError("An undo takes no group, because it must run after cancelAll; leave group out");
+  return { request: request(task, payload, { ...childPolicy(policy), group: null }, undefined, CHECKED_LATER) };
 }
 
 /** Gives a child whose time is used up 1 ms, because 0 means no limit. */
 export function childPolicy(policy: Policy): Policy {
-  return { ...policy, timeout: ifNegative(policy.timeout, 1), deadline: ifNegative(policy.deadline, 1) };
+  return {
+    ...policy,
+    timeout: ifNegative(policy.timeout, 1),
+    deadline: ifNegative(policy.deadline, 1),
+    startWithin: ifNegative(policy.startWithin, 1),
+  };
 }
 
 export function withoutUndefined<T extends object>(members: T): T {
@@ -224,15 +238,37 @@ export function backoffOf(backoff: Backoff) {
 
 export const ORDERED = "ordered";
 
+function isKey(key: unknown): boolean {
+  return typeof key === "string" && /^[^\0]+$/.test(key) && key.isWellFormed() && sizeOf(key) <= 256;
+}
+
 export function checkMailbox(name: string, key: string): void {
   if (typeof name !== "string" || !/^(?!\.\.?$)[^\s/,\p{Cc}]+$/u.test(name) || sizeOf(name) > 128) {
     throw new TypeError(
       `${JSON.stringify(name)} is no name of an actor or a mailbox; give 1 to 128 bytes without slash, comma or space`,
     );
   }
-  if (typeof key !== "string" || !/^[^\0]+$/.test(key) || !key.isWellFormed() || sizeOf(key) > 256) {
+  if (!isKey(key)) {
     throw new TypeError(`The key for ${name} must be a text of 1 to 256 bytes without NUL`);
   }
+}
+
+export function groupName(name: string): string {
+  if (!isKey(name)) throw new TypeError("group must be a text of 1 to 256 bytes without NUL");
+  return name;
+}
+
+function startPolicy({ startWithin, startBy }: Policy) {
+  const start_within_ms = toMs(startWithin, "startWithin");
+  if (start_within_ms === 0) throw new TypeError("startWithin must be more than 0; leave it out for no limit");
+  const start_by = startBy === undefined ? undefined : epochMs(startBy, "startBy");
+  if (isInSeconds(start_by ?? 0)) throw new TypeError("startBy is a time in seconds; give the Date milliseconds");
+  return { start_within_ms, start_by };
+}
+
+/** Refuses a fixed time in options that apply to many executions. */
+export function refuseStartBy({ startBy }: Policy, subject: string): void {
+  if (startBy) throw new TypeError(`startBy would expire every later run of ${subject}; give startWithin`);
 }
 
 /** Checks the task of `afterFailure`. The server adds its payload. */
@@ -257,7 +293,7 @@ export function request(given: TaskLike, payload: unknown, options: Policy, log?
   const all = { ...task.policy, ...withoutUndefined(options) };
   const { lane, priority, tags, retries, backoff, retryOn, timeout, deadline, ...more } = all;
   const { retention, budgets, quota, quotaKey, requires, policy, afterFailure, ...order } = more;
-  const { fairKey, orderedBy, mailbox, onFailure, spread, ...rest } = order;
+  const { fairKey, orderedBy, mailbox, onFailure, spread, group, startWithin, startBy, ...rest } = order;
   if (orderedBy !== undefined) checkMailbox(mailbox ?? ORDERED, orderedBy);
   else if (options.mailbox !== undefined) throw new TypeError("mailbox orders nothing without a key; give orderedBy");
   if (![undefined, "pause", "skip"].includes(onFailure)) throw new TypeError('onFailure must be "pause" or "skip"');
@@ -270,6 +306,8 @@ export function request(given: TaskLike, payload: unknown, options: Policy, log?
       attempt_timeout_ms: toMs(timeout, "timeout"),
       execution_deadline_ms: toMs(deadline, "deadline"),
     }),
+    ...startPolicy(all),
+    group: group === undefined || group === null ? undefined : groupName(group),
     retention_ms: toMs(retention, "retention"),
     budget_ids: budgets?.map((name) => limitId(name, "budget")),
     quota_policy_id: quota && limitId(quota, "quota"),

@@ -18,6 +18,23 @@ export interface InboxCreate extends Omit<Create, "payload" | "policy"> {
   execution_deadline_at?: number;
 }
 
+/** The members of a policy that each format has added. */
+const FORMATS = [
+  {
+    format: 6,
+    sqliteVersion: 9,
+    members: ["group", "start_within_ms", "start_by"],
+    refusal: "group, startWithin and startBy need a store of format 6; finish the upgrade to 0.4.0.",
+  },
+  {
+    format: 5,
+    sqliteVersion: 8,
+    members: ["keep_key", "debounce_waits", "mailbox", "fair_key", "spread", "after_failure"],
+    refusal:
+      "afterFailure, orderedBy, fairKey, keepKey and afterEnd need a store of format 5; finish the upgrade to 0.3.0.",
+  },
+];
+
 /** Inserts the row, and returns the id that the execution gets. */
 export async function createWithin(transaction: Transaction, create: Create): Promise<string> {
   const { dialect, query, schema = "leasehold" } = transaction;
@@ -42,22 +59,16 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
     const remedy = "within needs the database and schema of the server's store, so elsewhere submit after the commit";
     throw new LeaseholdError(`The store cannot be read (${messageOf(cause)}); ${remedy}.`, { cause });
   });
-  if (
-    ["keep_key", "debounce_waits", "mailbox", "fair_key", "spread", "after_failure"].some(
-      (member) => member in (create.policy ?? {}),
-    )
-  ) {
-    // A store of an older format would drop the row after the commit. Every role may read the catalogue.
-    const hasFormat5 =
+  const given = { ...create.policy, ...(create.policy?.after_failure as Create | undefined)?.policy };
+  for (const { format, sqliteVersion, members, refusal } of FORMATS) {
+    if (!members.some((member) => member in given)) continue;
+    // A store of an older format would drop the row or the member after the commit. Every role may read the catalogue.
+    const hasFormat =
       dialect === "postgres"
         ? `SELECT 1 FROM pg_proc WHERE pronamespace = '"${schema}"'::regnamespace AND proname = 'refuse_older_program' ` +
-          "AND substring(prosrc FROM 'format ([0-9]+)')::integer >= 5"
-        : "SELECT 1 FROM pragma_user_version WHERE user_version >= 8";
-    if ((await run(hasFormat5)).length === 0) {
-      throw new LeaseholdError(
-        "afterFailure, orderedBy, fairKey, keepKey and afterEnd need a store of format 5; finish the upgrade to 0.3.0.",
-      );
-    }
+          `AND substring(prosrc FROM 'format ([0-9]+)')::integer >= ${format}`
+        : `SELECT 1 FROM pragma_user_version WHERE user_version >= ${sqliteVersion}`;
+    if ((await run(hasFormat)).length === 0) throw new LeaseholdError(refusal);
   }
   const uuid = crypto.randomUUID();
   const id = Uint8Array.from(uuid.match(/[0-9a-f]{2}/g)!, (pair) => parseInt(pair, 16));
@@ -161,6 +172,7 @@ function check(create: Create): void {
     "orderedBy takes no delay, replacing or debounce",
   );
   demand(!policy.mailbox || Object.keys(tags).length < 64, "orderedBy needs one of the 64 tags");
+  demand(!policy.group || Object.keys(tags).length < (policy.mailbox ? 63 : 64), "group needs one of the 64 tags");
   if (policy.after_failure) {
     const hook = policy.after_failure as Create;
     check(hook);

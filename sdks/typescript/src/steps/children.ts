@@ -1,16 +1,19 @@
 // Spawns children and waits for their results.
 import type { Encoded, Schema } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
-import { childPolicy, type Policy, request, type TaskLike, toTask } from "../core/task.js";
+import { childPolicy, type Policy, request, type Task, type TaskLike, toTask } from "../core/task.js";
+import { type Duration, epochMs, ifNegative, toMs } from "../core/time.js";
 import { type Branch, cause } from "./choice.js";
 import type { Journal } from "./journal.js";
 import { type Checked, failed, Misuse, Site, unfit, Watched } from "./site.js";
 import { type NewEntry, refusalEntry, type Source } from "./state.js";
 
-/** The options of a child. It has its parent's lane, priority, budgets and quota unless it names its own. */
+/** The options of a child. It has its parent's lane, priority, group, budgets and quota unless it names its own. */
 export interface SpawnOptions extends Policy {
   /** Lets the child run on when its parent ends without success. */
   detached?: boolean;
+  /** Starts it after this time, or at this time. */
+  delay?: Duration | Date;
 }
 
 /** A child, for `steps.all` and `steps.first`. */
@@ -30,20 +33,33 @@ export function spawn<Out>(
   payload: unknown,
   options: SpawnOptions,
 ): Spawning<Out> {
-  const { detached, ...policy } = options;
   const { output, policy: declared } = toTask(task);
-  if (policy.orderedBy ?? declared.orderedBy) site.state.messages.add(site.name);
-  return spawnChild(site, output, () => ({
-    child: { ...request(task, payload, childPolicy(policy), site.log, site.state.lease.codec), detached },
-  }));
+  if (options.orderedBy ?? declared.orderedBy) site.state.messages.add(site.name);
+  return spawnChild(site, output, () => childEntry(site, toTask(task), payload, options));
+}
+
+type ChildEntry = Pick<NewEntry, "child" | "undo" | "delayMs">;
+
+function childEntry(site: Site, task: Task, payload: unknown, options: SpawnOptions): ChildEntry {
+  const { detached, delay, ...policy } = options;
+  const { lease } = site.state;
+  const child = { ...request(task, payload, childPolicy(policy), site.log, lease.codec), detached };
+  const { group = task.policy.group } = policy;
+  // Without the member, the child would inherit its parent's group.
+  if (group === null) child.policy = { ...child.policy, group };
+  if ((group ?? child.policy?.start_within_ms ?? child.policy?.start_by) && (lease.task.steps?.version ?? 1) < 3) {
+    lease.host.warnOnce("group, startWithin and startBy of a child need format 6; finish the upgrade to 0.4.0.");
+  }
+  if (delay === undefined) return { child };
+  if (child.policy?.mailbox) {
+    throw new TypeError("orderedBy takes no delay, which would hold up its key; sleep before the spawn");
+  }
+  if (delay instanceof Date) return { child: { ...child, delay_until: epochMs(delay, "delay") } };
+  return { child, delayMs: toMs(ifNegative(delay, 0), "delay") };
 }
 
 /** Calls `build` only for a child that is not stored yet. */
-export function spawnChild<Out>(
-  site: Site,
-  schema: Schema<Out> | undefined,
-  build: () => Pick<NewEntry, "child" | "undo">,
-): Spawning<Out> {
+export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, build: () => ChildEntry): Spawning<Out> {
   const { state, name } = site;
   state.activation?.unmark();
   const stored = state.journal.steps.get(name);

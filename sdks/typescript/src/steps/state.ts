@@ -14,7 +14,11 @@ import { Order } from "./order.js";
 import type { Step } from "./run.js";
 
 /** An entry that is to be written. */
-export type NewEntry = Omit<Wire["NewEntry"], "value" | "value_base64"> & { value?: Encoded };
+export type NewEntry = Omit<Wire["NewEntry"], "value" | "value_base64"> & {
+  value?: Encoded;
+  /** The delay of its child, which the write turns into a time of the server's clock. */
+  delayMs?: number;
+};
 
 /** What can end a wait: a sleep, the backoff of an error, a child, or a message of the topic `name`. */
 export type Source = { kind: "sleep" | "error" | "spawn" | "message"; name: string };

@@ -30,6 +30,8 @@ export class Context {
   readonly retryCount: number;
   /** Its labels, as they were at the claim. */
   readonly tags: Readonly<Record<string, string>>;
+  /** The group that it was given or has inherited; see `client.cancelAll`. */
+  readonly group?: string;
 
   constructor(lease: Lease) {
     const { task } = (this.#lease = lease);
@@ -38,6 +40,7 @@ export class Context {
     this.attempt = task.attempt_index;
     this.retryCount = task.retry_count;
     this.tags = task.tags;
+    this.group = task.tags["leasehold.group"];
   }
 
   /** Aborts when the handler should stop. Pass it to `fetch` and the like. In a body it is `step.signal`. */

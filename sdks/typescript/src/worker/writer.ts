@@ -27,6 +27,7 @@ export class Writer {
   write({ entries, park }: Write, seen: number): Promise<Wire["StepsWritten"]> {
     return this.#inOrder("", async () => {
       try {
+        if (entries.some(({ delayMs }) => delayMs !== undefined)) await this.#fixDelays(entries);
         return await this.#send(entries, { seen, park });
       } catch (error) {
         const late = entries.filter(({ kind, took_ms }) => kind === "gave_up" || took_ms !== undefined);
@@ -69,6 +70,14 @@ export class Writer {
   logLost(entries: NewEntry[], cause: string): void {
     for (const { name, undo } of entries) {
       if (undo) this.lease.log.error(`The step ${JSON.stringify(name)} is not stored, so it has no undo: ${cause}`);
+    }
+  }
+
+  async #fixDelays(entries: NewEntry[]): Promise<void> {
+    const now = await this.lease.repeat(this.lease.host.connection.now);
+    for (const entry of entries) {
+      if (entry.child && entry.delayMs !== undefined) entry.child.delay_until = now + entry.delayMs;
+      delete entry.delayMs;
     }
   }
 

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use leasehold_sdk::contract::{DeliverApproval, Suspension, WaitpointName};
 use leasehold_sdk::ids::{ExecutionId, LaneId};
+use leasehold_sdk::time::TimestampMs;
 use leasehold_sdk::{
     DEFAULT_LANE, EngineError, FollowItem, OnSatisfied, RemoteClient, RemoteError, Schedule, Submission, Transcript,
 };
@@ -84,6 +85,7 @@ async fn other(client: &RemoteClient, name: &str, call: &Value) -> Result<Value,
         "approve" => vote(client, call, "approved").await?,
         "reject" => vote(client, call, "rejected").await?,
         "cancel" => _ = client.cancel(id(), "by the script").await?,
+        "cancel_all" => return Ok(json!(client.cancel_all(text("group")).reason("by the script").await?)),
         "promote" => _ = client.promote(id()).await?,
         "replay" => _ = client.replay(id(), "by the script").await?,
         "replay_from" => _ = client.replay_from(id(), &text("step")).await?,
@@ -120,6 +122,9 @@ fn submission(client: &RemoteClient, members: &Value) -> Submission {
             "quota_key" => submission.quota_key(text()),
             "ordered_by" => submission.ordered_by(text()),
             "fair_key" => submission.fair_key(text()),
+            "group" => submission.group(text()),
+            "start_within_ms" => submission.start_within(Duration::from_millis(member(members, name))),
+            "start_by_ms" => submission.start_by(TimestampMs(member(members, name))),
             "after_failure" => submission.after_failure(text().as_str()),
             "singleton" => submission.singleton(text()),
             "replacing" => submission.replacing(text()),

@@ -165,6 +165,7 @@ impl Driver {
             Plain::Emit { emit } => _ = self.frames.send(emit.clone()).await.map_err(failed)?,
             Plain::Info { info: Info::Kind } => values.push(json!(self.task.execution_kind)),
             Plain::Info { info: Info::Tags } => values.push(json!(self.task.tags)),
+            Plain::Info { info: Info::Group } => values.push(json!(self.task.tags.get("leasehold.group"))),
             Plain::Info { info: Info::RetryCount } => values.push(json!(self.task.retry_count)),
             Plain::Spend { spend, tokens, key: Some(key) } => {
                 self.spend.report_once(*spend, key, &[("tokens", *tokens)]).await.map_err(failed)?;
@@ -192,8 +193,8 @@ impl Driver {
             Stepped::Sleep { sleep, ms } => steps.sleep(sleep, time(ms)).await?,
             // tidy: sleep because it is the step under test
             Stepped::SleepUntil { sleep, until_ms } => steps.sleep(sleep, TimestampMs(*until_ms)).await?,
-            Stepped::Spawn { spawn, child, detached } => {
-                let child = Child::json(KIND, child);
+            Stepped::Spawn { spawn, child, detached, delay_ms, start_within_ms, group } => {
+                let child = child_with(child, *delay_ms, *start_within_ms, group.as_ref());
                 steps.spawn(spawn, if *detached { child.detached() } else { child }).await?;
             }
             Stepped::Call { call, child, spread } => {
@@ -341,6 +342,21 @@ impl Driver {
         judge(effect, count, [body.refuses, body.fails, body.throws]).map_err(|error| error.with_retry_after(pause))?;
         let text = || body.bytes.map_or_else(|| format!("{effect}#{count}"), |bytes| "x".repeat(bytes)).into();
         Ok(serde_json::from_value(body.value.clone().unwrap_or_else(text))?)
+    }
+}
+
+fn child_with(lines: &Value, delay_ms: Option<u64>, start_within_ms: Option<u64>, group: Option<&Value>) -> Child {
+    let mut child = Child::json(KIND, lines);
+    if let Some(ms) = delay_ms {
+        child = child.delay(Duration::from_millis(ms));
+    }
+    if let Some(ms) = start_within_ms {
+        child = child.start_within(Duration::from_millis(ms));
+    }
+    match group.map(Value::as_str) {
+        None => child,
+        Some(None) => child.without_group(),
+        Some(Some(name)) => child.group(name),
     }
 }
 

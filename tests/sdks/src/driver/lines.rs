@@ -39,7 +39,8 @@ pub enum Stepped {
     Run(Box<Body>),
     Sleep { sleep: String, ms: u64 },
     SleepUntil { sleep: String, until_ms: i64 },
-    Spawn { spawn: String, child: Value, #[serde(default)] detached: bool },
+    Spawn { spawn: String, child: Value, #[serde(default)] detached: bool, delay_ms: Option<u64>, start_within_ms: Option<u64>,
+            #[serde(default, deserialize_with = "present")] group: Option<Value> },
     Call { call: String, child: Value, #[serde(default)] spread: bool },
     Chain { chain: String, pages: usize, detached: bool, pad_bytes: usize, #[serde(default, rename = "pad")] _pad: String },
     Ask { ask: String, key: String, method: Option<String>, r#do: Vec<Value>, #[serde(default)] undo: bool },
@@ -110,5 +111,6 @@ pub enum Rival {
 pub enum Info {
     Kind,
     Tags,
+    Group,
     RetryCount,
 }

@@ -201,6 +201,8 @@ class Address(Generic[A]):
         merged = request.options
         for name in merged.keys() & {"ordered_by", "mailbox", "spread"}:
             raise TypeError(f"{name!r} is no option of a message, which has its actor's mailbox")
+        if "group" in merged:
+            raise TypeError("a message takes no group, because its actor serves others too; leave group out")
         if not request.payload.is_json:
             raise TypeError(f"the argument of {request.task.kind} is bytes; send JSON")
         mailbox = present(name=self.name, key=self.key, actor=True, on_failure=merged.get("on_failure"))

@@ -15,7 +15,7 @@ from .._values import When
 from .._worker.threads import guest, on_loop, users_line
 from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import Interrupted
-from ..task import In, Options, Out, Task
+from ..task import ChildOptions, In, Out, Task
 from .api import Name, Spawned, Steps
 from .choice import Branch, Won
 from .run import Run
@@ -139,12 +139,14 @@ class SyncSteps(_OnLoop, CurrentSteps):
         payload: In | None = None,
         *,
         detached: bool = False,
-        **options: Unpack[Options],
+        **options: Unpack[ChildOptions],
     ) -> SyncSpawned[Out]:
         """Creates a child exactly once, and does not wait for it; see `Steps.spawn`."""
         return SyncSpawned(self._now(lambda: self._async.spawn(name, task, payload, detached=detached, **options)))
 
-    def call(self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[Options]) -> Out:
+    def call(
+        self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[ChildOptions]
+    ) -> Out:
         """Creates a child and returns its result. Raises `StepFailed` for any other end."""
         return self._await(self._async.call(name, task, payload, **options))
 

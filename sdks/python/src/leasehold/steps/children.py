@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable, Generator, Iterable
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from functools import cache, partial
 from typing import Any, Generic, Unpack, overload
 
 from .._values import fitted, present
 from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import StepFailed
-from ..task import In, Options, Out, Request, Task, as_task, child_options
+from ..task import ChildOptions, In, Out, Request, Task, as_task, child_options
 from .choice import child_result
 from .entries import VALUE_BYTES_MAX, Entry, Misuse, Need, other_kind
 from .journal import NAME_BYTES_MAX
@@ -20,6 +20,18 @@ Name = str | tuple[object, ...]
 """A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
 
 _CHILD_REMEDY = "let the child return the type that its task declares"
+_NEEDS_FORMAT_6 = "group, start_within and start_by of a child of %s need format 6; finish the upgrade to 0.4.0"
+
+
+def _child_request(task: Task[Any, Any], payload: Any, options: Mapping[str, Any]) -> Request:
+    request = Request.of(task, payload, child_options(options), ChildOptions)
+    merged = request.options
+    if "delay" in merged and "ordered_by" in merged:
+        raise ValueError("ordered_by takes no delay, which would hold up its key; sleep before the spawn")
+    if "group" in {*task.options, *options} and "group" not in merged:
+        # Without the member, the child would inherit its parent's group.
+        merged["policy"] = {**merged.get("policy", {}), "group": None}
+    return request
 
 
 class Spawned(Generic[Out]):
@@ -91,7 +103,7 @@ class ChildSteps:
         payload: In | None = None,
         *,
         detached: bool = False,
-        **options: Unpack[Options],
+        **options: Unpack[ChildOptions],
     ) -> Spawned[Out]:
         """Creates a child exactly once, also if nobody awaits it.
 
@@ -99,7 +111,7 @@ class ChildSteps:
         child, awaiting it raises `StepFailed`. Otherwise this execution goes on, and `explain` and a finding name it.
         """
         task = as_task(task)
-        build = partial(Request.of, task, payload, child_options(options))
+        build = partial(_child_request, task, payload, options)
         return self._spawn(
             name, task.output, build, detached=detached, is_message="ordered_by" in task.options | options
         )
@@ -128,15 +140,17 @@ class ChildSteps:
                 if (size := run.lease.codec._size(len(request.payload.data))) > VALUE_BYTES_MAX:
                     raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
                 child = request.body() | ({"detached": True} if detached else {})
+                if not run.lease.has_steps_3 and request.options.keys() & {"group", "start_within", "start_by"}:
+                    run.lease.warn_once(None, _NEEDS_FORMAT_6)
                 former = run.journal.former_children.get(full) if run.lease.has_steps_2 else None
                 members = present(kind="spawn", name=full, child=child, of=former, undo=undo)
-                run.write(Entry(members, child_size=2 * size if undo else size))
+                run.write(Entry(members, child_size=2 * size if undo else size, needs_now=request.needs_now))
             except ValueError as fault:
                 run.write(run.refuse(full, fault))
         return Spawned(run, full, output)
 
     async def call(
-        self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[Options]
+        self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[ChildOptions]
     ) -> Out:
         """Creates a child and returns its result. Raises `StepFailed` for any other end."""
         return await self.spawn(name, task, payload, **options).result()

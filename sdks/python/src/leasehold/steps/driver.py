@@ -224,6 +224,11 @@ class _Driver:
 
     async def _send(self, entries: list[Entry], park: Json | None) -> Json:
         lease = self._lease
+        if delayed := [entry for entry in entries if entry.needs_now]:
+            now = (await lease.repeat("server_time_ms", {}))["server_time_ms"]
+            for entry in delayed:
+                entry.members["child"]["delay_until"] += now
+                entry.needs_now = False
         lease.writes += 1
         members = [entry.json() for entry in entries]
         write = present(sequence=lease.writes, seen=self._journal.length, entries=members, park=park)

@@ -59,6 +59,8 @@ class Entry:
     members: Json
     value: Encoded | None = None
     child_size: int = 0
+    needs_now: bool = False
+    """True while the `delay_until` of its child is a duration, to which the write adds the server's time."""
 
     @property
     def size(self) -> int:

@@ -1,0 +1,48 @@
+"""Cancels a group, and warns of submits that would escape that."""
+
+from __future__ import annotations
+
+import time
+
+from . import _current
+from ._transport import DEADLINE, OUTAGE_MAX, Transport, advised_pause, is_outage
+from ._values import Json
+from .context import Context, SyncContext
+from .errors import LeaseholdError
+
+ROUND = 5
+"""The seconds for which one request cancels members."""
+
+
+async def cancel_all(transport: Transport, arguments: Json) -> int:
+    # The first request only fixes the cut-off. Its cursor carries that, so no later repeat can move it.
+    answer = await _round(transport, arguments | {"wait_ms": 0})
+    cancelled: int = answer["cancelled"]
+    while cursor := answer.get("next"):
+        answer = await _round(transport, arguments | {"cursor": cursor, "wait_ms": ROUND * 1000})
+        cancelled += answer["cancelled"]
+    return cancelled
+
+
+async def _round(transport: Transport, arguments: Json) -> Json:
+    end = time.monotonic() + OUTAGE_MAX
+    while True:
+        try:
+            return dict(await transport.call("cancel_group", arguments, repeat=True, deadline=DEADLINE + ROUND))
+        except LeaseholdError as error:
+            if not is_outage(error) or not transport.servers().is_proven or time.monotonic() >= end:
+                raise
+            await transport.io().sleep(max(advised_pause(error), 0.1))
+
+
+def warn_of_own_group(creates: list[Json]) -> None:
+    """Warns a handler that submits into its own group."""
+    ctx = _current.ctx.get()
+    if not isinstance(ctx, Context | SyncContext) or ctx.group is None:
+        return
+    if any(create.get("policy", {}).get("group") == ctx.group for create in creates):
+        ctx._lease.warn_once(
+            None,
+            "%s submits into its own group; a submit is no child, so a cancel_all that has begun may miss it; "
+            "use steps.spawn(..., detached=True)",
+        )
