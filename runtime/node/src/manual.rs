@@ -30,6 +30,9 @@ mod embedding {}
 #[doc = include_str!("../../../docs/events.md")]
 mod events {}
 
+#[doc = include_str!("../../../docs/groups.md")]
+mod groups {}
+
 #[doc = include_str!("../../../docs/handlers.md")]
 mod handlers {}
 
