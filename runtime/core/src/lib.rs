@@ -56,7 +56,6 @@ pub mod envelope;
 pub mod erasure;
 pub mod event;
 pub mod flow;
-pub mod group;
 pub mod hook;
 #[doc(hidden)]
 pub mod index;

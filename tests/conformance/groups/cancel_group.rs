@@ -5,9 +5,9 @@ use crate::flows::graph;
 use crate::journal::{self, Run, state};
 use leasehold_contract::{CancelGroup, CreateExecution, GiveBack, PollTasks, SetExecutionTag};
 use leasehold_core::command::StoreCutOff;
-use leasehold_core::group::{GROUP_TAG, GroupCancel};
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::partition::Partition;
+use leasehold_core::record::group::{GROUP_TAG, GroupCancel};
 use leasehold_core::state::PublicState::{Active, Cancelled, Waiting};
 use leasehold_tests::harness::{NAMESPACE, act};
 use serde_json::{Value, json};
@@ -93,7 +93,7 @@ pub async fn children_inherit_the_group_unless_they_leave_and_undos_never_do(cas
     automatic(case).await;
     case.created_under(IN_GROUP).await;
     let mut run = journal::claim(case).await;
-    let undo = json!({"kind": "refund", "policy": {"group": "org=1"}});
+    let undo = json!({"kind": "refund", "policy": {"group": "org=1", "start_within_ms": 1}});
     run.write(case, json!([{"kind": "result", "name": "charge", "undo": undo}])).await;
     let mut children = Vec::new();
     for (name, policy, group) in [

@@ -9,9 +9,9 @@ use leasehold_contract::{
 use leasehold_core::command::flow::{AdvanceFlow, ReplayFlowOutcome};
 use leasehold_core::envelope::{Likeness, compare};
 use leasehold_core::error::EngineError;
-use leasehold_core::group::GROUP_TAG;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::policy::ExecutionPolicy;
+use leasehold_core::record::group::GROUP_TAG;
 use leasehold_core::record::{BlobKey, BlobKind};
 use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;

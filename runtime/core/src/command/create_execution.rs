@@ -7,10 +7,10 @@ use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
-use crate::group::{GroupCancel, Membership};
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::mailbox::{MailboxPolicy, digest};
 use crate::policy::{ExecutionPolicy, Members};
+use crate::record::group::{GroupCancel, Membership};
 use crate::record::{
     BlobKey, BlobKind, Execution, ExecutionSpec, Extras, Idempotency, IdempotencyKey, KeptKind, Lane, PRIORITY_MAX,
     Progress, Record, RecordKey,

@@ -1,13 +1,13 @@
-//! Applies the stored cancel of a [group](crate::group) to its members, and passes a group on to children.
+//! Applies the stored cancel of a [group](crate::record::group) to its members, and passes a group on to children.
 
 use super::cancel_execution::CancelExecution;
 use super::fencing::{FenceTriple, Source};
 use super::rule::Decide;
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
-use crate::group::{GroupCancel, Membership};
 use crate::log::Notice;
 use crate::record::Execution;
+use crate::record::group::{GroupCancel, Membership};
 use crate::view::View;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;

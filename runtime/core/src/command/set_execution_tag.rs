@@ -3,8 +3,8 @@
 use super::Decide;
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
-use crate::group::GROUP_TAG;
 use crate::ids::ExecutionId;
+use crate::record::group::GROUP_TAG;
 use crate::tags::validate_tags;
 use crate::view::View;
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@ use crate::hook::{Failure, HOOK_TAG, Hook, HookStarted, refusal};
 use crate::ids::{ExecutionId, Namespace};
 use crate::mailbox::{OnFailure, digest};
 use crate::partition::PartitionConfig;
-use crate::record::{AT_ONCE, Record, RecordKey, StoredCommand, Timer};
+use crate::record::{AT_ONCE, Extras, Record, RecordKey, StoredCommand, Timer};
 use crate::steps::{ChildRequest, JsonText};
 use crate::view::View;
 use serde_json::{Value, json};
@@ -21,9 +21,6 @@ use uuid::Uuid;
 /// The members that a hook's own policy must not have, each with the remedy.
 const REFUSED: [(&str, &str); 2] =
     [("after_failure", "give it retries instead"), ("mailbox", "let its handler send the message")];
-
-/// The members that would let a hook end unrun. Its task may have them for its other uses.
-const IGNORED: [&str; 3] = ["group", "start_by", "start_within_ms"];
 
 /// The command of the timer that creates a hook.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -54,7 +51,7 @@ impl Hook {
     /// Returns its create, without id and payload. It inherits no lane or limit, since these may be the cause.
     fn create(&self, sender: Sender<'_>, failed_id: String) -> Result<CreateExecution, EngineError> {
         let (mut policy, mut tags) = (self.policy.clone().unwrap_or_default(), self.tags.clone().unwrap_or_default());
-        policy.retain(|name, value| !value.is_null() && !IGNORED.contains(&name.as_str()));
+        policy.retain(|name, value| !value.is_null() && !Extras::NOT_FOR_CLEANUP.contains(&name.as_str()));
         // An empty object is the default policy.
         policy.entry("retry_policy").or_insert_with(|| json!({}));
         tags.insert(HOOK_TAG.to_owned(), failed_id);

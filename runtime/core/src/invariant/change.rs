@@ -3,8 +3,8 @@
 use super::{Violation, check_execution, ensure, steps};
 use crate::decision::ChangeSet;
 use crate::event::{Fact, LeaseFact, UNCLAIMED};
-use crate::group::Membership;
 use crate::ids::LeaseId;
+use crate::record::group::Membership;
 use crate::record::{Attempt, Execution, Lease, Record};
 use crate::state::{AttemptLifecycle, AttemptState, EligibilityState, OwnershipState, TerminalOutcome};
 use std::sync::Arc;

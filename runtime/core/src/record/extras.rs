@@ -1,9 +1,8 @@
 //! Holds the fields that most executions lack. They take no stored byte while all are unset.
 
-use super::{Extensions, StartDeadline};
+use super::Extensions;
 use crate::error::EngineError;
 use crate::format::Format;
-use crate::group::Membership;
 use crate::ids::QuotaPolicyId;
 use crate::policy::Members;
 use crate::trace::TraceContext;
@@ -55,6 +54,9 @@ impl Extras {
         "trace_context",
     ];
 
+    /// The members that an undo or a hook ignores, because it must not end unrun. Its task may have other uses.
+    pub(crate) const NOT_FOR_CLEANUP: [&str; 3] = ["group", "start_by", "start_within_ms"];
+
     /// Reads the fields that a policy's JSON sets.
     pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {
         Self::from_members(&Members::split(json)?)
@@ -88,8 +90,8 @@ impl Extras {
         };
         members.get::<String>("fair_key")?.map_or(Ok(()), |key| extras.set_fair_key(&key))?;
         members.get::<serde_json::Value>("after_failure")?.map_or(Ok(()), |hook| extras.set_hook(&hook))?;
-        Membership::from_members(members)?.map_or(Ok(()), |group| extras.extensions.set(&group))?;
-        StartDeadline::from_members(members)?.map_or(Ok(()), |deadline| extras.extensions.set(&deadline))?;
+        extras.read_group(members)?;
+        extras.read_start_deadline(members)?;
         Ok((extras, members.get("quota_key")?))
     }
 }

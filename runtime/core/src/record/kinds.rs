@@ -210,5 +210,5 @@ kinds! {
     155 LaneShares: super::LaneShares, since(5).listed().cold();
     156 EndedCounts: crate::retention::EndedCounts, since(5).listed().uncached();
     157 Loss: super::Loss, since(6).listed().cold();
-    230 GroupCancel: crate::group::GroupCancel, since(6);
+    230 GroupCancel: super::group::GroupCancel, since(6);
 }

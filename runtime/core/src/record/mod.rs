@@ -14,6 +14,7 @@ mod extras;
 pub mod flow;
 mod grace;
 mod grant;
+pub mod group;
 mod idempotency;
 mod intent;
 mod kept;

@@ -1,6 +1,6 @@
 //! Defines the time by which an execution must have started. It never ends one that has.
 
-use super::{Execution, Extension, Tag};
+use super::{Execution, Extension, Extras, Tag};
 use crate::error::EngineError;
 use crate::policy::Members;
 use crate::time::TimestampMs;
@@ -20,14 +20,19 @@ impl Extension for StartDeadline {
 impl StartDeadline {
     /// The failure reason of an execution that has missed it.
     pub const REASON: &str = "start_deadline";
+}
 
-    pub(super) fn from_members(members: &Members<'_>) -> Result<Option<Self>, EngineError> {
+impl Extras {
+    pub(super) fn read_start_deadline(&mut self, members: &Members<'_>) -> Result<(), EngineError> {
         let within_ms = members.get("start_within_ms")?;
         if within_ms == Some(0) {
             return Err(EngineError::invalid_input("start_within_ms: nothing starts within 0; give more, or none"));
         }
         let at: Option<TimestampMs> = members.get("start_by")?;
-        Ok((within_ms.is_some() || at.is_some()).then_some(Self { within_ms, at }))
+        if within_ms.is_none() && at.is_none() {
+            return Ok(());
+        }
+        self.extensions.set(&StartDeadline { within_ms, at })
     }
 }
 

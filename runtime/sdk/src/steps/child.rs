@@ -155,10 +155,9 @@ impl Child {
         self
     }
 
-    /// Counts its delay from the engine's time of the spawn.
-    pub(super) fn spawned_at(mut self, now: TimestampMs) -> Self {
-        self.request.delay_until = self.delay.take().map(|delay| now.plus(ceil_ms(delay)));
-        self
+    /// Takes out its delay in milliseconds. Only a spawn can turn that into a date.
+    pub(super) fn take_delay(&mut self) -> Option<u64> {
+        self.delay.take().map(ceil_ms)
     }
 
     const fn queueing(&mut self) -> &mut Queueing {

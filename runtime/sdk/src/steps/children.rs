@@ -67,14 +67,14 @@ impl Steps {
 }
 
 impl Spawned {
-    pub(super) fn new(site: Site, child: Child, undo: Option<Child>) -> Self {
+    pub(super) fn new(site: Site, mut child: Child, undo: Option<Child>) -> Self {
         if child.is_tell() {
             site.forbid_in_method("Steps::tell would outlive a failure of the method; use Me::tell");
         }
         if let Some(to) = &child.queueing.mailbox {
             site.check_order(to);
         }
-        let child = child.spawned_at(site.run.engine_now());
+        let delay_ms = child.take_delay();
         let mut state = site.run.state();
         state.meets_mailboxes |= child.queueing.mailbox.is_some();
         let request = |child: Child| child.into_request(&site.run.context.codec);
@@ -85,6 +85,7 @@ impl Spawned {
                 Ok((request, undo)) => {
                     let mut entry = NewEntry::named(EntryKind::Spawn, &*site.name);
                     (entry.child, entry.undo, entry.of) = (Some(request), undo, orphan);
+                    entry.sleep_ms = delay_ms;
                     entry
                 }
                 Err(reason) => refusal_entry(&site.name, &reason),

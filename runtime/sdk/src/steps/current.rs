@@ -24,7 +24,7 @@ impl Steps {
     /// Returns true if the caller runs in a handler with steps that is a member of this group.
     #[cfg(any(feature = "engine", feature = "remote"))]
     pub(crate) fn runs_in_group(name: &str) -> bool {
-        let tag = leasehold_core::group::GROUP_TAG;
+        let tag = leasehold_core::record::group::GROUP_TAG;
         RUN.try_with(|run| run.task.tags.get(tag).is_some_and(|own| own == name)).unwrap_or(false)
     }
 }

@@ -317,8 +317,13 @@ impl Drop for Driver<'_> {
 async fn send(run: &Shared, write: &Write) -> EngineResult<StepsWritten> {
     let (context, seen) = (&run.context, run.state().journal.length);
     let is_wanted = || !context.token().is_cancelled() || context.is_lease_presumed_lost();
+    let mut entries = write.entries.as_slice().into();
     loop {
-        match context.write_steps(seen, &write.entries, write.park.clone()).await {
+        let answer = match super::link::date_delays(context, &mut entries).await {
+            Ok(()) => context.write_steps(seen, &entries, write.park.clone()).await,
+            Err(error) => Err(error),
+        };
+        match answer {
             Err(EngineError::ResourceExhausted { pool: "store", .. }) if is_wanted() => {
                 context.engine().clock().sleep(STORE_PAUSE).await;
             }

@@ -6,6 +6,7 @@ use crate::worker::Coded;
 use leasehold_contract::{EngineError, EngineResult, Task};
 use leasehold_core::steps::{NewEntry, StepEntry};
 use leasehold_core::time::TimestampMs;
+use std::borrow::Cow;
 use std::time::Duration;
 
 /// The time between two looks for news while a body runs.
@@ -65,6 +66,20 @@ pub(super) async fn next_page(context: &Coded, after: u64) -> EngineResult<Vec<S
         return Err(EngineError::invalid_input(format!("the journal has no entry {}", after + 1)));
     }
     Ok(items)
+}
+
+/// Turns the delays of children into dates of the engine's clock. A queued spawn has its delay in `sleep_ms`.
+pub(super) async fn date_delays(context: &Coded, entries: &mut Cow<'_, [NewEntry]>) -> EngineResult<()> {
+    if !entries.iter().any(|entry| entry.child.is_some() && entry.sleep_ms.is_some()) {
+        return Ok(());
+    }
+    let now = context.repeat(|| context.engine().engine().server_time_ms()).await?;
+    for entry in entries.to_mut() {
+        if let Some(child) = &mut entry.child {
+            child.delay_until = entry.sleep_ms.take().map(|ms| now.plus(ms));
+        }
+    }
+    Ok(())
 }
 
 /// Puts the values of a write into its answer. All entries in it that are no news are this write's, in order.

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use leasehold_contract::Task;
 use leasehold_core::command::fitted;
 use leasehold_core::steps::NAME_BYTES_MAX;
-use leasehold_core::time::TimestampMs;
 use serde::de::DeserializeOwned;
 use std::panic::Location;
 use std::sync::atomic::AtomicBool;
@@ -32,8 +31,6 @@ pub(crate) struct Shared {
     pub(super) defaults: StepDefaults,
     /// The monotonic time at which half of the attempt timeout is used.
     pub(super) half_time: Duration,
-    /// The engine's time and the monotonic time at the start of the run.
-    began: (TimestampMs, Duration),
     /// True if an earlier run has given up a step.
     pub(super) has_given_up: bool,
     /// True if the handler takes `Steps`. A method has a run without them too.
@@ -51,24 +48,7 @@ impl Shared {
             state.void_labels = state.journal.void_labels();
             state.order.inherited = context.steps().map_or(0, |steps| steps.length);
         }
-        let began = (super::link::engine_time(&context, &task), context.engine().clock().monotonic());
-        Self {
-            context,
-            task,
-            defaults,
-            half_time,
-            began,
-            has_given_up,
-            is_taken: false.into(),
-            state: Mutex::new(state),
-        }
-    }
-
-    /// Returns the engine's time without a call. It is behind by the time that the task took to arrive.
-    pub(super) fn engine_now(&self) -> TimestampMs {
-        let (date, monotonic) = self.began;
-        let counted = date.plus(crate::queueing::ceil_ms(self.now().saturating_sub(monotonic)));
-        counted.max(super::link::engine_time(&self.context, &self.task))
+        Self { context, task, defaults, half_time, has_given_up, is_taken: false.into(), state: Mutex::new(state) }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

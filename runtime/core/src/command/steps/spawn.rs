@@ -10,7 +10,7 @@ use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId, QuotaPolicyId};
 use crate::mailbox::{OnFailure, patient_retries};
 use crate::policy::{POLICY_BYTES_MAX, RetryPolicy};
-use crate::record::{Execution, PRIORITY_MAX};
+use crate::record::{Execution, Extras, PRIORITY_MAX};
 use crate::steps::{
     BlocksMailbox, ChildRequest, ChildRole, DEPTH_MAX, Parent, Posted, PostedSpawn, STEPS_2_CAPABILITY, Span,
     StepEntry, Tie, UNDO_TAG,
@@ -37,8 +37,7 @@ fn policy(parent: &Execution, child: &ChildRequest, is_undo: bool) -> Result<Opt
     };
     let own = members.clone();
     if is_undo {
-        // The cancel of a group starts undos, and the next one must not stop them.
-        members.remove("group");
+        members.retain(|name, _| !Extras::NOT_FOR_CLEANUP.contains(&name.as_str()));
     } else {
         groups::pass_on(parent, &mut members)?;
     }

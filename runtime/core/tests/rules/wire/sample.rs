@@ -216,7 +216,7 @@ filled! {
     draw;
     leasehold_core::command::AppendSteps = Self::new(draw.any(), draw.any()) => {}
     steps::WriteSteps = Self::new(draw.any(), draw.any(), draw.any(), draw.any()) => { entries park linger_ms }
-    leasehold_core::group::GroupCancel = Self::new(draw.any(), "g".to_owned(), None, draw.any()).unwrap() => { name reason }
+    leasehold_core::record::group::GroupCancel = Self::new(draw.any(), "g".to_owned(), None, draw.any()).unwrap() => { name reason }
     steps::StepPark = Self::new(draw.any()) => { wake_at waits_for }
     steps::Awaited = Self::new(draw.any(), "") => { name }
     steps::NewEntry = Self::new(draw.any()) => {

@@ -3,8 +3,8 @@
 use super::{Subject, reason_field};
 use crate::prelude::*;
 use leasehold_contract::CancelGroup;
-use leasehold_core::group::GROUP_TAG;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::record::group::GROUP_TAG;
 
 /// Returns the name of its group.
 pub(super) fn of(subject: &Subject) -> EngineResult<&str> {

@@ -3,10 +3,10 @@
 //! A *root* names the group in its policy. Its descendants inherit the name and the root's time. A cancel stores a
 //! *cut-off* in every partition, and ends the members whose time is not after it.
 
+use super::{Execution, Extension, Extras, KeptKind, Named, RecordKey, Tag};
 use crate::error::EngineError;
 use crate::ids::Namespace;
 use crate::policy::Members;
-use crate::record::{Execution, Extension, KeptKind, Named, RecordKey, Tag};
 use crate::text;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -35,6 +35,12 @@ impl Membership {
         let Some(name) = members.get::<String>("group")? else { return Ok(None) };
         text::name("group", &name)?;
         Ok(Some(Self { name, since: members.get(Self::SINCE)? }))
+    }
+}
+
+impl Extras {
+    pub(super) fn read_group(&mut self, members: &Members<'_>) -> Result<(), EngineError> {
+        Membership::from_members(members)?.map_or(Ok(()), |group| self.extensions.set(&group))
     }
 }
 
