@@ -2,7 +2,7 @@
 // The thread lacks the application's setup of TLS and DNS, so the worker's own connection stands in where it fails.
 import type { Worker as Thread } from "node:worker_threads";
 import { VIA_SOURCE } from "../api/proxy.js";
-import { messageOf, Refused } from "../core/errors.js";
+import { LeaseholdError, messageOf, Refused } from "../core/errors.js";
 import { stderr } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import { clearInterval, setInterval } from "../core/timers.js";
@@ -12,10 +12,15 @@ import { type Host, type Lease, LOST_CODES } from "./lease.js";
 const SOURCE = `
 const load = process.getBuiltinModule;
 const { parentPort, workerData } = load("node:worker_threads");
-const { urls, headers, authorities, leaseMs, blockedMaxMs, lostCodes, logsToStderr } = workerData;
+const { urls, headers, authorities, leaseMs, blockedMaxMs, graceMs, exitsWhenFrozen, lostCodes, logsToStderr } = workerData;
 // Each address is tried with this thread's CAs first, because the worker's list lacks those of OpenSSL's own store.
 const routes = authorities.flatMap((ca) => urls.map((url) => [url, ca]));
 const leases = new Map();
+// Also holds the lost leases, until the worker drops them.
+const running = new Map();
+const isFrozen = () => performance.now() - tickedAt > 3000;
+const namesOf = (some) => some.slice(0, 20).map(({ kind, id }) => kind + " " + id).join(", ");
+const print = (text) => load("node:fs").writeSync(2, "leasehold: " + text + "\\n");
 const periodMs = Math.min(3000, leaseMs / 3);
 let tickedAt = performance.now();
 let isReported = false;
@@ -24,8 +29,14 @@ let preferred = 0;
 parentPort.on("message", ({ add = [], drop = [], helped }) => {
   tickedAt = performance.now();
   isReported = false;
-  for (const [key, id, kind, handle] of add) leases.set(key, { key, id, kind, handle, renewedAt: tickedAt });
-  for (const key of drop) leases.delete(key);
+  for (const [key, id, kind, handle] of add) {
+    leases.set(key, { key, id, kind, handle, renewedAt: tickedAt });
+    running.set(key, leases.get(key));
+  }
+  for (const key of drop) {
+    leases.delete(key);
+    running.delete(key);
+  }
   const lease = leases.get(helped?.key);
   if (lease) lease.renewedAt = lease.helpedAt = Math.max(lease.renewedAt, helped.at);
 });
@@ -52,11 +63,15 @@ async function renew(some) {
   const [url, ca] = routes[index];
   const answer = await post(url + "/v1/batch", ca, JSON.stringify({ items })).catch((error) => error);
   const cause = answer?.message || answer?.code || "the answer has no renewal";
+  // A frozen worker cannot act on a lapse, and only a refusal ends its process before blockedMax.
+  const mayLapse = !(exitsWhenFrozen && isFrozen());
   const open = some.filter((lease, at) => {
     const item = answer?.items?.[at];
     if (item?.outcome === "renewed") lease.renewedAt = sentAt;
-    else if (lostCodes.includes(item?.answer.code)) lose(lease, item.answer);
-    else if (performance.now() - lease.renewedAt > leaseMs) lose(lease, undefined, cause);
+    else if (lostCodes.includes(item?.answer.code)) {
+      lease.refusedAt = performance.now();
+      lose(lease, item.answer);
+    } else if (mayLapse && performance.now() - lease.renewedAt > leaseMs) lose(lease, undefined, cause);
     else return !(performance.now() - lease.helpedAt < periodMs / 2);
   });
   if (open.length > 0) {
@@ -70,12 +85,12 @@ async function round() {
   const all = [...leases.values()];
   const begun = performance.now();
   const blockedMs = begun - tickedAt;
-  if (blockedMs > 5000 && all.length > 0 && !isReported) {
+  if (blockedMs > 5000 && running.size > 0 && !isReported) {
     isReported = true;
-    const names = all.slice(0, 20).map(({ kind, id }) => kind + " " + id).join(", ");
+    const names = namesOf([...running.values()]);
     const warning = "The event loop is blocked for over 5 s; move long computations to a thread. Running: " + names;
     // The worker's logger could only write it after the block.
-    if (logsToStderr) load("node:fs").writeSync(2, "leasehold: " + warning + "\\n");
+    if (logsToStderr) print(warning);
     else parentPort.postMessage({ warning });
   }
   const batches = [];
@@ -85,6 +100,30 @@ async function round() {
   setTimeout(round, isDone ? Math.max(0, begun + periodMs - performance.now()) : periodMs / 10);
 }
 
+function reasonToExit() {
+  const now = performance.now();
+  if (!isFrozen()) return undefined;
+  if (now - tickedAt > blockedMaxMs) return "for longer than blockedMax";
+  const isSpent = running.size > 0 && [...running.values()].every(({ refusedAt }) => now - refusedAt > graceMs);
+  return isSpent ? "beyond the grace of its last task" : undefined;
+}
+
+// After a pause of the whole process this thread may wake first, so a reason must hold for several looks.
+let looks = 0;
+function exitIfFrozen() {
+  const reason = reasonToExit();
+  looks = reason ? looks + 1 : 0;
+  if (looks !== 5) return;
+  try {
+    const names = namesOf([...running.values()]) || "no task";
+    print("Killing this process, because its event loop is blocked " + reason + ". Running: " + names);
+  } finally {
+    // process.exit would end only this thread, and a handler of another signal would need the event loop.
+    process.kill(process.pid, "SIGKILL");
+  }
+}
+
+if (exitsWhenFrozen) setInterval(exitIfFrozen, 200);
 round();
 `;
 
@@ -109,12 +148,16 @@ export class Keeper {
 
   constructor(
     private readonly host: Host,
-    private readonly times: { leaseMs: number; blockedMaxMs: number },
+    private readonly settings: { leaseMs: number; blockedMaxMs: number; graceMs: number; exitsWhenFrozen: boolean },
   ) {}
 
   /** Resolves once the thread runs. */
   async start(): Promise<void> {
-    this.#ticker = setInterval(() => this.#tick(), Math.min(1000, this.times.blockedMaxMs / 4));
+    if (this.settings.exitsWhenFrozen && process.pid === 1) {
+      const remedy = "start the container with an init process, as with docker run --init";
+      throw new LeaseholdError(`exitWhenFrozen cannot work, because process 1 cannot kill itself; ${remedy}.`);
+    }
+    this.#ticker = setInterval(() => this.#tick(), Math.min(1000, this.settings.blockedMaxMs / 4));
     await builtin("node:events").once(this.#spawn(), "online");
   }
 
@@ -177,7 +220,7 @@ export class Keeper {
       headers,
       authorities,
       proxy,
-      ...this.times,
+      ...this.settings,
       lostCodes: LOST_CODES,
       logsToStderr: logger === stderr,
     };

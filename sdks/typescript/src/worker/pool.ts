@@ -30,6 +30,7 @@ export interface Plan extends Deployment {
   leaseMs: number;
   graceMs: number;
   blockedMaxMs: number;
+  exitWhenFrozen: boolean;
   cacheBytes: number;
   schedules: Map<string, Schedule[]>;
   logger: Logger;
@@ -105,7 +106,9 @@ export class Pool implements Host {
     this.warnOnce = warnOnce(plan.logger);
     this.telemetry = plan.telemetry;
     this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
-    this.#keeper = new Keeper(this, { leaseMs: plan.leaseMs, blockedMaxMs: plan.blockedMaxMs });
+    const { leaseMs, blockedMaxMs, graceMs } = plan;
+    const exitsWhenFrozen = plan.exitWhenFrozen && !plan.testing;
+    this.#keeper = new Keeper(this, { leaseMs, blockedMaxMs, graceMs, exitsWhenFrozen });
     this.#cache = new Cache(plan.cacheBytes);
     this.#catalogue = new Catalogue(this);
     this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch });
@@ -347,7 +350,7 @@ export class Pool implements Host {
 
   /** Rates and time limits count from the claim. An older server sends no terms, so the declared ones stand in. */
   #mayWait({ task: { terms, execution_kind } }: Lease): boolean {
-    if (terms) return !(terms.quota_policy_id ?? terms.attempt_timeout_at ?? terms.deadline_at);
+    if (terms) return !(terms.quota_policy_id ?? terms.attempt_timeout_at ?? terms.deadline_at ?? terms.start_by);
     const { quota, timeout, deadline } = this.plan.handlers.get(execution_kind)?.task.policy ?? {};
     return !(quota ?? timeout ?? deadline);
   }

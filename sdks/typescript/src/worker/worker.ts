@@ -32,6 +32,11 @@ export interface WorkerOptions extends Omit<ConnectionOptions, "fetch">, StepSet
   grace?: Duration;
   /** The longest block of the event loop through which leases are renewed. The default is 10 minutes. */
   blockedMax?: Duration;
+  /**
+   * Kills the process if its event loop stays blocked for `blockedMax`, or for `grace` after its last task has timed
+   * out or was cancelled. Your process manager must start it again. The default is false.
+   */
+  exitWhenFrozen?: boolean;
   /** The memory for the journals of parked executions. The default is 64 MiB. */
   cacheBytes?: number;
   /** Encrypts values, and keeps large ones elsewhere. Its clients need the same. */
@@ -84,6 +89,7 @@ export class Worker {
       lease,
       grace,
       blockedMax,
+      exitWhenFrozen = false,
       cacheBytes = 64 << 20,
       telemetry,
       stepDefaults,
@@ -97,6 +103,7 @@ export class Worker {
     if (!Number.isInteger(prefetch) || prefetch < 0 || prefetch > 65_536) {
       throw new RangeError("prefetch must be a whole number from 0 to 65536");
     }
+    if (typeof exitWhenFrozen !== "boolean") throw new TypeError("exitWhenFrozen must be true or false");
     this[plan] = {
       ...{ name, connection: { url, token, caFile, proxy }, namespace, slots, prefetch, lanes, capabilities },
       ...stepSettings(options),
@@ -104,6 +111,7 @@ export class Worker {
       leaseMs: toMs(lease, "lease") ?? 30_000,
       graceMs: toMs(grace, "grace") ?? 25_000,
       blockedMaxMs: toMs(blockedMax, "blockedMax") ?? 600_000,
+      exitWhenFrozen,
       ...{ cacheBytes, logger, telemetry, handlers: new Map(), middleware: [], schedules: new Map() },
     };
   }
