@@ -1,5 +1,6 @@
 #!/bin/sh
-# The slow checks of the adapters for agents. `cargo xtask sdks interop` calls it with the SDK's tools installed.
+# The slow checks of the adapters for agents, and of the supervisor.
+# `cargo xtask sdks interop` calls it with the SDK's tools installed.
 set -eu
 cd "$(dirname "$0")/.."
 pip install --quiet --disable-pip-version-check --no-deps --no-compile -r interop/requirements.txt
@@ -8,5 +9,5 @@ ruff check --no-cache ../../tests/twins
 ruff format --no-cache --check ../../tests/twins
 MYPYPATH=../../tests/twins mypy --strict ../../tests/twins/*.py
 PYDANTIC_AI_REQUIRE_CONFORMANCE_EXTRAS=1 pytest -q interop
-pytest -q -m interop tests/test_agents.py tests/test_openai_agents.py tests/test_twins.py
+pytest -q -m interop tests/test_agents.py tests/test_openai_agents.py tests/test_twins.py tests/test_supervisor.py
 pytest -q -p no:cacheprovider ../../examples/chat

@@ -14,6 +14,8 @@ from leasehold._supervisor.limits import MIB, parse_memory
 
 WORK = Path(__file__).with_name("hanging_worker.py").read_text()
 
+nightly = pytest.mark.interop
+
 
 @pytest.fixture
 def pool(leasehold, python, monkeypatch):
@@ -55,9 +57,9 @@ def let_pass(leasehold, seconds):
     [
         ("hang", "regex"),
         ("hang", "subprocess"),
-        ("hang in to_thread", "c"),
-        ("hang between steps", "c"),
-        ("hang in a step", "c"),
+        pytest.param("hang in to_thread", "c", marks=nightly),
+        pytest.param("hang between steps", "c", marks=nightly),
+        pytest.param("hang in a step", "c", marks=nightly),
     ],
 )
 def test_a_time_limit_ends_the_work_and_the_next_task_runs(pool, client, kind, how):
@@ -87,11 +89,12 @@ def test_healthy_tasks_outlast_a_retirement_and_a_second_one_waits_its_turn(leas
 
 
 @pytest.mark.parametrize("how", ["c", "c with the lock"])
+@nightly
 def test_one_at_a_time_holds_until_the_process_is_killed(leasehold, pool, client, how):
     client.create_quota("one", max_concurrent=1)
     program, neighbour = pool(slots=32, lease=6), client.submit("long")
     program.line("waits ")
-    first = client.submit("alone", how, timeout=2, ordered_by="k", quota="one")
+    first = client.submit("alone", how, timeout=2, retries=0, ordered_by="k", quota="one")
     hung = pid_that(program, "hangs")
     second = client.submit("alone", "", quota="one")
     program.line("polls default")
@@ -104,6 +107,7 @@ def test_one_at_a_time_holds_until_the_process_is_killed(leasehold, pool, client
 
 
 @pytest.mark.parametrize("how", ["c", "c with the lock"])
+@nightly
 def test_an_outage_kills_nothing(leasehold, pool, client, mock_server, how):
     is_down = threading.Event()
     url = mock_server(lambda path, body: (503, b"") if is_down.is_set() else forward(leasehold.url, path, body))
@@ -119,6 +123,7 @@ def test_an_outage_kills_nothing(leasehold, pool, client, mock_server, how):
     stop(program)
 
 
+@nightly
 def test_a_frozen_process_without_a_time_limit_is_killed_after_blocked_max(pool, client):
     program = pool(slots=1, blocked_max=1, lease=3600)
     client.submit("hang", "c with the lock")
@@ -126,7 +131,9 @@ def test_a_frozen_process_without_a_time_limit_is_killed_after_blocked_max(pool,
     stop(program)
 
 
-@pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 0), (signal.SIGKILL, -signal.SIGKILL)])
+@pytest.mark.parametrize(
+    ("number", "code"), [(signal.SIGINT, 0), pytest.param(signal.SIGKILL, -signal.SIGKILL, marks=nightly)]
+)
 def test_no_process_outlives_the_supervisor(pool, client, number, code):
     program = pool("--processes 2", slots=1)
     for how in "c with the lock", "subprocess":

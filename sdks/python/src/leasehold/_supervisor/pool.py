@@ -97,7 +97,7 @@ class Pool:
         while self._now >= self._start_from and len(self._processes) < self._size + min(self._retiring(), self._size):
             is_replacement = self._started >= self._size
             try:
-                self._processes.append(Process(self._load, self._limits, is_replacement=is_replacement))
+                self._processes.append(Process(self._load, self._limits, self._now, is_replacement=is_replacement))
                 self._started += 1
             except OSError as error:
                 log.error("a process cannot start: %s. The supervisor keeps trying", error)

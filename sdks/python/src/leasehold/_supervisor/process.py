@@ -29,7 +29,7 @@ log = logging.getLogger("leasehold")
 
 
 class Process:
-    def __init__(self, load: Callable[[], Worker], limits: Limits, *, is_replacement: bool) -> None:
+    def __init__(self, load: Callable[[], Worker], limits: Limits, now: float, *, is_replacement: bool) -> None:
         own_end, end = socket.socketpair()
         self._lifeline, lifeline = socket.socketpair()
         self.link = Link(own_end)
@@ -45,10 +45,11 @@ class Process:
         self.overdue: str | None = None
         """The execution for which it asks to retire."""
         self.failure: str | None = None
+        self._has_worked = False
         self._is_spent = False
         self._grace = 0.0
         self._blocked_max = math.inf
-        self._heard_at = 0.0
+        self._heard_at = now
         self._stopped_at = math.inf
         self._exit_by = math.inf
 
@@ -61,7 +62,6 @@ class Process:
             if word not in (Word.FROZEN, Word.SPENT):
                 self._heard_at = now
             self._is_spent = word is Word.SPENT
-            self.overdue = details if word in (Word.OVERDUE, Word.FROZEN, Word.SPENT) else None
             match word:
                 case Word.LOADED:
                     self.is_loaded = True
@@ -70,17 +70,25 @@ class Process:
                         self._lifeline.send(str(self._grace + RETURN_TIME).encode())
                 case Word.FAILED:
                     self.failure = details
+                case Word.WORKING:
+                    self._has_worked = True
+                    self.overdue = None
+                case Word.OVERDUE | Word.FROZEN | Word.SPENT:
+                    self.overdue = details
                 case Word.RETIRING if not self.is_retiring:
-                    self.is_retiring = True
-                    log.info("the process %s retires, because %s", self.pid, details)
+                    self._note_retirement(details)
                 case Word.ENDED:
                     self._exit_by = now + (EXIT_TIME if details else max(self._grace, STALL))
+
+    def _note_retirement(self, reason: str) -> None:
+        self.is_retiring = True
+        level = logging.WARNING if self.overdue else logging.INFO
+        log.log(level, "the process %s retires, because %s", self.pid, reason)
 
     def retire(self) -> None:
         """Grants its request to retire."""
         assert self.overdue
-        self.is_retiring = True
-        log.warning("the process %s retires, because %s", self.pid, overdue_reason(self.overdue))
+        self._note_retirement(overdue_reason(self.overdue))
         with suppress(ConnectionError):  # It has just died.
             self.link.socket.send(RETIRE)
 
@@ -104,7 +112,7 @@ class Process:
             return None
         if now > self._stopped_at + self._grace:
             return "it is frozen, and the grace of the stop is over"
-        if silence > self._blocked_max:
+        if self._has_worked and silence > self._blocked_max:
             return f"it has been frozen for longer than blocked_max ({self._blocked_max:g} s)"
         return None
 
