@@ -12,6 +12,12 @@ kit: Engine | None = None
 """The test kit of the Django test that runs now."""
 
 
+def unknown_kind_hint() -> str:
+    """Returns the remedy that only a worker of Django's tasks knows."""
+    serves_tasks = "leasehold.django._handlers" in sys.modules
+    return ". If it is a Django task, import it in the tasks.py of an installed app" if serves_tasks else ""
+
+
 def _connections() -> list[Any]:
     connections = getattr(sys.modules.get("django.db"), "connections", None)
     if connections is None or not sys.modules["django.conf"].settings.configured:

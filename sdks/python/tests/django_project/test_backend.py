@@ -288,7 +288,7 @@ def test_a_manual_transaction_is_refused():
         transaction.set_autocommit(True)
 
 
-def test_an_unregistered_function_is_neither_imported_nor_called(leasehold):
+def test_an_unregistered_function_is_neither_imported_nor_called(leasehold, caplog):
     run = leasehold.client.submit("colorsys.rgb_to_hsv", {"args": [0, 0, 0]})
     sys.modules.pop("colorsys", None)
     with pytest.raises(ExecutionFailed, match=r"colorsys\.rgb_to_hsv") as raised:
@@ -297,6 +297,7 @@ def test_an_unregistered_function_is_neither_imported_nor_called(leasehold):
     with pytest.raises(exceptions.TaskResultDoesNotExist, match="no registered task; declare it with @task"):
         default_task_backend.get_result(run.id)
     assert "colorsys" not in sys.modules
+    assert "import it in the tasks.py of an installed app" in caplog.text
 
 
 def test_other_programs_and_schedules_start_tasks(leasehold):

@@ -55,7 +55,11 @@ def test_a_task_waits_for_the_commit_and_a_rollback_runs_none(leasehold, mode, w
         with suppress(KeyError), transaction.atomic():
             submit("the inner block fails")
             raise KeyError
+        savepoint = connection.savepoint()
+        submit("an explicit savepoint is rolled back")
+        connection.savepoint_rollback(savepoint)
         kept = submit("kept")
+        connection.savepoint_rollback(connection.savepoint())
         leasehold.advance()
         assert not ran
     leasehold.advance()

@@ -8,6 +8,7 @@ import logging
 from collections.abc import Iterable
 from typing import Any
 
+from .._django import unknown_kind_hint
 from .._once import Once
 from .._options import lanes_of
 from .._transport import Transport, is_outage
@@ -107,7 +108,7 @@ class UnknownKinds:
         if answer["outcome"] == "failed":
             lease.log.warning("%s has failed: %s", lease.id, answer["reason"])
         elif answer["is_first"]:
-            lease.warn_once(answer["reason"], "%s is given back: %s", answer["reason"])
+            lease.warn_once(answer["reason"], "%s is given back: %s", answer["reason"] + unknown_kind_hint())
         return None
 
     def _decide(self, lease: Lease) -> Report:

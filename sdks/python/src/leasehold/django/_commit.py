@@ -28,6 +28,17 @@ class Hook:
                 self.action()
 
 
+@dataclass
+class _EarlierSavepoints:
+    """The savepoints whose rollback drops a hook. Django notes only those of `atomic`, but it numbers all."""
+
+    last: int
+
+    def __contains__(self, id: str) -> bool:
+        number = id.rpartition("_x")[2]
+        return number.isdecimal() and int(number) <= self.last
+
+
 def after_commit(action: Callable[[], object], among: Iterable[Any], result: Any = None) -> None:
     """Runs the action at once if none of these connections is in a transaction."""
     # The transaction around a test never commits. Only with the kit is there a server for what a test sends.
@@ -35,6 +46,8 @@ def after_commit(action: Callable[[], object], among: Iterable[Any], result: Any
     aliases = {connection.alias for connection in waiting}
     for connection in waiting:
         connection.on_commit(Hook(action, result, connection.alias, aliases))
+        _, *callback = connection.run_on_commit.pop()
+        connection.run_on_commit.append((_EarlierSavepoints(connection.savepoint_state), *callback))
     if not waiting:
         action()
 
