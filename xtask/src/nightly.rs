@@ -35,6 +35,7 @@ const STAGES: &[Stage] = &[
     ("sim-actors", sim::run, "--actors --seeds 2000 --from SEED"),
     ("sim-capacity", sim::run, "--capacity --seeds 2000 --from SEED"),
     ("sim-limits", sim::run, "--limited 5000 --seeds 200 --from SEED"),
+    ("sim-totals", sim::run, "--totals 1000 --seeds 100 --from SEED"),
     ("differential", differential::run, "--programs 200 --from SEED"),
     ("kills", proofs::run, "kills --rounds 50 --from SEED"),
     ("faults", proofs::run, "faults --rounds 20 --seed SEED"),

@@ -5,7 +5,7 @@
 use crate::shared::workers::{URGENT_TURNS, rank_below};
 use leasehold_core::command::Age;
 use leasehold_core::record::RANK_PER_PRIORITY;
-use leasehold_core::record::limits::{LimitId, Waiter};
+use leasehold_core::record::limits::LimitId;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -26,8 +26,8 @@ struct Share {
 pub(crate) struct Shares(Mutex<BTreeMap<LimitId, Share>>);
 
 /// Returns the priority that a waiter's rank stands for.
-fn priority(waiter: &Waiter, now: TimestampMs) -> i32 {
-    ((now.0 - waiter.rank + RANK_PER_PRIORITY / 2) / RANK_PER_PRIORITY) as i32
+fn priority(rank: i64, now: TimestampMs) -> i32 {
+    ((now.0 - rank + RANK_PER_PRIORITY / 2) / RANK_PER_PRIORITY) as i32
 }
 
 impl Shares {
@@ -35,27 +35,27 @@ impl Shares {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts the waiters that are about to wake. If a turn is due, returns the place behind which its waiter is sought.
-    pub fn earn(&self, last: &Waiter, count: usize, now: TimestampMs) -> Option<Waiter> {
+    /// Counts the waiters that are about to wake. If a turn is due, returns the rank behind which its waiter is sought.
+    pub fn earn(&self, limit: LimitId, last: i64, count: usize, now: TimestampMs) -> Option<i64> {
         let urgent = Some(priority(last, now)).filter(|priority| *priority > 0)?;
         let mut shares = self.lock();
         if shares.len() >= LIMITS_MAX {
             shares.clear();
         }
-        let share = shares.entry(last.limit).or_default();
+        let share = shares.entry(limit).or_default();
         share.earned += count as u32;
         if share.earned <= URGENT_TURNS {
             return None;
         }
         share.earned = 0;
         let below = share.served.take().filter(|served| (1..urgent).contains(served)).unwrap_or(urgent);
-        Some(Waiter { rank: rank_below(now, below), ..*last })
+        Some(rank_below(now, below))
     }
 
     /// Notes the waiter whose turn it is. Returns true if it is old enough to take it.
-    pub fn serve(&self, waiter: &Waiter, now: TimestampMs) -> bool {
-        let priority = priority(waiter, now);
-        self.lock().entry(waiter.limit).or_default().served = Some(priority);
-        now.since(TimestampMs(waiter.rank + i64::from(priority) * RANK_PER_PRIORITY)) >= Age::YOUNG_MS
+    pub fn serve(&self, limit: LimitId, rank: i64, now: TimestampMs) -> bool {
+        let priority = priority(rank, now);
+        self.lock().entry(limit).or_default().served = Some(priority);
+        now.since(TimestampMs(rank + i64::from(priority) * RANK_PER_PRIORITY)) >= Age::YOUNG_MS
     }
 }

@@ -20,9 +20,9 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
+pub(crate) const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
 
-async fn limited(max_concurrent: u64) -> Fixture {
+pub(crate) async fn limited(max_concurrent: u64) -> Fixture {
     let node = Fixture::with(|options| {
         (options.partitions.num_flow_partitions, options.partitions.num_quota_partitions) = (3, 1);
     })
@@ -35,7 +35,7 @@ async fn limited(max_concurrent: u64) -> Fixture {
 }
 
 /// Creates so many executions of a key, over all partitions. Their payload is the key.
-async fn submit(node: &Fixture, key: &str, count: u16) -> Vec<ExecutionId> {
+pub(crate) async fn submit(node: &Fixture, key: &str, count: u16) -> Vec<ExecutionId> {
     let policy = json!({"quota_policy_id": QUOTA, "quota_key": key}).to_string();
     let ids: Vec<_> = (0..count).map(|number| ExecutionId::from_parts(number % 3, node.entropy.uuid())).collect();
     for id in &ids {
@@ -47,13 +47,13 @@ async fn submit(node: &Fixture, key: &str, count: u16) -> Vec<ExecutionId> {
     ids
 }
 
-async fn rest(node: &Fixture) {
+pub(crate) async fn rest(node: &Fixture) {
     settle().await;
     node.engine.limits_settled().await;
 }
 
 /// Claims all that can be claimed while no time passes.
-async fn drain(node: &Fixture) -> Vec<Task> {
+pub(crate) async fn drain(node: &Fixture) -> Vec<Task> {
     let (mut tasks, mut empty) = (Vec::new(), 0);
     while empty < 4 {
         rest(node).await;
@@ -64,7 +64,7 @@ async fn drain(node: &Fixture) -> Vec<Task> {
     tasks
 }
 
-fn by_key(tasks: &[Task]) -> BTreeMap<&str, usize> {
+pub(crate) fn by_key(tasks: &[Task]) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
     for task in tasks {
         *counts.entry(str::from_utf8(&task.payload).unwrap()).or_default() += 1;
@@ -72,25 +72,25 @@ fn by_key(tasks: &[Task]) -> BTreeMap<&str, usize> {
     counts
 }
 
-async fn finish(node: &Fixture, tasks: &[Task]) {
+pub(crate) async fn finish(node: &Fixture, tasks: &[Task]) {
     for task in tasks {
         node.engine.complete_execution(completion(task)).await.unwrap();
     }
 }
 
-fn home(node: &Fixture) -> Partition {
+pub(crate) fn home(node: &Fixture) -> Partition {
     LimitId::Quota(QUOTA).home(&node.engine.env().options.partitions)
 }
 
 /// Counts the stored quotas, slots, waiters and alarms.
-fn records(node: &Fixture) -> usize {
+pub(crate) fn records(node: &Fixture) -> usize {
     let kinds =
         [KeptKind::Quota, KeptKind::QuotaSlots, KeptKind::PooledSlots, KeptKind::LimitWaiter, KeptKind::LimitAlarm];
     let (keys, _) = node.store.keys(home(node));
     keys.iter().filter(|key| matches!(key, RecordKey::Named(key) if kinds.contains(&key.kind))).count()
 }
 
-async fn raise(node: &Fixture, key: &str, cap: u64) {
+pub(crate) async fn raise(node: &Fixture, key: &str, cap: u64) {
     let mut args = SetQuotaKey::new(QUOTA, key);
     args.max_concurrent = Some(cap);
     node.engine.set_quota_key(args).await.unwrap();

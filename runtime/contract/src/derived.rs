@@ -11,6 +11,7 @@ pub use crate::lookups::*;
 use crate::method::method;
 pub use crate::nodes::*;
 pub use crate::quota_keys::*;
+pub use crate::quota_totals::*;
 pub use crate::replays::*;
 pub use crate::schedules::*;
 pub use crate::steps::*;

@@ -38,6 +38,7 @@ mod method;
 mod nodes;
 mod operator;
 mod quota_keys;
+mod quota_totals;
 mod quotas;
 mod reads;
 mod replays;

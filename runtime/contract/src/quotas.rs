@@ -1,5 +1,6 @@
 //! The types of the operations on quota policies.
 
+use crate::quota_totals::QuotaTotal;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::time::Rfc3339;
 use serde::{Deserialize, Serialize};
@@ -88,6 +89,9 @@ pub struct QuotaStatus {
     pub in_window: u64,
     /// The number of executions that wait for it.
     pub waiting: u64,
+    /// Its limits and its load over all keys, if it has a total.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<QuotaTotal>,
     /// The time of its creation.
     pub created_at: Rfc3339,
     /// For people, and only in the answer to an update: each limit that it has removed with a 0.
@@ -96,7 +100,7 @@ pub struct QuotaStatus {
 }
 
 impl QuotaStatus {
-    /// Describes a record. Returns `None` if it has no definition.
+    /// Describes a record without its total. Returns `None` if it has no definition.
     #[doc(hidden)]
     pub fn of(quota: &leasehold_core::record::limits::Quota, now: leasehold_core::time::TimestampMs) -> Option<Self> {
         let terms = quota.terms;
@@ -111,6 +115,7 @@ impl QuotaStatus {
             active: quota.active,
             in_window: quota.in_window(now),
             waiting: quota.head.waiting,
+            total: None,
             created_at: Rfc3339(quota.head.created_at?),
             warnings: Vec::new(),
         })

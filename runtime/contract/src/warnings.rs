@@ -77,6 +77,15 @@ pub struct CreateQuotaPolicyWithWarnings {
     /// The name that lists show. The id must be the UUID of version 5 of `quota/NAME` under the nil UUID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// The most executions that run at once over all keys, up to 65,536. 0 is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_max_concurrent: Option<u64>,
+    /// The most admissions within a window over all keys. 0 is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_max_requests_per_window: Option<u64>,
+    /// The length of the window over all keys. The default is `window_seconds`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_window_seconds: Option<u64>,
 }
 
 impl CreateQuotaPolicyWithWarnings {
@@ -90,10 +99,21 @@ impl From<CreateQuotaPolicy> for CreateQuotaPolicyWithWarnings {
     fn from(args: CreateQuotaPolicy) -> Self {
         let CreateQuotaPolicy { quota_policy_id, window_seconds, max_requests_per_window, max_concurrent, jitter_ms } =
             args;
-        Self { quota_policy_id, window_seconds, max_requests_per_window, max_concurrent, jitter_ms, name: None }
+        Self {
+            quota_policy_id,
+            window_seconds,
+            max_requests_per_window,
+            max_concurrent,
+            jitter_ms,
+            name: None,
+            total_max_concurrent: None,
+            total_max_requests_per_window: None,
+            total_window_seconds: None,
+        }
     }
 }
 
+/// Leaves out the name and the total.
 impl From<CreateQuotaPolicyWithWarnings> for CreateQuotaPolicy {
     fn from(args: CreateQuotaPolicyWithWarnings) -> Self {
         let CreateQuotaPolicyWithWarnings {

@@ -53,6 +53,17 @@ def test_put_quota_creates_a_policy_or_replaces_its_limits(leasehold: Engine, ca
     assert (limits(), caplog.messages) == ([0, 2, 10], [])
 
 
+def test_put_quota_sets_a_total_and_lifts_what_it_omits(leasehold: Engine, caplog: pytest.LogCaptureFixture) -> None:
+    def put(**limits: int) -> list[int]:
+        leasehold.client.put_quota("api", max_concurrent=2, **limits)
+        total = leasehold.client.call("list_quota_policies")["items"][0].get("total")
+        return [total[name] for name in ("max_concurrent", "max_requests_per_window", "window_seconds") if total]
+
+    assert put(total_max_concurrent=20, total_rate=9, per=5) == [20, 9, 5]
+    assert put(total_rate=7, total_per=30) == [0, 7, 30]
+    assert (put(), caplog.messages) == ([], [])
+
+
 def test_a_workflow_ends_although_it_has_spent_its_budget(leasehold: Engine) -> None:
     def agent(steps: SyncSteps, ctx: SyncContext) -> str:
         steps.run("think", lambda _: ctx.spend("b", tokens=10))

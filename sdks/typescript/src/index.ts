@@ -17,9 +17,9 @@ export {
   type BudgetOptions,
   Client,
   type ClientOptions,
-  type QuotaOptions,
   type SubmitOptions,
 } from "./client/client.js";
+export type { QuotaOptions } from "./client/quotas.js";
 export type { EventOptions, FeedEvent } from "./client/events.js";
 export type { Execution, VoteOptions, WaitOptions } from "./client/execution.js";
 export type { Flow, FlowRun, Member, MemberOptions } from "./client/flow.js";

@@ -175,6 +175,18 @@ test("putQuota creates a quota, and replaces its limits", async () => {
   expect(await limits()).toMatchObject([{ max_concurrent: 0, max_requests_per_window: 2, window_seconds: 1 }]);
 });
 
+test("putQuota sets a total, and lifts what it leaves out", async () => {
+  const { client } = await engine();
+  const total = async () => (await client.call("list_quota_policies", {})).items[0]?.total;
+  await client.putQuota("api", { concurrency: 2, total: { concurrency: 20 } });
+  expect(await total()).toMatchObject({ max_concurrent: 20 });
+  await client.putQuota("api", { total: { rate: { limit: 9, per: { seconds: 5 } } } });
+  expect(await total()).toMatchObject({ max_concurrent: 0, max_requests_per_window: 9, window_seconds: 5 });
+  await client.putQuota("api", { concurrency: 2 });
+  expect(await total()).toBeUndefined();
+  await expect(client.putQuota("api", { total: 20 as never })).rejects.toThrow("{ concurrency: 20 }");
+});
+
 test("putQuota warns of a 0 that lifts a limit, but not of a limit that is left out", async () => {
   const { lines, logger } = recorder();
   const client = new Client({ url: (await engine()).url, logger });

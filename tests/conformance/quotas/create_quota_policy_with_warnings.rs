@@ -1,7 +1,7 @@
 //! `create_quota_policy_with_warnings`: a create that does less than it seems to says so.
 
 use crate::case::Case;
-use crate::limited::with;
+use crate::limited::{load, plain, quota, starts, with};
 use leasehold_contract::LimitOutcome;
 use serde_json::json;
 
@@ -18,7 +18,20 @@ pub async fn zeros_and_a_second_definition_are_named(case: &mut Case) {
     assert_eq!((updated.max_concurrent, updated.warnings), (0, vec![zero]));
 }
 
+pub async fn a_total_begins_and_ends_with_its_policy(case: &mut Case) {
+    let create = async |total: u64| {
+        case.engine.create_quota_policy_with_warnings(with(json!({"total_max_concurrent": total}))).await.unwrap()
+    };
+    assert_eq!(create(1).await, LimitOutcome::Created.into());
+    assert_eq!(create(2).await.warnings, ["total_max_concurrent: the quota policy exists and keeps 1, not 2"]);
+    assert_eq!([starts(case, "a").await, starts(case, "b").await], [true, false]);
+    case.engine.delete_quota_policy(plain()).await.unwrap();
+    quota(case, 0, 1).await;
+    assert_eq!((load(case).await.total, starts(case, "c").await), (None, true));
+}
+
 crate::suite::cases! {
     codes []
+    a_total_begins_and_ends_with_its_policy
     zeros_and_a_second_definition_are_named
 }

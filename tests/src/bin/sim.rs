@@ -111,21 +111,23 @@ fn main() -> ExitCode {
     let Some(seeds) = argument(&args, "--seeds") else {
         println!(
             "usage: sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers | --actors | --capacity] \
-             [--trace] [--limited EXECUTIONS]"
+             [--trace] [--limited EXECUTIONS | --totals KEYS]"
         );
         return ExitCode::from(2);
     };
     let from = argument(&args, "--from").unwrap_or(0);
-    if let Some(count) = argument(&args, "--limited") {
+    let keys = argument(&args, "--totals");
+    if let Some(count) = keys.or(argument(&args, "--limited")) {
         let mut found = 0;
-        let play = |seed| sim::limits::run(seed, count);
+        let play = |seed| if keys.is_some() { sim::totals::run(seed, count) } else { sim::limits::run(seed, count) };
         on_all_cores(from..from + seeds, play, |seed, violations| {
             for violation in violations.unwrap_or_else(|panic| vec![panic]) {
                 println!("seed {seed} FAILED: {violation}");
                 found += 1;
             }
         });
-        println!("{seeds} seeds of {count} executions under limits, {found} violations");
+        let subject = if keys.is_some() { "keys under a total" } else { "executions under limits" };
+        println!("{seeds} seeds of {count} {subject}, {found} violations");
         return ExitCode::from(u8::from(found > 0));
     }
     let has = |flag| args.iter().any(|arg| arg == flag);

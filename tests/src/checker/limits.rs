@@ -42,6 +42,8 @@ pub async fn check(backend: &dyn Backend, config: PartitionConfig) -> Vec<String
     let (budgets, quotas) = (all::<Budget>(backend, config, b).await, all::<Quota>(backend, config, q).await);
     let pooled = all::<PooledSlots>(backend, config, q).await;
     let mut found = check_pooled(&pooled, &quotas);
+    let totals = super::totals::check(&quotas, &pooled, &all(backend, config, q).await);
+    found.extend(totals.unwrap_or_else(|error| vec![error.to_string()]));
     if budgets.is_empty() && quotas.is_empty() {
         return found;
     }
@@ -69,7 +71,12 @@ pub async fn check(backend: &dyn Backend, config: PartitionConfig) -> Vec<String
         if let Some(key) = quota.quota_key().transpose() {
             ensure(key.is_ok_and(|key| key.id() == quota.id), "the id of a key derives from it", quota);
             let is_held = quota.head.waiting == 0 && (quota.active > 0 || quota.has_own_terms());
-            ensure(is_held || quota.head.due_at.is_some(), "a key with waiters or without use is reviewed", quota);
+            let is_queued = quota.total_part().is_ok_and(|part| part.place.is_some());
+            ensure(
+                is_held || is_queued || quota.head.due_at.is_some(),
+                "a key with waiters or without use is reviewed",
+                quota,
+            );
         }
     }
     let of_limits = budgets.iter().map(|budget| budget.alarm()).chain(quotas.iter().map(|quota| quota.alarm()));
@@ -160,7 +167,9 @@ pub fn check_decision(set: &ChangeSet) -> Result<(), String> {
             })
         });
         let quotas = Quota::within(old).zip(Quota::within(new));
-        if overspent || quotas.is_some_and(|(old, new)| is_over(old.active, new)) {
+        if overspent
+            || quotas.is_some_and(|(old, new)| is_over(old.active, new) || super::totals::is_exceeded(old, new))
+        {
             return Err(format!("a limit is exceeded: {new:?}"));
         }
     }

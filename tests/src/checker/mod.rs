@@ -29,6 +29,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod thinned;
+mod totals;
 mod waits;
 
 pub use rule::Rule;

@@ -71,7 +71,7 @@ async fn work(engine: EngineHandle, held: ClaimedExecution, dies: bool) -> Engin
 }
 
 /// Polls once. A poll that fails has no tasks.
-async fn poll(door: Door) -> Vec<ClaimedExecution> {
+pub(super) async fn poll(door: Door) -> Vec<ClaimedExecution> {
     let poll = PollTasks {
         lanes: vec![LaneId::new("limited")],
         worker_id: WorkerId::new("worker"),
@@ -98,7 +98,7 @@ async fn leases(store: &dyn Backend) -> usize {
 }
 
 /// Ends the faults, and lets the time of two audits of slots pass.
-async fn let_audits_run(world: &mut World) {
+pub(super) async fn let_audits_run(world: &mut World) {
     world.calm().await;
     world.advance(25_000).await;
 }

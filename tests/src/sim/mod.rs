@@ -12,6 +12,7 @@
 //! come out. A second act, [`clocks`], judges timers under a clock that jumps.
 //!
 //! In one seed of four, the act of [`users`] judges holders, holds, budgets and priorities by their answers.
+//! In one seed of five, the act of [`totals`] judges a limit over all keys of a quota.
 //! The act of [`handlers`] runs apart, and judges steps, schedules and keys. So does that of durable actors.
 //! The act of [`capacity`] runs apart too, on a store whose calls take time.
 //!
@@ -31,6 +32,7 @@ mod program;
 mod retention;
 mod runtime;
 mod subscriber;
+pub mod totals;
 mod users;
 mod world;
 
@@ -150,6 +152,9 @@ async fn play_users(outcome: &mut Outcome, is_clustered: bool) {
 
 async fn simulate(outcome: &mut Outcome, is_clustered: bool) {
     let seed = outcome.seed;
+    if seed % 5 == 3 {
+        outcome.violations.extend(Box::pin(totals::play(seed, is_clustered, 40)).await);
+    }
     if !is_clustered {
         Box::pin(play(World::new(seed).await, outcome)).await;
         clocks::play(outcome).await;

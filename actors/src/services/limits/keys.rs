@@ -120,15 +120,13 @@ pub(super) async fn spread(engine: &EngineHandle, id: QuotaPolicyId, pages: usiz
         return;
     }
     let home = home(engine, id);
-    let tend =
-        |limit| TendLimit { home, limit, effects: Vec::new(), woken: 0, absent: 0, emptied: None, audited: None };
     let visit = async {
         let mut after = None;
         for _ in 0..pages {
             let (records, next) = scan(engine, id, after, PAGE).await?;
             let mut steps = Vec::new();
             for quota in records.iter().filter(|quota| is_chosen(quota)) {
-                steps.push(engine.router.submit(tend(LimitId::Quota(quota.id))));
+                steps.push(engine.router.submit(TendLimit::new(home, LimitId::Quota(quota.id))));
             }
             try_join_all(steps).await?;
             after = next;

@@ -5,26 +5,45 @@ pub(crate) use super::keys::{list_quota_keys, read_quota_key, set_quota_key, uns
 use super::names;
 use super::pages::{Family, check_home};
 use super::quota_record::{home, load};
-use super::warnings::{quota_differences, quota_zeros};
+use super::warnings::{quota_differences, quota_zeros, total_differences, total_zeros};
 use crate::engine::EngineHandle;
+use crate::write::limits::upkeep::Upkeep;
 use leasehold_contract::{
     AdmissionOutcome, CheckAdmission, CountersReconciled, CreateQuotaPolicy, CreateQuotaPolicyWithWarnings,
     DeleteQuotaPolicy, EngineError, EngineResult, LimitAnswer, LimitOutcome, ListQuotaPolicies, QuotaLimits,
-    QuotaPolicyPage, QuotaStatus, ReadQuotaPolicyLimits, ReconcileQuotaCounters, ReleaseAdmission, ResumeQuotaPolicy,
-    StopQuotaPolicy, UpdateQuotaPolicy,
+    QuotaPolicyPage, QuotaStatus, QuotaTotal, ReadQuotaPolicyLimits, ReconcileQuotaCounters, ReleaseAdmission,
+    ResumeQuotaPolicy, StopQuotaPolicy, UpdateQuotaPolicy, UpdateQuotaPolicyWithTotal,
 };
-use leasehold_core::command::limits::{AdjustQuota, ApplyEffects, DefineQuota, DeleteLimit, StopLimit, TakeGuard};
+use leasehold_core::command::limits::{
+    AdjustQuota, ApplyEffects, DefineQuota, DeleteLimit, QuotaChange, SetTotal, StopLimit, TakeGuard,
+};
 use leasehold_core::error::Entity;
 use leasehold_core::ids::QuotaPolicyId;
-use leasehold_core::record::limits::{Effect, LimitId, Quota, QuotaTerms};
+use leasehold_core::record::limits::{Effect, LimitId, OwnTerms, Quota, QuotaTerms, Total};
+use std::sync::Arc;
 
 const QUOTAS: Family<Quota> =
     Family { limit: |id| LimitId::Quota(id.into()), head: |quota| (quota.id.as_uuid(), quota.head) };
 
 const WINDOW_SECONDS: u64 = 60;
 
+/// Describes a policy with its total. Returns `None` if it has no definition.
+fn describe(engine: &EngineHandle, quota: &Quota) -> EngineResult<Option<QuotaStatus>> {
+    let now = engine.env.time.now();
+    let Some(mut status) = QuotaStatus::of(quota, now) else { return Ok(None) };
+    status.total = QuotaTotal::of(quota, now)?;
+    Ok(Some(status))
+}
+
+/// Reads a policy once its total has counted the running work. After a failure, the policy's alarm does the count.
+async fn counted(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
+    let upkeep = Upkeep { env: &engine.env, router: &engine.router, home: home(engine, id) };
+    upkeep.count_keys(&*load(engine, id).await?).await?;
+    load(engine, id).await
+}
+
 fn status(engine: &EngineHandle, quota: &Quota) -> EngineResult<QuotaStatus> {
-    QuotaStatus::of(quota, engine.env.time.now()).ok_or(EngineError::not_found(Entity::QuotaPolicy))
+    describe(engine, quota)?.ok_or(EngineError::not_found(Entity::QuotaPolicy))
 }
 
 const fn has_waiters(key: &Quota) -> bool {
@@ -50,27 +69,60 @@ pub(crate) async fn create_quota_policy_with_warnings(
     args: CreateQuotaPolicyWithWarnings,
 ) -> EngineResult<LimitAnswer> {
     let name = names::check(engine, LimitId::Quota(args.quota_policy_id), args.name.as_deref())?;
+    let total = OwnTerms {
+        window_seconds: args.total_window_seconds,
+        rate: args.total_max_requests_per_window,
+        cap: args.total_max_concurrent,
+    };
     let args = CreateQuotaPolicy::from(args);
     let (id, given) = (args.quota_policy_id, terms(&args));
-    let mut answer = LimitAnswer::from(create_quota_policy(engine, args).await?);
+    let has_total = total.cap.max(total.rate).max(total.window_seconds) > Some(0);
+    let outcome = if has_total {
+        let home = home(engine, id);
+        let change = QuotaChange::Define(DefineQuota { home, id, terms: given });
+        let is_created = engine.router.submit(SetTotal { home, change, terms: total }).await?;
+        counted(engine, id).await?;
+        if is_created { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }
+    } else {
+        create_quota_policy(engine, args).await?
+    };
+    let mut answer = LimitAnswer::from(outcome);
     // One 0 is the default of a field that was left out.
-    if (given.rate, given.cap) == (0, 0) {
+    if (given.rate, given.cap) == (0, 0) && !has_total {
         answer.warnings = quota_zeros(Some(0), Some(0));
     }
+    answer.warnings.extend(total_zeros(total));
     if answer.outcome == LimitOutcome::AlreadySatisfied {
-        answer.warnings.extend(quota_differences(load(engine, id).await?.terms, given));
+        let stored = load(engine, id).await?;
+        answer.warnings.extend(quota_differences(stored.terms, given));
+        answer.warnings.extend(total_differences(Total::of(&stored)?.terms, total));
     }
     answer.warnings.extend(names::store(engine, name).await?);
     Ok(answer)
 }
 
 pub(crate) async fn update_quota_policy(engine: &EngineHandle, args: UpdateQuotaPolicy) -> EngineResult<QuotaStatus> {
-    let UpdateQuotaPolicy { quota_policy_id: id, window_seconds, jitter_ms, .. } = args;
+    update_quota_policy_with_total(engine, args.into()).await
+}
+
+pub(crate) async fn update_quota_policy_with_total(
+    engine: &EngineHandle,
+    args: UpdateQuotaPolicyWithTotal,
+) -> EngineResult<QuotaStatus> {
+    let UpdateQuotaPolicyWithTotal { quota_policy_id: id, window_seconds, jitter_ms, .. } = args;
     let (home, rate, cap) = (home(engine, id), args.max_requests_per_window, args.max_concurrent);
-    let quota = engine.router.submit(AdjustQuota { home, id, window_seconds, rate, cap, jitter_ms }).await?;
+    let adjust = AdjustQuota { home, id, window_seconds, rate, cap, jitter_ms };
+    let total = args.total();
+    let quota: Arc<Quota> = if total == OwnTerms::default() {
+        engine.router.submit(adjust).await?.into()
+    } else {
+        engine.router.submit(SetTotal { home, change: QuotaChange::Adjust(adjust), terms: total }).await?;
+        counted(engine, id).await?
+    };
     spread(engine, id, PAGES_AT_ONCE, has_waiters).await;
     let mut status = status(engine, &quota)?;
     status.warnings = quota_zeros(rate, cap);
+    status.warnings.extend(total_zeros(total));
     Ok(status)
 }
 
@@ -101,7 +153,7 @@ pub(crate) async fn read_quota_policy_limits(
     args: ReadQuotaPolicyLimits,
 ) -> EngineResult<QuotaLimits> {
     let (quota, mut read) = (load(engine, args.quota_policy_id).await?, QuotaLimits::default());
-    read.policy = QuotaStatus::of(&quota, engine.env.time.now());
+    read.policy = describe(engine, &quota)?;
     Ok(read)
 }
 
@@ -111,8 +163,10 @@ pub(crate) async fn list_quota_policies(
 ) -> EngineResult<QuotaPolicyPage> {
     let (records, next) =
         QUOTAS.page(engine, args.cursor.map(|id| id.as_uuid()), args.limit, Quota::beyond_keys).await?;
-    let (now, mut page) = (engine.env.time.now(), QuotaPolicyPage::default());
-    page.items = records.iter().filter_map(|quota| QuotaStatus::of(quota, now)).collect();
+    let mut page = QuotaPolicyPage::default();
+    for quota in records {
+        page.items.extend(describe(engine, &quota)?);
+    }
     page.next = next.map(Into::into);
     Ok(page)
 }

@@ -1,6 +1,6 @@
 //! Words the warnings about definitions of limits that do less than they seem to.
 
-use leasehold_core::record::limits::{Amounts, BudgetTerms, QuotaTerms, ResetCalendar};
+use leasehold_core::record::limits::{Amounts, BudgetTerms, OwnTerms, QuotaTerms, ResetCalendar};
 use serde_json::{Value, json};
 
 fn zero(field: &str, word: &str) -> String {
@@ -62,4 +62,20 @@ pub(super) fn quota_differences(stored: QuotaTerms, given: QuotaTerms) -> Vec<St
         })
     };
     differences("quota policy", &fields(stored), &fields(given))
+}
+
+/// Returns a warning for each limit of 0 over all keys.
+pub(super) fn total_zeros(given: OwnTerms) -> Vec<String> {
+    quota_zeros(given.rate, given.cap).iter().map(|warning| format!("total_{warning}")).collect()
+}
+
+/// Compares the stored total of a quota policy with a second one.
+pub(super) fn total_differences(stored: QuotaTerms, given: OwnTerms) -> Vec<String> {
+    let given = QuotaTerms {
+        window_seconds: given.window_seconds.unwrap_or(0),
+        rate: given.rate.unwrap_or(0),
+        cap: given.cap.unwrap_or(0),
+        jitter_ms: 0,
+    };
+    quota_differences(stored, given).iter().map(|warning| format!("total_{warning}")).collect()
 }

@@ -56,6 +56,7 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     if let Some(policy_id) = execution.quota_policy_id() {
         let policy = quota_record::load(engine, policy_id).await?;
         names.extend(policy.extensions.limit_name().map(|name| (policy_id.to_string(), name)));
+        tree.total = policy.total()?;
         facts.quota_key = execution.quota_key()?;
         facts.quota = Some(match &facts.quota_key {
             Some(key) => keys::load_key(engine, key, &policy).await?.into(),
@@ -80,7 +81,8 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
         name_limit(&mut explanation, id, name);
     }
     let full = explanation.blockers.iter_mut().find(|blocker| blocker.cause == "concurrency_limit");
-    if let Some((blocker, quota)) = full.zip(facts.quota.as_deref()) {
+    // The blocker of a key comes before that of the total.
+    if let Some((blocker, quota)) = full.zip(facts.quota.as_deref().filter(|quota| quota.active >= quota.cap())) {
         let ends = engine.env.search.read(lingering_slots(engine, quota, facts.quota_key.as_ref())).await?;
         name_lingering(blocker, &ends, (quota.active - quota.cap()).saturating_add(facts.ahead));
     }

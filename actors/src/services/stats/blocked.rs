@@ -47,11 +47,14 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
         }
     }
     let (mut blocked, mut pools) = (0, BTreeMap::new());
+    let mut totals = BTreeMap::new();
     for (id, quota) in &quotas {
+        totals.extend(quota.total()?.map(|total| (LimitId::Quota(*id), total.load.room(now))));
         pools.insert(*id, quota_record::pooled(engine, quota).await?);
     }
     let stored = |id| quotas.get(&id).map_or_else(|| Quota::unused(id), |quota| Quota::clone(quota));
     for (mut limits, count) in limited {
+        let policy = limits.iter().copied().find(|limit| matches!(limit, LimitId::Quota(_)));
         if let Some(&LimitId::Quota(id)) = limits.last() {
             let mut quota = stored(id);
             if let [.., LimitId::Quota(policy), _] = limits[..] {
@@ -62,7 +65,11 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
                 rooms.entry(LimitId::Quota(id)).or_insert_with(|| quota.room(now));
             }
         }
-        let admitted = limits.iter().filter_map(|limit| rooms.get(limit).copied()).fold(count, u64::min);
+        let mut admitted = limits.iter().filter_map(|limit| rooms.get(limit).copied()).fold(count, u64::min);
+        if let Some(room) = policy.and_then(|policy| totals.get_mut(&policy)) {
+            admitted = admitted.min(*room);
+            *room -= admitted;
+        }
         if let Some(room) = limits.last().and_then(|limit| rooms.get_mut(limit)) {
             *room -= admitted;
         }

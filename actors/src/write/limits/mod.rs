@@ -4,6 +4,7 @@
 //! may be cut off.
 
 pub(crate) mod ask;
+mod total;
 pub(crate) mod upkeep;
 
 use leasehold_contract::EngineResult;

@@ -30,7 +30,7 @@ pub(crate) struct Upkeep<'a> {
 }
 
 impl Upkeep<'_> {
-    async fn scan<T: Named>(
+    pub(super) async fn scan<T: Named>(
         &self,
         range: KeptRange,
         after: Option<RecordKey>,
@@ -42,7 +42,7 @@ impl Upkeep<'_> {
     }
 
     /// Visits all records of one kind under an id.
-    async fn each<T: Named>(&self, id: Uuid, mut visit: impl FnMut(Arc<T>)) -> EngineResult<()> {
+    pub(super) async fn each<T: Named>(&self, id: Uuid, mut visit: impl FnMut(Arc<T>)) -> EngineResult<()> {
         let mut after = None;
         loop {
             let page = self.scan::<T>(T::KEPT.under(id), after, PAGE_MAX).await?;
@@ -75,7 +75,7 @@ impl Upkeep<'_> {
         Ok(pages)
     }
 
-    async fn load(&self, limit: LimitId) -> EngineResult<(Option<Arc<Budget>>, Option<Arc<Quota>>)> {
+    pub(super) async fn load(&self, limit: LimitId) -> EngineResult<(Option<Arc<Budget>>, Option<Arc<Quota>>)> {
         let loaded = self.env.backend.load(self.home, &[limit.key()], &[]).await;
         let record =
             loaded.map_err(|error| engine_error("load", self.env.backend.tag(), error))?.records.pop().flatten();
@@ -101,51 +101,73 @@ impl Upkeep<'_> {
     /// Wakes the waiters for which a limit has room, and audits its slots if that is due by `until`.
     pub async fn tend(&self, limit: LimitId, until: TimestampMs) -> EngineResult<()> {
         let (budget, quota) = self.load(limit).await?;
+        let audited = quota.as_ref().filter(|quota| quota.audit_at.is_some_and(|at| at <= until));
+        let mut reached = Ok(());
+        if let Some(policy) = quota.as_ref().filter(|quota| quota.stores_total()) {
+            match Box::pin(self.tend_total(policy)).await {
+                Ok(true) if audited.is_none() => return Ok(()),
+                tended => reached = tended.map(drop),
+            }
+        }
         let now = self.env.time.now();
         let (head, calls, absent) = match (&budget, &quota) {
             (Some(budget), _) => (budget.head, budget.calls(now)?, 0),
+            (_, Some(quota)) if quota.is_under_total() => (quota.head, 0, 0),
             (_, Some(quota)) => (quota.head, quota.calls(now), quota.absent(now)),
             _ => return Ok(()),
         };
-        let mut step =
-            TendLimit { home: self.home, limit, effects: Vec::new(), woken: 0, absent, emptied: None, audited: None };
-        let mut reached = Ok(());
-        if calls > 0 {
-            let range = KeptKind::LimitWaiter.under(limit.uuid());
-            let mut waiters = self.scan::<Waiter>(range, None, calls as usize).await?;
-            step.emptied = (waiters.len() < calls as usize).then_some(head.version);
-            let mut aged = None;
-            // A budget wakes all its waiters in the end, and a short page leaves nobody behind.
-            if let Some(last) = waiters.last_mut().filter(|_| quota.is_some() && step.emptied.is_none())
-                && let Some(place) = self.env.shares.earn(last, calls as usize, now)
-                && let Some(old) = self.scan::<Waiter>(range, Some(place.key()), 1).await?.pop()
-                && self.env.shares.serve(&old, now)
-            {
-                (aged, *last) = (Some(old.execution_id), old);
-            }
-            let mut homes = BTreeMap::<Partition, Vec<Waiter>>::new();
-            for waiter in waiters {
-                homes.entry(waiter.execution_id.home()).or_default().push(*waiter);
-            }
-            let wakes = homes
-                .clone()
-                .into_iter()
-                .map(|(home, waiters)| self.router.submit(WakeWaiters { home, waiters, aged }));
-            let answers = join_all(wakes).await;
-            for (waiters, answer) in homes.into_values().zip(answers) {
-                match answer {
-                    Ok(woken) => {
-                        step.woken += woken;
-                        step.effects.extend(waiters.into_iter().map(Effect::Leave));
-                    }
-                    Err(error) => (reached, step.emptied) = (Err(error), None),
-                }
-            }
-        }
-        if let Some(quota) = quota.filter(|quota| quota.audit_at.is_some_and(|at| at <= until)) {
-            step.audited = Some((quota.doubts, self.audit(&quota, now, &mut step.effects).await?));
+        let mut step = TendLimit { absent, ..TendLimit::new(self.home, limit) };
+        reached = self.wake(&mut step, head.version, calls, false).await?.and(reached);
+        if let Some(quota) = audited {
+            step.audited = Some((quota.doubts, self.audit(quota, now, &mut step.effects).await?));
         }
         self.router.submit(step).await.and(reached)
+    }
+
+    /// Wakes the first waiters of a limit at `version`, and notes them in its step. `ages` lets the first pass all work.
+    ///
+    /// The inner error is that of a partition that was not reached. The others have woken their waiters then.
+    pub(super) async fn wake(
+        &self,
+        step: &mut TendLimit,
+        version: u64,
+        calls: u64,
+        ages: bool,
+    ) -> EngineResult<EngineResult<()>> {
+        let mut reached = Ok(());
+        if calls == 0 {
+            return Ok(reached);
+        }
+        let (limit, now) = (step.limit, self.env.time.now());
+        let range = KeptKind::LimitWaiter.under(limit.uuid());
+        let mut waiters = self.scan::<Waiter>(range, None, calls as usize).await?;
+        step.emptied = (waiters.len() < calls as usize).then_some(version);
+        let mut aged = waiters.first().filter(|_| ages).map(|first| first.execution_id);
+        // A budget wakes all its waiters in the end, and a short page leaves nobody behind.
+        if let Some(last) = waiters.last_mut().filter(|_| matches!(limit, LimitId::Quota(_)) && step.emptied.is_none())
+            && let Some(rank) = self.env.shares.earn(limit, last.rank, calls as usize, now)
+            && let Some(old) = self.scan::<Waiter>(range, Some(Waiter { rank, ..**last }.key()), 1).await?.pop()
+            && self.env.shares.serve(limit, old.rank, now)
+        {
+            (aged, *last) = (Some(old.execution_id), old);
+        }
+        let mut homes = BTreeMap::<Partition, Vec<Waiter>>::new();
+        for waiter in waiters {
+            homes.entry(waiter.execution_id.home()).or_default().push(*waiter);
+        }
+        let wakes =
+            homes.clone().into_iter().map(|(home, waiters)| self.router.submit(WakeWaiters { home, waiters, aged }));
+        let answers = join_all(wakes).await;
+        for (waiters, answer) in homes.into_values().zip(answers) {
+            match answer {
+                Ok(woken) => {
+                    step.woken += woken;
+                    step.effects.extend(waiters.into_iter().map(Effect::Leave));
+                }
+                Err(error) => (reached, step.emptied) = (Err(error), None),
+            }
+        }
+        Ok(reached)
     }
 
     /// Adds the effects that free the due slots of executions that do not run. Returns the time of the next slot.
@@ -188,6 +210,7 @@ impl Upkeep<'_> {
     pub async fn recount(&self, limit: LimitId, mends: bool) -> EngineResult<Option<bool>> {
         let (mut waiting, mut active, mut reserved) = (0, 0, Amounts::new());
         let (mut is_mislisted, mut doubts) = (false, Vec::new());
+        let mut has_total = false;
         let head = match self.load(limit).await? {
             (Some(budget), _) => {
                 let visit = |held: Arc<Reservation>| {
@@ -201,6 +224,7 @@ impl Upkeep<'_> {
             }
             (_, Some(quota)) => {
                 self.each(limit.uuid(), |page: Arc<Slots>| active += page.held.len() as u64).await?;
+                has_total = quota.stores_total();
                 is_mislisted = !quota.is_of_key() && self.is_mislisted(&quota, &mut doubts).await?;
                 quota.head
             }
@@ -212,7 +236,8 @@ impl Upkeep<'_> {
         if mends && wrong.is_some() && !doubts.is_empty() {
             self.router.submit(ApplyEffects { home, effects: doubts }).await?;
         }
-        Ok(wrong.map(|wrong| wrong || is_mislisted))
+        let of_total = if has_total { self.recount_total(limit, mends).await? } else { Some(false) };
+        Ok(wrong.zip(of_total).map(|(own, of_total)| own || of_total || is_mislisted))
     }
 
     /// Returns true unless a policy lists exactly its pages of pooled slots. Adds the effects that list the others.

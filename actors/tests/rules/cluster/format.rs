@@ -270,6 +270,16 @@ async fn format_4_refuses_a_scheduled_hook_and_creates_a_limit_without_its_name(
 }
 
 #[tokio::test]
+async fn format_5_refuses_a_policy_with_a_total_as_a_whole() {
+    use leasehold_contract::{CreateQuotaPolicyWithWarnings, ListQuotaPolicies, Quotas};
+    let cluster = of_format(5, 1).await;
+    let (engine, mut args) = (cluster.engine(0), CreateQuotaPolicyWithWarnings::named("mail"));
+    args.total_max_concurrent = Some(20);
+    assert_eq!(engine.create_quota_policy_with_warnings(args).await.unwrap_err().code(), "unavailable");
+    assert_eq!(engine.list_quota_policies(ListQuotaPolicies::default()).await.unwrap().items, []);
+}
+
+#[tokio::test]
 async fn format_5_takes_a_hook_and_the_name_of_a_limit() {
     use leasehold_contract::{Controls, CreateQuotaPolicyWithWarnings, Executions, ListQuotaPolicies, Quotas};
     let cluster = of_format(5, 1).await;

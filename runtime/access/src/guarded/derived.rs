@@ -137,7 +137,7 @@ names! {
     CreateBudgetWithWarnings CreateBudget UpdateBudgetWithCalendar UpdateBudget StopBudget ResumeBudget DeleteBudget
     ResetBudget ReleaseBudget
         => |args| vec![whole!(args), Budget(args.budget_id)];
-    CreateQuotaPolicyWithWarnings
+    CreateQuotaPolicyWithWarnings UpdateQuotaPolicyWithTotal
     CreateQuotaPolicy UpdateQuotaPolicy StopQuotaPolicy ResumeQuotaPolicy DeleteQuotaPolicy
         => |args| vec![whole!(args), Quota(args.quota_policy_id)];
     ListQuotaKeys CheckAdmission ReleaseAdmission => |args| vec![Quota(args.quota_policy_id)];

@@ -216,6 +216,7 @@ use limits::{
     TendLimit, WakeWaiters,
 };
 use limits::{AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots, TieLease};
+use limits::{RecountTotal, SetTotal, TendTotal};
 use rule::{Decide, Yields};
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
 use step::Step;
@@ -276,6 +277,9 @@ commands! {
         ResetUsage => Box<Budget>, "reset_budget", THREE;
         DefineQuota => limits::LimitOutcome, "create_quota_policy", THREE;
         AdjustQuota => Box<Quota>, "update_quota_policy", THREE;
+        SetTotal => bool, "update_quota_policy_with_total", SIX;
+        TendTotal => (), "tend_limit", SIX;
+        RecountTotal => Option<bool>, "tend_limit", SIX;
         AdjustKey => Box<Quota>, "adjust_quota_key", FOUR;
         DeleteLimit => limits::LimitOutcome, "delete_budget", THREE;
         SpendBudget => limits::Spent, "report_usage", THREE;

@@ -4,10 +4,10 @@ use super::{Blocker, Cause, ENGINE, Facts, OPERATOR, Offer, WORKER};
 use crate::capability::CapabilitySet;
 use crate::ids::LaneId;
 use crate::record::Execution;
-use crate::record::limits::LimitId;
+use crate::record::limits::{LimitId, Total};
 use crate::state::LaneState;
 
-pub(super) fn add(execution: &Execution, facts: &Facts, found: &mut Vec<Blocker>) {
+pub(super) fn add(execution: &Execution, facts: &Facts, total: Option<&Total>, found: &mut Vec<Blocker>) {
     let lane = execution.lane_id.as_str();
     let positional: &[&str] = if lane.starts_with('-') { &["--", lane] } else { &[lane] };
     if let Some((state, reason)) = &facts.lane
@@ -16,7 +16,7 @@ pub(super) fn add(execution: &Execution, facts: &Facts, found: &mut Vec<Blocker>
         let blocker = Blocker::new(cause, OPERATOR, format!("lane {lane} is {state}"));
         found.push(blocker.because(reason.as_deref()).help(&[&["lane", "resume"][..], positional].concat()));
     }
-    found.extend(limits(execution, facts));
+    found.extend(limits(execution, facts, total));
     let lack = lack_of_workers(&execution.lane_id, &execution.spec.kind, &execution.spec.requirements, &facts.workers);
     // Full slots say nothing about the time at which a delay or a wait ends.
     let is_due = execution.vector().is_eligible() || execution.vector().is_active();
@@ -69,7 +69,7 @@ fn stopped(word: &str, id: &str) -> Blocker {
 }
 
 /// Looks at every limit, because the execution shows none before a worker has tried to claim it.
-fn limits(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+fn limits(execution: &Execution, facts: &Facts, total: Option<&Total>) -> Vec<Blocker> {
     let mut found = Vec::new();
     for budget in facts.budgets.iter().filter(|budget| budget.head.created_at.is_some()) {
         if budget.is_stopped() {
@@ -114,6 +114,9 @@ fn limits(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
                     .until(Some(at)),
             );
         }
+        if let Some(total) = total {
+            add_total(execution, facts, total, &mut found);
+        }
     }
     let awaited = facts.budgets.iter().find(|budget| execution.gate().waits_for == Some(LimitId::Budget(budget.id)));
     if let Some(budget) = awaited.filter(|budget| budget.admits() && budget.is_pacing()) {
@@ -136,6 +139,29 @@ fn limits(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
         });
     }
     found
+}
+
+/// Adds the limits over all keys that have no room.
+fn add_total(execution: &Execution, facts: &Facts, total: &Total, found: &mut Vec<Blocker>) {
+    let (load, id) = (&total.load, total.load.id.to_string());
+    let raise = |cause, detail: String, option: &str, used: u64| {
+        let limit = used.saturating_add(load.head.waiting.max(1)).to_string();
+        let detail = format!("{detail}; keys that wait for their turn: {}", load.head.waiting);
+        Blocker::new(cause, OPERATOR, detail).of_limit(&id).help(&["quota", "update", &id, option, &limit])
+    };
+    if total.counting.is_some() {
+        let detail = format!("quota {id} counts the running executions for its new total");
+        found.push(Blocker::new(Cause::LimitQueue, ENGINE, detail).of_limit(&id).help(&["quota", "show", &id]));
+    } else if load.active >= load.cap() && !execution.gate().seated {
+        let detail = format!("the total of quota {id} has {} of {} slots taken", load.active, load.cap());
+        found.push(raise(Cause::ConcurrencyLimit, detail, "--total-max-concurrent", load.active));
+    }
+    if let Some(at) = load.rate_frees_at(facts.now) {
+        let detail =
+            format!("the total of quota {id} lets {} start in {} s", load.terms.rate, load.terms.window_seconds);
+        let blocker = raise(Cause::RateLimit, detail, "--total-max-requests-per-window", load.in_window(facts.now));
+        found.push(blocker.until(Some(at)));
+    }
 }
 
 /// Returns the words of a command on the quota policy, or with the second verb on the execution's key.

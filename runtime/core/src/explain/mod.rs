@@ -282,7 +282,7 @@ pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanat
     let mut blockers = own::blockers(execution, facts, tree);
     let summary = match &execution.lease {
         _ if facts.needs_claim(execution) => {
-            around::add(execution, facts, &mut blockers);
+            around::add(execution, facts, tree.total.as_ref(), &mut blockers);
             format!("does not run; {state} since {since}")
         }
         Some(lease) if state == PublicState::Active => {

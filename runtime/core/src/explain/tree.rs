@@ -8,6 +8,7 @@ use crate::ids::{ExecutionId, LaneId};
 use crate::mailbox::{Mailbox, MailboxAddress};
 use crate::record::Attempt;
 use crate::record::Execution;
+use crate::record::limits::Total;
 use crate::state::PublicState;
 use crate::steps::{ChildRole, Journal};
 use std::sync::Arc;
@@ -28,6 +29,8 @@ pub struct Tree {
     pub unreversed: Vec<ExecutionId>,
     /// The other lanes in which its kind is declared or served.
     pub other_lanes: Vec<LaneId>,
+    /// The total of its quota policy.
+    pub total: Option<Total>,
     /// Its mailbox.
     pub mailbox: Option<Arc<Mailbox>>,
     /// The explanation of the front behind which it waits.

@@ -94,6 +94,8 @@ tags! {
     EarlierHolders = 199 since SIX,
     Erasure = 200 since SIX,
     Told = 201 since SIX,
+    Total = 202 since SIX,
+    TotalPart = 203 since SIX,
     Membership = 230 since SIX,
     StartDeadline = 231 since SIX,
 }

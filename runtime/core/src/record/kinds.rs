@@ -207,6 +207,7 @@ kinds! {
     147 ActorState: crate::mailbox::ActorState, since(5);
     150 PostMark: super::PostMark, since(5);
     151 PooledSlots: super::limits::PooledSlots, since(5).listed();
+    152 WaitingKey: super::limits::WaitingKey, since(6).listed().cold();
     155 LaneShares: super::LaneShares, since(5).listed().cold();
     156 EndedCounts: crate::retention::EndedCounts, since(5).listed().uncached();
     157 Loss: super::Loss, since(6).listed().cold();

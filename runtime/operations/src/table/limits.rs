@@ -138,10 +138,15 @@ macro_rules! rows_of_limits {
                 /// Change the limits of a quota policy.
                 ///
                 /// Running executions go on.
-                call update_quota_policy(UpdateQuotaPolicy) -> QuotaStatus:
+                call update_quota_policy_with_total(UpdateQuotaPolicyWithTotal) -> QuotaStatus:
                     POST "/v1/quotas/{quota_policy_id}/update" [
-                        needs(Operate, Server), repeatable, cli("quota update")
+                        needs(Operate, Server), extends(update_quota_policy), repeatable, cli("quota update")
                     ];
+                /// Change the limits of a quota policy.
+                ///
+                /// Running executions go on.
+                call update_quota_policy(UpdateQuotaPolicy) -> QuotaStatus:
+                    POST "/v1/quotas/{quota_policy_id}/update" [needs(Operate, Server), repeatable];
                 /// Start no execution of a quota policy.
                 ///
                 /// Running executions go on.

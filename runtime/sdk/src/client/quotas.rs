@@ -1,6 +1,8 @@
 //! Sets the limits of a quota policy, whether it exists or not.
 
-use leasehold_contract::{CreateQuotaPolicyWithWarnings, Engine, EngineResult, QuotaStatus, UpdateQuotaPolicy};
+use leasehold_contract::{
+    CreateQuotaPolicyWithWarnings, Engine, EngineResult, QuotaStatus, UpdateQuotaPolicyWithTotal,
+};
 
 /// The window of a quota policy that names none.
 const WINDOW_SECONDS: u64 = 60;
@@ -15,11 +17,24 @@ both_clients!(
 );
 
 async fn put(engine: &dyn Engine, quota: CreateQuotaPolicyWithWarnings) -> EngineResult<QuotaStatus> {
-    let mut limits = UpdateQuotaPolicy::new(quota.quota_policy_id);
+    let mut limits = UpdateQuotaPolicyWithTotal::new(quota.quota_policy_id);
     limits.window_seconds = Some(quota.window_seconds.unwrap_or(WINDOW_SECONDS));
     limits.max_requests_per_window = Some(quota.max_requests_per_window);
     limits.max_concurrent = Some(quota.max_concurrent);
     limits.jitter_ms = Some(quota.jitter_ms);
+    limits.total_max_concurrent = quota.total_max_concurrent;
+    limits.total_max_requests_per_window = quota.total_max_requests_per_window;
+    limits.total_window_seconds = quota.total_max_requests_per_window.map(|_| quota.total_window_seconds.unwrap_or(0));
     engine.create_quota_policy_with_warnings(quota).await?;
-    engine.update_quota_policy(limits).await
+    let mut status = engine.update_quota_policy_with_total(limits.clone()).await?;
+    // An older server refuses the fields of a total, so a limit that was left out is lifted only if it exists.
+    let Some(total) = &status.total else { return Ok(status) };
+    let lift = |given: Option<u64>, stored: u64| (given.is_none() && stored > 0).then_some(0);
+    let mut lifted = UpdateQuotaPolicyWithTotal::new(limits.quota_policy_id);
+    lifted.total_max_concurrent = lift(limits.total_max_concurrent, total.max_concurrent);
+    lifted.total_max_requests_per_window = lift(limits.total_max_requests_per_window, total.max_requests_per_window);
+    if lifted.total_max_concurrent.or(lifted.total_max_requests_per_window).is_some() {
+        status.total = engine.update_quota_policy_with_total(lifted).await?.total;
+    }
+    Ok(status)
 }

@@ -27,7 +27,7 @@ from .errors import Refused
 from .events import Event, EventOptions, subscribe
 from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun, log_warnings
 from .flow import Flow
-from .limits import create, limit_id, put, quota_of, warn_of_missing
+from .limits import create, limit_id, put, quota_of, total_of, warn_of_missing
 from .schedule import Schedule
 from .task import In, Out, SubmitOptions, Task, as_task
 from .wait import Waitpoint
@@ -227,21 +227,43 @@ class AsyncClient:
         return answer
 
     async def create_quota(
-        self, id: str | UUID, *, max_concurrent: int | None = None, rate: int | None = None, per: Duration = 1
+        self,
+        id: str | UUID,
+        *,
+        max_concurrent: int | None = None,
+        rate: int | None = None,
+        per: Duration = 1,
+        total_max_concurrent: int | None = None,
+        total_rate: int | None = None,
+        total_per: Duration | None = None,
     ) -> Json:
-        """Creates a quota policy. Each `quota_key` may run `max_concurrent` at once, and start `rate` within `per`."""
+        """Creates a quota policy. Each `quota_key` may run `max_concurrent` at once, and start `rate` within `per`.
+
+        All keys together may run `total_max_concurrent`, and start `total_rate` within `total_per`, or else `per`.
+        """
         quota = quota_of(id, max_concurrent, rate, per)
+        quota |= total_of(id, total_max_concurrent, total_rate, per if total_per is None else total_per)
         log_warnings(answer := await create(self._transport, "create_quota_policy", quota, id))
         return answer
 
     async def put_quota(
-        self, id: str | UUID, *, max_concurrent: int | None = None, rate: int | None = None, per: Duration = 1
+        self,
+        id: str | UUID,
+        *,
+        max_concurrent: int | None = None,
+        rate: int | None = None,
+        per: Duration = 1,
+        total_max_concurrent: int | None = None,
+        total_rate: int | None = None,
+        total_per: Duration | None = None,
     ) -> Json:
         """Creates a quota policy as `create_quota` does, or gives it exactly these limits. One left out is lifted.
 
         The `outcome` of the answer is `created` or `updated`.
         """
-        log_warnings(answer := await put(self._transport, quota_of(id, max_concurrent, rate, per), id))
+        quota = quota_of(id, max_concurrent, rate, per)
+        quota |= total_of(id, total_max_concurrent, total_rate, per if total_per is None else total_per)
+        log_warnings(answer := await put(self._transport, quota, id))
         return answer
 
     async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:

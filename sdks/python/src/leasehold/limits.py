@@ -15,6 +15,8 @@ from .errors import LeaseholdError, Refused
 
 Of = Literal["budget", "quota"]
 
+_LIMITS = ("max_concurrent", "max_requests_per_window")
+
 log = logging.getLogger("leasehold")
 
 
@@ -52,12 +54,24 @@ def quota_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: 
     return quota
 
 
+def total_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: Duration) -> Json:
+    """Returns the members that set a total. There are none without one, because an older server refuses them."""
+    limits = quota_of(id, max_concurrent, rate, per)
+    del limits["quota_policy_id"]
+    if rate == 0:
+        del limits["window_seconds"]
+    return {f"total_{name}": value for name, value in limits.items()}
+
+
 async def put(transport: Transport, quota: Json, given: str | UUID) -> Json:
     """Creates a quota policy, or replaces its limits."""
     if (answer := await create(transport, "create_quota_policy", quota, given))["outcome"] == "created":
         return answer
-    lifted = {limit: 0 for limit in ("max_concurrent", "max_requests_per_window") if limit not in quota}
+    lifted = {limit: 0 for limit in _LIMITS if limit not in quota}
     updated = await transport.call("update_quota_policy", quota | lifted, repeat=True)
+    stored = [f"total_{limit}" for limit in _LIMITS if updated.get("total", {}).get(limit)]
+    if omitted := {limit: 0 for limit in stored if limit not in quota}:
+        await transport.call("update_quota_policy", quota | omitted, repeat=True)
     # The server warns of each 0, in a sentence that begins with the limit. The caller has not written these.
     warnings = [one for one in updated.get("warnings", ()) if not one.startswith(tuple(lifted))]
     return present(outcome="updated", warnings=warnings or None)

@@ -21,6 +21,7 @@ import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
 import { cancelAll, type CancelAllOptions, warnOfOwnGroup } from "./groups.js";
 import { LimitCheck } from "./limits.js";
+import { isOfOmittedLimit, omittedTotal, type QuotaOptions, quotaTerms } from "./quotas.js";
 import type { Schedule } from "./schedule.js";
 import { checkWithin, type CreateOptions, toDraft, warnOfDifference } from "./submit.js";
 
@@ -58,13 +59,6 @@ export interface BudgetOptions {
   finishStarted?: boolean;
 }
 
-/** The terms of `client.putQuota` and `client.createQuota`. They apply to each `quotaKey` alone. */
-export interface QuotaOptions {
-  /** The most executions that run at once. */
-  concurrency?: number;
-  /** The rate limit: at most `limit` starts within `per`, which counts in whole seconds. */
-  rate?: { limit: number; per: Duration };
-}
 
 /** The key under which the test kit reaches a client's link. */
 export const link = Symbol("link");
@@ -244,8 +238,10 @@ export class Client {
   /** Creates a quota policy, or gives an existing one these limits. A limit that is left out is lifted. */
   async putQuota(id: string, options: QuotaOptions): Promise<void> {
     try {
-      const { warnings } = await this.call("update_quota_policy", quotaTerms(id, options));
-      for (const warning of warnings ?? []) if (!isOfOmittedLimit(warning, options)) this[link].logger.warn(warning);
+      const status = await this.call("update_quota_policy", quotaTerms(id, options));
+      const omitted = omittedTotal(status, options);
+      if (omitted) await this.call("update_quota_policy", omitted);
+      for (const warning of status.warnings ?? []) if (!isOfOmittedLimit(warning, options)) this[link].logger.warn(warning);
     } catch (error) {
       if (!isRefused(error, "quota_policy_not_found")) throw error;
       await this.createQuota(id, options);
@@ -284,22 +280,6 @@ export class Client {
     const waitMs = Number(timeout_ms ?? wait_ms ?? block_ms ?? max_wait_ms) || 5000;
     return this[link].connection.call(operation, args, { ...options, waitMs });
   }
-}
-
-function quotaTerms(id: string, { concurrency, rate, ...rest }: QuotaOptions) {
-  refuseUnknown(rest, "A quota");
-  return {
-    quota_policy_id: limitId(id, "quota"),
-    max_concurrent: concurrency ?? 0,
-    max_requests_per_window: rate?.limit ?? 0,
-    window_seconds: rate && toMs(rate.per, "rate.per") / 1000,
-  };
-}
-
-/** Returns true for the warning of a 0 that the caller has not written. The server begins it with the limit. */
-function isOfOmittedLimit(warning: string, { concurrency, rate }: QuotaOptions): boolean {
-  if (warning.startsWith("max_concurrent")) return concurrency === undefined;
-  return warning.startsWith("max_requests_per_window") && rate === undefined;
 }
 
 function found<T extends { outcome: string }>(name: string, answer: T): T {

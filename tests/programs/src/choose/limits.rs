@@ -108,7 +108,7 @@ impl Chooser<'_> {
     }
 }
 
-/// Returns the form of a call that has warnings or a calendar, if it has one.
+/// Returns the form of a call that has warnings, a calendar or a total, if it has one.
 fn extended(call: Call, reset_cron: Option<&str>) -> Call {
     match call {
         Call::CreateBudget(args) => {
@@ -121,7 +121,16 @@ fn extended(call: Call, reset_cron: Option<&str>) -> Call {
             args.reset_cron = reset_cron.map(str::to_owned);
             args.into()
         }
-        Call::CreateQuotaPolicy(args) => Call::CreateQuotaPolicyWithWarnings(args.into()),
+        Call::CreateQuotaPolicy(args) => {
+            let mut args = c::CreateQuotaPolicyWithWarnings::from(args);
+            args.total_max_requests_per_window = reset_cron.map(|_| 2);
+            args.into()
+        }
+        Call::UpdateQuotaPolicy(args) => {
+            let mut args = c::UpdateQuotaPolicyWithTotal::from(args);
+            args.total_max_concurrent = args.max_concurrent.take();
+            args.into()
+        }
         Call::ReportUsage(args) => Call::ReportUsageWithWarnings(args.into()),
         Call::ReportUsageAdmin(args) => Call::ReportUsageAdminWithWarnings(args.into()),
         Call::RecordSpend(args) => Call::RecordSpendWithWarnings(args.into()),

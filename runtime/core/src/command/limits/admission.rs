@@ -123,7 +123,7 @@ impl Step for HoldBack {
             BlockExecution { execution_id, reason, detail }.decide(view, on.context)?;
         }
         let mut blocked = Arc::unwrap_or_clone(view.execution(execution_id)?);
-        if self.refusal.cause == "rate" && matches!(limit, LimitId::Quota(_)) && view.format() >= Format::FIVE {
+        if self.refusal.is_by_rate() && view.format() >= Format::FIVE {
             queue_again(&mut blocked, &before)?;
         }
         set_gate(view, &blocked, Gate { turn: before.gate().turn + 1, waits_for: Some(limit), ..Gate::default() });

@@ -5,7 +5,7 @@ use crate::decision::Context;
 use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
-use crate::record::limits::{Alarm, Budget, Contenders, Head, LimitId, Quota, QuotaKey, Slot, Slots, Timed};
+use crate::record::limits::{Alarm, Budget, Contenders, Head, LimitId, Quota, QuotaKey, Slot, Slots, Timed, Total};
 use crate::record::{Kinded, Named, RecordKey};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -21,6 +21,7 @@ pub(super) struct Books<'a, 'v> {
     pub now: TimestampMs,
     pub random: f64,
     pub pool: Pool,
+    pub totals: BTreeMap<QuotaPolicyId, Total>,
     budgets: Open<Budget>,
     quotas: Open<Quota>,
     slots: Open<Slots>,
@@ -67,6 +68,7 @@ impl<'a, 'v> Books<'a, 'v> {
             now: context.now,
             random: context.random,
             pool: Pool::default(),
+            totals: BTreeMap::new(),
             budgets: Open::new(),
             quotas: Open::new(),
             slots: Open::new(),
@@ -141,6 +143,19 @@ impl<'a, 'v> Books<'a, 'v> {
         }
     }
 
+    /// Counts the changed quotas in their totals, and writes those into their policies.
+    fn close_totals(&mut self) -> Result<(), EngineError> {
+        let changed = self.quotas.values().filter(|(old, new)| **old != *new);
+        let ids: Vec<_> = changed.map(|(_, quota)| quota.id).collect();
+        for id in ids {
+            self.follow_total(id)?;
+        }
+        for (id, total) in std::mem::take(&mut self.totals) {
+            total.store(self.quota(id))?;
+        }
+        Ok(())
+    }
+
     /// Stages the changes. A key, or a limit without a definition, goes once nothing depends on it.
     pub fn close(mut self) -> Result<(), EngineError> {
         if self.has_tags() {
@@ -148,6 +163,7 @@ impl<'a, 'v> Books<'a, 'v> {
                 contenders.store(self.quota(id))?;
             }
         }
+        self.close_totals()?;
         for (id, pages) in std::mem::take(&mut self.pool).close(self.view) {
             let policy = self.quota(id);
             let mut listed = policy.pooled_partitions()?;
@@ -173,11 +189,11 @@ impl<'a, 'v> Books<'a, 'v> {
                 // Such a record comes and goes. A late turn of upkeep must not meet the version that it saw before.
                 quota.head.version += now.0.unsigned_abs() << 10;
             }
-            quota.head.due_at = quota.next_due(now);
+            quota.head.due_at = quota.next_due(now)?;
             let stays = if is_key {
                 quota.schedule_key(now)?
             } else {
-                wanted(quota.head) || quota.has_slots() || quota.in_window(now) > 0
+                wanted(quota.head) || quota.has_slots() || quota.in_window(now) > 0 || quota.stores_total()
             };
             replace(view, key, stays.then_some(quota));
         }

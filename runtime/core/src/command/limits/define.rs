@@ -12,7 +12,7 @@ use crate::record::limits::{
 use crate::text;
 use std::collections::BTreeSet;
 
-const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
+pub(super) const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
 
 /// Outcome of creating, deleting or releasing.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
@@ -263,6 +263,7 @@ impl DeleteLimit {
                 let quota = books.quota(id);
                 (quota.terms, quota.window) = (QuotaTerms::default(), Vec::new());
                 quota.extensions.remove::<StopOrder>();
+                super::total::set_terms(books, id, QuotaTerms::default())?;
             }
         }
         Ok(if existed { LimitOutcome::Deleted } else { LimitOutcome::AlreadySatisfied })

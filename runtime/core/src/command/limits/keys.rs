@@ -18,15 +18,34 @@ pub struct TakeKeySlots {
 
 impl TakeKeySlots {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Vec<Ruling>, EngineError> {
+        if self.takes.iter().find_map(|take| take.key.as_ref()).is_some_and(|key| books.has_total(key.policy_id)) {
+            return self.rule_by_rank(books);
+        }
         let mut rulings = Vec::new();
         for take in &self.takes {
             let mut own = take_pooled(books, take)?;
             if own.len() < take.asks.len() {
-                own.extend(take.rule_from(books, own.len())?);
+                own.extend(take.rule_on(books, own.len()..take.asks.len())?);
             }
             rulings.extend(own);
         }
         Ok(rulings)
+    }
+
+    /// Rules on the best execution first, whatever its key, because all want the room of one total. No slot is pooled.
+    fn rule_by_rank(&self, books: &mut Books<'_, '_>) -> Result<Vec<Ruling>, EngineError> {
+        let mut order = Vec::new();
+        for take in &self.takes {
+            for at in 0..take.asks.len() {
+                order.push((take.rank(at), order.len(), take, at));
+            }
+        }
+        order.sort_unstable_by_key(|(rank, place, ..)| (*rank, *place));
+        let mut rulings = vec![Vec::new(); order.len()];
+        for (_, place, take, at) in order {
+            rulings[place] = take.rule_on(books, at..at + 1)?;
+        }
+        Ok(rulings.concat())
     }
 }
 

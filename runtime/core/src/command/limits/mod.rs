@@ -24,6 +24,8 @@ mod slots;
 mod spend;
 mod spending;
 mod stop;
+mod total;
+mod total_books;
 mod upkeep;
 
 #[doc(hidden)]
@@ -46,6 +48,8 @@ pub use spending::{CountAmounts, Counted};
 pub use spending::{SpendBudget, Spending, Spent, UsageOutcome};
 #[doc(hidden)]
 pub use stop::StopLease;
+#[doc(hidden)]
+pub use total::{QuotaChange, RecountTotal, SetTotal, TendTotal};
 #[doc(hidden)]
 pub use upkeep::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
 
@@ -80,3 +84,4 @@ macro_rules! steps {
 steps!(DefineBudget, AdjustBudget, ResetUsage, DefineQuota, AdjustQuota, DeleteLimit, SpendBudget);
 steps!(CheckBudget, TakeSlots, TakeGuard, ApplyEffects, ExpireRecords, RecountLimit, TendLimit);
 steps!(AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots);
+steps!(RecountTotal, SetTotal, TendTotal);

@@ -55,6 +55,11 @@ impl Pool {
         self.pages.range((range, 0)..=(range, u16::MAX)).map(|(_, (_, page))| page.of(id).len() as u64).sum()
     }
 
+    /// Counts the slots of all keys in the open pages.
+    pub fn count_all(&self, range: KeyRange) -> u64 {
+        self.pages.range((range, 0)..=(range, u16::MAX)).map(|(_, (_, page))| page.held.len() as u64).sum()
+    }
+
     /// Takes the slots of a key out of the open pages.
     pub fn take(&mut self, range: KeyRange, id: QuotaPolicyId) -> Vec<PooledSlot> {
         let mut taken = Vec::new();

@@ -46,9 +46,9 @@ pub(super) fn apply(books: &mut Books<'_, '_>, effect: &Effect) -> Result<(), En
                 }
             }
         }
-        Effect::Release(quota, id, turn) => free(books, quota, id, false, |slot| slot.ticket <= turn),
-        Effect::RollBack(quota, id) => free(books, quota, id, true, |slot| slot.ticket == 0),
-        Effect::Revoke(quota, id, seen, unused) => free(books, quota, id, unused, |slot| *slot == seen),
+        Effect::Release(quota, id, turn) => free(books, quota, id, false, |slot| slot.ticket <= turn)?,
+        Effect::RollBack(quota, id) => free(books, quota, id, true, |slot| slot.ticket == 0)?,
+        Effect::Revoke(quota, id, seen, unused) => free(books, quota, id, unused, |slot| *slot == seen)?,
         Effect::Doubt(quota, id) => {
             let (auditor, slot) = match books.pool.find(books.view, quota, id) {
                 Some((page, place)) => (page.policy_id, Some(&mut page.held[place].slot)),
@@ -94,20 +94,33 @@ fn refund(books: &mut Books<'_, '_>, id: BudgetId, execution_id: ExecutionId) ->
     Ok(())
 }
 
-fn free(books: &mut Books<'_, '_>, quota: QuotaPolicyId, id: ExecutionId, unused: bool, meant: impl Fn(&Slot) -> bool) {
+fn free(
+    books: &mut Books<'_, '_>,
+    quota: QuotaPolicyId,
+    id: ExecutionId,
+    unused: bool,
+    meant: impl Fn(&Slot) -> bool,
+) -> Result<(), EngineError> {
     if let Some((page, place)) = books.pool.find(books.view, quota, id) {
         if meant(&page.held[place].slot) {
             page.held.remove(place);
         }
-        return;
+        let policy_id = page.policy_id;
+        return books.total_over(policy_id).map(drop);
     }
-    let (now, (quota, slots)) = (books.now, books.slots(quota, id.partition()));
-    let Some(slot) = slots.held.get(&id).copied().filter(meant) else { return };
+    let (now, (record, slots)) = (books.now, books.slots(quota, id.partition()));
+    let Some(slot) = slots.held.get(&id).copied().filter(meant) else { return Ok(()) };
     slots.held.remove(&id);
-    quota.active = quota.active.saturating_sub(1);
+    record.active = record.active.saturating_sub(1);
     if unused {
-        quota.roll_back(slot.at, now);
+        record.roll_back(slot.at, now);
+        if let Some(total) = books.total_over(quota)?
+            && total.rate_since.is_some_and(|since| since <= slot.at)
+        {
+            total.load.roll_back(slot.at, now);
+        }
     }
+    Ok(())
 }
 
 /// Removes the receipts, reservations and ledgers of due alarms, and alarms that belong to no record.
@@ -168,6 +181,17 @@ pub struct TendLimit {
 }
 
 impl TendLimit {
+    /// Returns a turn without results. It makes a key read its policy.
+    pub const fn new(home: Partition, limit: LimitId) -> Self {
+        Self { home, limit, effects: Vec::new(), woken: 0, absent: 0, emptied: None, audited: None }
+    }
+
+    pub(super) fn woken_ranks(&self) -> impl Iterator<Item = i64> {
+        self.effects
+            .iter()
+            .filter_map(|effect| if let Effect::Leave(waiter) = effect { Some(waiter.rank) } else { None })
+    }
+
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
         let emptied = self.emptied == Some(books.head(self.limit).version);
         self.effects.iter().try_for_each(|effect| apply(books, effect))?;
@@ -186,8 +210,7 @@ impl TendLimit {
             }
             LimitId::Quota(id) => {
                 let (quota, contenders) = books.contenders(id)?;
-                let rank = |effect: &Effect| if let Effect::Leave(waiter) = effect { Some(waiter.rank) } else { None };
-                contenders.count_wakings(self.effects.iter().filter_map(rank), self.absent > 0);
+                contenders.count_wakings(self.woken_ranks(), self.absent > 0);
                 quota.count_calls(self.woken, self.absent, now);
                 if let Some((_, next)) = self.audited.filter(|(doubts, _)| *doubts == quota.doubts) {
                     quota.audit_at = quota.has_slots().then(|| next.clamp(now.plus(1000), now.plus(AUDIT_MS)));

@@ -49,6 +49,11 @@ impl Contenders {
         self.woken.retain(|_, count| *count > 0);
     }
 
+    /// Returns the band of the most urgent waiter.
+    pub fn first_band(&self) -> Option<i64> {
+        self.waiting.keys().next().copied()
+    }
+
     /// Returns true if several priorities contend.
     pub fn is_mixed(&self) -> bool {
         let mut bands = self.waiting.keys().chain(self.woken.keys());
@@ -69,10 +74,15 @@ impl Contenders {
         }
     }
 
-    /// Stores the counts in their quota. They end with the counters that they split, which bounds any drift.
-    pub fn store(mut self, quota: &mut Quota) -> Result<(), EngineError> {
+    /// Ends the counts with the counters that they split, which bounds any drift.
+    pub fn trim(&mut self, quota: &Quota) {
         self.waiting.retain(|_, _| quota.head.waiting > 0);
         self.woken.retain(|_, _| quota.called != 0);
+    }
+
+    /// Stores the counts in their quota.
+    pub fn store(mut self, quota: &mut Quota) -> Result<(), EngineError> {
+        self.trim(quota);
         if self == Self::default() {
             quota.extensions.remove::<Self>();
             return Ok(());

@@ -115,7 +115,7 @@ impl Extension for OwnTerms {
     const TAG: u16 = Tag::OwnTerms as u16;
 }
 
-/// The time up to which a stopped key stays for executions that it has refused.
+/// The time up to which a key stays for executions that a stop or a total has refused.
 ///
 /// A waiter names only the id. Without the record it would find no policy, wake at once and be refused again.
 #[derive(Encode, Decode)]
@@ -218,16 +218,21 @@ impl Quota {
         self.extensions.keep(policy.is_stopped().then_some(&StopOrder))
     }
 
-    /// Keeps a stopped key until the executions that it refuses now are its waiters.
+    /// Keeps a key until the executions that a stop or a total refuses now are its waiters.
     pub(crate) fn await_waiters(&mut self, now: TimestampMs) -> Result<(), EngineError> {
         self.extensions.set(&Awaiting(now.plus(AUDIT_MS)))
     }
 
     /// Brings the alarm of a key forward to its next review or its removal. Returns false if the key is idle.
     pub(crate) fn schedule_key(&mut self, now: TimestampMs) -> Result<bool, EngineError> {
+        if self.total_part()?.place.is_some() {
+            // It reads its policy at its turn.
+            return Ok(true);
+        }
         let counted = self.window.iter().rfind(|(_, count)| *count > 0).map(|(at, _)| at.plus(self.window_ms()));
         let woken = self.called_until.filter(|_| self.expected(now) > 0);
-        let refused = self.extensions.get::<Awaiting>()?.map(|awaiting| awaiting.0).filter(|_| self.is_stopped());
+        let may_refuse = self.is_stopped() || self.is_under_total();
+        let refused = self.extensions.get::<Awaiting>()?.map(|awaiting| awaiting.0).filter(|_| may_refuse);
         let idle_at = counted.max(woken).max(refused).filter(|at| *at > now);
         let is_held = self.active > 0 || self.has_own_terms();
         let due_at = if self.head.waiting > 0 { Some(now.plus(REVIEW_MS)) } else { idle_at.filter(|_| !is_held) };

@@ -11,6 +11,7 @@ mod key;
 mod pool;
 mod queue;
 mod quota;
+mod total;
 
 #[doc(hidden)]
 pub use super::{AT_ONCE, Effect, Intent};
@@ -30,3 +31,5 @@ pub use key::{KeyRange, OwnTerms, QuotaKey};
 #[doc(hidden)]
 pub use pool::{PooledSlot, PooledSlots};
 pub use quota::{AUDIT_MS, Quota, QuotaTerms, SLOTS_MAX, Slot, Slots};
+#[doc(hidden)]
+pub use total::{Total, TotalPart, WaitingKey};

@@ -2,6 +2,8 @@
 
 use super::alarm::{About, Alarm, CALLS_MAX, Head, Timed};
 use super::gate::LimitId;
+use super::total::Total;
+use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
 use crate::record::{AT_ONCE, Extensions, KeptKind, Named, RecordKey};
 use crate::time::TimestampMs;
@@ -178,17 +180,23 @@ impl Quota {
         }
     }
 
-    /// Returns the time of its next upkeep.
-    pub(crate) fn next_due(&self, now: TimestampMs) -> Option<TimestampMs> {
-        let call = match self.head.waiting {
+    /// Returns the time at which it wakes waiters.
+    pub(super) fn next_call(&self, now: TimestampMs) -> Option<TimestampMs> {
+        match self.head.waiting {
             0 => None,
             _ if self.calls(now) > 0 => Some(AT_ONCE),
             _ if self.room(now) > 0 => self.called_until,
             _ => self.rate_frees_at(now),
-        };
+        }
+    }
+
+    /// Returns the time of its next upkeep. A key in the queue of a total needs none for its waiters.
+    pub(crate) fn next_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
+        let call = if self.total_part()?.place.is_some() { None } else { self.next_call(now) };
+        let total = if self.stores_total() { Total::of(self)?.next_due(now) } else { None };
         let emptied = self.window.last().map(|(at, _)| at.plus(self.window_ms()));
         let removal = emptied.filter(|at| self.head.created_at.is_none() && *at > now);
-        [call, self.audit_at, removal].into_iter().flatten().min()
+        Ok([call, total, self.audit_at, removal].into_iter().flatten().min())
     }
 }
 

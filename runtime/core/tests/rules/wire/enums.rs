@@ -19,7 +19,7 @@ operations! {
         CloseWaitpoint ExpireSuspension DefineBudget AdjustBudget ResetUsage DefineQuota AdjustQuota DeleteLimit
         CountAmounts TieLease EndReservations StopLimit SetResetCalendar
         SpendBudget CheckBudget TakeSlots TakeGuard Admitted HoldBack ApplyEffects StopLease WakeWaiters AuditSlots
-        AdjustKey TakeKeySlots
+        AdjustKey TakeKeySlots SetTotal TendTotal RecountTotal
         DeclareTasks ExpireDeclaration AwaitHandler
         FinishMessages ReplayKeepingSteps SendMessages ReadMailbox EditActor RemoveActor StopMailbox StartMailbox
         FireReminder LookAtMailbox RemoveReminder EndUnrun NoteLoss ForgetLoss Erase EraseReasons
@@ -70,6 +70,7 @@ enums! {
     ExpireSuspensionOutcome {
         Expired { behavior }, NotFoundCleaned, NotSuspendedCleaned, NoActiveSuspensionCleaned, NotYetDue,
     }
+    QuotaChange { Define { 0 }, Adjust { 0 } }
     BudgetChange { Define { 0 }, Adjust { 0 } }
     LimitOutcome { Created, AlreadySatisfied, Deleted, Released }
     AdmissionOutcome { Admitted, AlreadyAdmitted, RateExceeded { retry_after_ms }, ConcurrencyExceeded }

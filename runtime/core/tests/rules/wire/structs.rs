@@ -135,6 +135,10 @@ structs! {
     Refusal { limit cause }
     TakeSlots { home id asks ranks key }
     TakeKeySlots { home takes }
+    SetTotal { home change terms }
+    TendTotal { home id places keys absent emptied counted }
+    RecountTotal { home id version waiting active mends }
+    WaitingKey { policy_id rank number quota_id }
     QuotaKey { policy_id name }
     OwnTerms { window_seconds rate cap }
     AdjustKey { home key terms }

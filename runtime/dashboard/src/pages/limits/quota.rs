@@ -6,8 +6,8 @@ use crate::parts::figures::figures;
 use crate::parts::paging::by_cursor;
 use crate::prelude::*;
 use leasehold_contract::{
-    ListQuotaKeys, QuotaKeyPage, QuotaStatus, ReadQuotaKey, ReadQuotaPolicyLimits, ResumeQuotaPolicy, SetQuotaKey,
-    StopQuotaPolicy, UnsetQuotaKey, UpdateQuotaPolicy,
+    ListQuotaKeys, QuotaKeyPage, QuotaStatus, QuotaTotal, ReadQuotaKey, ReadQuotaPolicyLimits, ResumeQuotaPolicy,
+    SetQuotaKey, StopQuotaPolicy, UnsetQuotaKey, UpdateQuotaPolicyWithTotal,
 };
 use leasehold_core::error::Entity;
 use leasehold_core::ids::QuotaPolicyId;
@@ -34,6 +34,22 @@ fn rate(started: Markup, most: u64, seconds: u64) -> Markup {
     }
 }
 
+fn total_rate(total: &QuotaTotal) -> Markup {
+    let most = total.max_requests_per_window;
+    rate(share(total.in_window, most, false), most, total.window_seconds)
+}
+
+fn total_card(total: &QuotaTotal) -> Markup {
+    let facts = html! {
+        dl.facts {
+            dt { "Running" } dd { (share(total.active, total.max_concurrent, false)) }
+            dt { "Started" } dd { (total_rate(total)) }
+            dt { "Waiting keys" } dd { (count(total.waiting_keys)) }
+        }
+    };
+    card("Total", html! { small { "over all keys, which take turns" } }, facts)
+}
+
 fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
     cx.links.quota(id).at(action).back_to(&cx.here)
 }
@@ -52,8 +68,23 @@ pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
                     a.name href=(cx.links.quota(id)) { (name(quota)) }
                     @if quota.stopped { " " (pill(Tone::Late, "Stopped")) }
                 }
-                td.two.wrap { (load.against(load.active, quota.max_concurrent)) }
-                td.extra { (rate(load.against(load.in_window, starts), starts, quota.window_seconds)) }
+                td.two.wrap {
+                    @match quota.total.as_ref().filter(|total| total.max_concurrent > 0) {
+                        Some(total) => {
+                            (share(total.active, total.max_concurrent, false))
+                            @if quota.max_concurrent > 0 {
+                                span.faint { " · each key up to " (grouped(quota.max_concurrent)) }
+                            }
+                        }
+                        None => (load.against(load.active, quota.max_concurrent)),
+                    }
+                }
+                td.extra {
+                    @match quota.total.as_ref().filter(|total| total.max_requests_per_window > 0) {
+                        Some(total) => (total_rate(total)),
+                        None => (rate(load.against(load.in_window, starts), starts, quota.window_seconds)),
+                    }
+                }
                 td.num { (waiting(cx, quota, load)) }
                 td.num.extra.last { @if may_change(cx) { (ask("Change limits", &link(cx, id, "update"))) } }
             }
@@ -83,8 +114,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         )
     };
     let load = Load::read(cx, &quota).await;
-    let within = if load.is_keyless() { "of at most " } else { "each key up to " };
-    let bound = |most: u64| html! { @if most == 0 { "without a limit" } @else { (within) (grouped(most)) } };
+    let within = if load.is_keyless() && quota.total.is_none() { "of at most " } else { "each key up to " };
+    let unbound = if quota.total.is_some() { "no limit for each key" } else { "without a limit" };
+    let bound = |most: u64| html! { @if most == 0 { (unbound) } @else { (within) (grouped(most)) } };
     let has_rate = quota.max_requests_per_window > 0;
     let cells = [
         (
@@ -117,6 +149,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             p { code { (id) } " " (copy("Copy the id", &id.to_string())) }
         }
         (figures(&cells))
+        @if let Some(total) = &quota.total { (total_card(total)) }
         @if let Some(listed) = &listed {
             (card("Keys", html! {
                 small { "each has these limits for itself" }
@@ -170,6 +203,19 @@ fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
     }
 }
 
+fn total_terms(quota: &QuotaStatus) -> Markup {
+    let (at_once, starts, seconds) = quota.total.as_ref().map_or((0, 0, quota.window_seconds), |total| {
+        (total.max_concurrent, total.max_requests_per_window, total.window_seconds)
+    });
+    html! {
+        (amount("Total at once", "total_max_concurrent", at_once, "Over all keys. 0 is no limit."))
+        div.fields {
+            (amount("Total starts", "total_max_requests_per_window", starts, "0 is no limit."))
+            (amount("Total within seconds", "total_window_seconds", seconds, ""))
+        }
+    }
+}
+
 fn key(cx: &Cx) -> EngineResult<&str> {
     cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| refused("key", &"give a value"))
 }
@@ -182,7 +228,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let own = terms(quota.max_concurrent, quota.max_requests_per_window, quota.window_seconds);
     let question = match (action, cx.query.raw("key")) {
         ("update", _) => {
-            let body = html! { p.soft { "Running work goes on. Keys without limits of their own follow." } (own) };
+            let body = html! {
+                p.soft { "Running work goes on. Keys without limits of their own follow." } (own) (total_terms(&quota))
+            };
             Confirm::new(format!("Change the limits of {name}"), "Save", back, body)
         }
         ("set-key", None) => {
@@ -214,12 +262,18 @@ pub(super) async fn change(cx: &Cx) -> Answer {
     let id: QuotaPolicyId = cx.path.need("id")?;
     let given =
         (changed(cx, "max_concurrent")?, changed(cx, "max_requests_per_window")?, changed(cx, "window_seconds")?);
+    let total = (
+        changed(cx, "total_max_concurrent")?,
+        changed(cx, "total_max_requests_per_window")?,
+        changed(cx, "total_window_seconds")?,
+    );
     let (done, warnings) = match action(cx, &ACTIONS)? {
-        "update" | "set-key" if given == (None, None, None) => ("No limit was changed.", Vec::new()),
+        "update" | "set-key" if [given, total] == [(None, None, None); 2] => ("No limit was changed.", Vec::new()),
         "update" => {
-            let mut args = UpdateQuotaPolicy::new(id);
+            let mut args = UpdateQuotaPolicyWithTotal::new(id);
             (args.max_concurrent, args.max_requests_per_window, args.window_seconds) = given;
-            ("Changed the limits of the quota.", cx.engine.update_quota_policy(args).await?.warnings)
+            (args.total_max_concurrent, args.total_max_requests_per_window, args.total_window_seconds) = total;
+            ("Changed the limits of the quota.", cx.engine.update_quota_policy_with_total(args).await?.warnings)
         }
         "set-key" => {
             let mut args = SetQuotaKey::new(id, key(cx)?);

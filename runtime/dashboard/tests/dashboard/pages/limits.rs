@@ -78,6 +78,10 @@ async fn a_quota_and_its_keys_get_other_limits() {
     root.confirm(&click(&root, &page, "Unset").await, &[]).await;
     assert_eq!(of_key().await.max_concurrent, 20);
 
+    let total = [("total_max_concurrent", "50"), ("total_max_requests_per_window", "9"), ("total_window_seconds", "1")];
+    let page = root.confirm(&click(&root, &page, "Change limits").await, &total).await;
+    page.says("each key up to 20").says("Running 0 of 50").says("Started 0 of 9 in 1 s");
+
     let page = root.confirm(&click(&root, &page, "Stop").await, &[]).await;
     assert!(stored().await.stopped);
     root.confirm(&click(&root, &page, "Resume").await, &[]).await;

@@ -63,6 +63,18 @@ async fn a_handler_that_lacks_only_reserved_room_runs_again_without_a_failure() 
 }
 
 #[tokio::test]
+async fn a_put_lifts_the_limits_of_a_total_that_it_leaves_out() {
+    let rig = Rig::start().await;
+    for (cap, rate, stored) in [(Some(20), None, Some((20, 0))), (None, Some(9), Some((0, 9))), (None, None, None)] {
+        let mut quota = leasehold_contract::CreateQuotaPolicyWithWarnings::named("api");
+        quota.total_max_concurrent = cap;
+        quota.total_max_requests_per_window = rate;
+        let total = rig.client.put_quota(quota).await.unwrap().total;
+        assert_eq!(total.map(|total| (total.max_concurrent, total.max_requests_per_window)), stored);
+    }
+}
+
+#[tokio::test]
 async fn a_second_put_replaces_all_limits_of_a_quota() {
     let rig = Rig::start().await;
     let first = CreateQuotaPolicy { window_seconds: Some(9), max_concurrent: 6, ..CreateQuotaPolicy::new(QUOTA) };

@@ -1,0 +1,174 @@
+//! Sets, tends and recounts the total of a quota policy.
+
+use super::books::Books;
+use super::define::{AdjustQuota, DefineQuota, LimitOutcome, WINDOW_SECONDS_MAX};
+use super::upkeep::TendLimit;
+use crate::error::{EngineError, ValidationKind};
+use crate::ids::QuotaPolicyId;
+use crate::partition::Partition;
+use crate::record::Named;
+use crate::record::limits::{LimitId, OwnTerms, QuotaTerms, SLOTS_MAX, TotalPart, WaitingKey};
+
+/// The creation or the update that sets a total.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub enum QuotaChange {
+    /// A creation. An existing policy keeps its total.
+    Define(DefineQuota),
+    /// An update.
+    Adjust(AdjustQuota),
+}
+
+/// Creates or changes a quota policy together with its total. Answers true if it has created the policy.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct SetTotal {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The other arguments.
+    pub change: QuotaChange,
+    /// The limits of the total to change.
+    pub terms: OwnTerms,
+}
+
+impl SetTotal {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
+        match &self.change {
+            QuotaChange::Define(define) => {
+                let terms = self.applied_to(QuotaTerms::default())?;
+                let is_created = define.rule(books)? == LimitOutcome::Created;
+                if is_created {
+                    set_terms(books, define.id, terms)?;
+                }
+                Ok(is_created)
+            }
+            QuotaChange::Adjust(adjust) => {
+                adjust.rule(books)?;
+                let terms = self.applied_to(books.total(adjust.id)?.terms)?;
+                set_terms(books, adjust.id, terms).map(|()| false)
+            }
+        }
+    }
+
+    fn applied_to(&self, present: QuotaTerms) -> Result<QuotaTerms, EngineError> {
+        let cap = self.terms.cap.unwrap_or(present.cap);
+        let rate = self.terms.rate.unwrap_or(present.rate);
+        let window_seconds = self.terms.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
+        let detail = if cap > SLOTS_MAX {
+            format!("total_max_concurrent: {cap}, at most {SLOTS_MAX}")
+        } else if window_seconds > WINDOW_SECONDS_MAX {
+            format!("total_window_seconds: {window_seconds}, at most {WINDOW_SECONDS_MAX}")
+        } else if window_seconds > 0 && rate == 0 {
+            "total_window_seconds: the total has no rate; give total_max_requests_per_window too".to_owned()
+        } else {
+            return Ok(QuotaTerms { window_seconds, rate, cap, jitter_ms: 0 });
+        };
+        Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
+    }
+}
+
+/// Gives a total its limits. Terms without any remove it.
+pub(super) fn set_terms(books: &mut Books<'_, '_>, id: QuotaPolicyId, terms: QuotaTerms) -> Result<(), EngineError> {
+    let now = books.now;
+    // Versions begin anew when a policy is created again, so the time is a part of the number.
+    let scan = books.quota(id).head.version + (now.0.unsigned_abs() << 10);
+    let total = books.total(id)?;
+    if total.terms == terms {
+        return Ok(());
+    }
+    let had_limits = total.has_limits();
+    total.terms = terms;
+    if had_limits != total.has_limits() {
+        total.counting = total.has_limits().then_some(scan);
+    }
+    if terms.rate == 0 {
+        total.load.window.clear();
+        total.rate_since = None;
+    } else {
+        total.rate_since.get_or_insert(now);
+    }
+    books.quota(id).head.version += 1;
+    Ok(())
+}
+
+/// Ends a turn of a total's upkeep. A key that has had its turn and has more waiters goes to the end of the queue.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct TendTotal {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The quota policy.
+    pub id: QuotaPolicyId,
+    /// The places that had their turn.
+    pub places: Vec<WaitingKey>,
+    /// The results for each key that was visited.
+    pub keys: Vec<TendLimit>,
+    /// The number of woken executions that are written off.
+    pub absent: u64,
+    /// The version of the policy, if the turn found the queue empty.
+    pub emptied: Option<u64>,
+    /// The number of a scan that has now visited all keys.
+    pub counted: Option<u64>,
+}
+
+impl TendTotal {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
+        if self.emptied == Some(books.quota(self.id).head.version) {
+            // A count that is too high would keep the alarm due for ever.
+            books.total(self.id)?.load.head.waiting = 0;
+        }
+        for key in &self.keys {
+            key.rule(books)?;
+        }
+        for place in &self.places {
+            self.vacate(books, *place)?;
+        }
+        books.quota(self.id).head.version += 1;
+        let (now, total) = (books.now, books.total(self.id)?);
+        total.contenders.count_wakings(self.keys.iter().flat_map(TendLimit::woken_ranks), self.absent > 0);
+        total.load.count_calls(self.keys.iter().map(|key| key.woken).sum(), self.absent, now);
+        total.counting = total.counting.filter(|scan| Some(*scan) != self.counted);
+        Ok(())
+    }
+
+    fn vacate(&self, books: &mut Books<'_, '_>, place: WaitingKey) -> Result<(), EngineError> {
+        if self.keys.iter().any(|key| key.limit == LimitId::Quota(place.quota_id)) {
+            let part = books.quota(place.quota_id).total_part()?;
+            if part.place == Some(place) {
+                return books.set_part(self.id, place.quota_id, Some(TotalPart { place: None, ..part }));
+            }
+        }
+        // The key has left the place meanwhile, or its record is damaged. That must hold up no other key.
+        let stored = books.view.named::<WaitingKey>(&place.key());
+        books.replace_place(stored.map(|stored| *stored).filter(|stored| *stored == place), None)
+    }
+}
+
+/// Compares the counters of a total with its records. Answers if they were wrong, or `None` if it has changed.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct RecountTotal {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The quota policy.
+    pub id: QuotaPolicyId,
+    /// The version of the policy before the count.
+    pub version: u64,
+    /// The number of keys in the queue.
+    pub waiting: u64,
+    /// The sum of the slots in the parts of all keys.
+    pub active: u64,
+    /// True to store the counts.
+    pub mends: bool,
+}
+
+impl RecountTotal {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Option<bool>, EngineError> {
+        if books.quota(self.id).head.version != self.version {
+            return Ok(None);
+        }
+        let load = &mut books.total(self.id)?.load;
+        let is_wrong = (load.active, load.head.waiting) != (self.active, self.waiting);
+        if self.mends {
+            load.active = self.active;
+            load.head.waiting = self.waiting;
+        }
+        Ok(Some(is_wrong))
+    }
+}

@@ -1,0 +1,48 @@
+// Turns the options of a quota policy into the arguments of its operations.
+import type { Wire } from "../api/types.js";
+import { type Duration, toMs } from "../core/time.js";
+import { refuseUnknown } from "../core/errors.js";
+import { limitId } from "../core/names.js";
+
+/** The terms of `client.putQuota` and `client.createQuota`. All but `total` apply to each `quotaKey` alone. */
+export interface QuotaOptions {
+  /** The most executions that run at once. */
+  concurrency?: number;
+  /** The rate limit: at most `limit` starts within `per`, which counts in whole seconds. */
+  rate?: { limit: number; per: Duration };
+  /** The same limits over all keys together. Keys that wait for them take turns. */
+  total?: Pick<QuotaOptions, "concurrency" | "rate">;
+}
+
+/** Returns the arguments of a create or an update. They name a total only if it is given, for older servers. */
+export function quotaTerms(id: string, { concurrency, rate, total = {}, ...rest }: QuotaOptions) {
+  refuseUnknown(rest, "A quota");
+  if (typeof total !== "object") throw new TypeError("The total of a quota is an object, such as { concurrency: 20 }.");
+  const { concurrency: totalConcurrency, rate: totalRate, ...restOfTotal } = total;
+  refuseUnknown(restOfTotal, "The total of a quota");
+  return {
+    quota_policy_id: limitId(id, "quota"),
+    max_concurrent: concurrency ?? 0,
+    max_requests_per_window: rate?.limit ?? 0,
+    window_seconds: rate && toMs(rate.per, "rate.per") / 1000,
+    total_max_concurrent: totalConcurrency,
+    total_max_requests_per_window: totalRate?.limit,
+    total_window_seconds: totalRate?.limit ? toMs(totalRate.per, "total.rate.per") / 1000 : undefined,
+  };
+}
+
+/** Returns the update that lifts the limits of a stored total that the options leave out, if there are any. */
+export function omittedTotal({ quota_policy_id, total: stored }: Wire["QuotaStatus"], { total }: QuotaOptions) {
+  const lifted = {
+    ...(stored?.max_concurrent && total?.concurrency === undefined ? { total_max_concurrent: 0 } : {}),
+    ...(stored?.max_requests_per_window && !total?.rate ? { total_max_requests_per_window: 0 } : {}),
+  };
+  return Object.keys(lifted).length > 0 ? { quota_policy_id, ...lifted } : undefined;
+}
+
+/** Returns true for the warning of a 0 that the caller has not written. The server begins it with the limit. */
+export function isOfOmittedLimit(warning: string, { concurrency, rate }: QuotaOptions): boolean {
+  if (warning.startsWith("max_concurrent")) return concurrency === undefined;
+  return warning.startsWith("max_requests_per_window") && rate === undefined;
+}
+
