@@ -13,12 +13,7 @@ export {
 export type { ActorHandle, AskOptions, SendOptions, Snapshot } from "./actors/handle.js";
 export type { Me, MethodHandlers, ReminderTime } from "./actors/me.js";
 export type { Answer, Arguments, Operation, Wire } from "./api/types.js";
-export {
-  type BudgetOptions,
-  Client,
-  type ClientOptions,
-  type SubmitOptions,
-} from "./client/client.js";
+export { type BudgetOptions, Client, type ClientOptions, type SubmitOptions } from "./client/client.js";
 export type { QuotaOptions } from "./client/quotas.js";
 export type { EventOptions, FeedEvent } from "./client/events.js";
 export type { Execution, VoteOptions, WaitOptions } from "./client/execution.js";

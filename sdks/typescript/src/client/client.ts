@@ -59,7 +59,6 @@ export interface BudgetOptions {
   finishStarted?: boolean;
 }
 
-
 /** The key under which the test kit reaches a client's link. */
 export const link = Symbol("link");
 
@@ -241,7 +240,8 @@ export class Client {
       const status = await this.call("update_quota_policy", quotaTerms(id, options));
       const omitted = omittedTotal(status, options);
       if (omitted) await this.call("update_quota_policy", omitted);
-      for (const warning of status.warnings ?? []) if (!isOfOmittedLimit(warning, options)) this[link].logger.warn(warning);
+      for (const warning of status.warnings ?? [])
+        if (!isOfOmittedLimit(warning, options)) this[link].logger.warn(warning);
     } catch (error) {
       if (!isRefused(error, "quota_policy_not_found")) throw error;
       await this.createQuota(id, options);

@@ -45,4 +45,3 @@ export function isOfOmittedLimit(warning: string, { concurrency, rate }: QuotaOp
   if (warning.startsWith("max_concurrent")) return concurrency === undefined;
   return warning.startsWith("max_requests_per_window") && rate === undefined;
 }
-
