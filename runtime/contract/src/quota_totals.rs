@@ -1,10 +1,9 @@
-//! The types that set and show the total of a quota policy over all its keys.
+//! The arguments that change the total of a quota policy over all its keys.
 
 use crate::EngineError;
 use crate::quotas::UpdateQuotaPolicy;
 use leasehold_core::ids::QuotaPolicyId;
-use leasehold_core::record::limits::{OwnTerms, Quota};
-use leasehold_core::time::TimestampMs;
+use leasehold_core::record::limits::OwnTerms;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -82,38 +81,5 @@ impl TryFrom<UpdateQuotaPolicyWithTotal> for UpdateQuotaPolicy {
             max_concurrent: args.max_concurrent,
             jitter_ms: args.jitter_ms,
         })
-    }
-}
-
-/// The limits and the load of a quota policy over all its keys. Executions without a key count too.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct QuotaTotal {
-    /// The most executions that run at once. 0 is no limit.
-    pub max_concurrent: u64,
-    /// The most admissions within a window. 0 is no limit.
-    pub max_requests_per_window: u64,
-    /// The length of the sliding window.
-    pub window_seconds: u64,
-    /// The number of slots in use.
-    pub active: u64,
-    /// The admissions within the window. They are counted only under a rate limit.
-    pub in_window: u64,
-    /// The number of keys that wait only for the total.
-    pub waiting_keys: u64,
-}
-
-impl QuotaTotal {
-    /// Describes the total of a policy, if it has one.
-    #[doc(hidden)]
-    pub fn of(policy: &Quota, now: TimestampMs) -> Result<Option<Self>, EngineError> {
-        Ok(policy.total()?.map(|total| Self {
-            max_concurrent: total.terms.cap,
-            max_requests_per_window: total.terms.rate,
-            window_seconds: total.load.terms.window_seconds,
-            active: total.load.active,
-            in_window: total.load.in_window(now),
-            waiting_keys: total.load.head.waiting,
-        }))
     }
 }

@@ -1,8 +1,9 @@
 //! The types of the operations on quota policies.
 
-use crate::quota_totals::QuotaTotal;
+use crate::EngineError;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
-use leasehold_core::time::Rfc3339;
+use leasehold_core::record::limits::Quota;
+use leasehold_core::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -102,7 +103,7 @@ pub struct QuotaStatus {
 impl QuotaStatus {
     /// Describes a record without its total. Returns `None` if it has no definition.
     #[doc(hidden)]
-    pub fn of(quota: &leasehold_core::record::limits::Quota, now: leasehold_core::time::TimestampMs) -> Option<Self> {
+    pub fn of(quota: &Quota, now: TimestampMs) -> Option<Self> {
         let terms = quota.terms;
         Some(Self {
             quota_policy_id: quota.id,
@@ -119,6 +120,39 @@ impl QuotaStatus {
             created_at: Rfc3339(quota.head.created_at?),
             warnings: Vec::new(),
         })
+    }
+}
+
+/// The limits and the load of a quota policy over all its keys. Executions without a key count too.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QuotaTotal {
+    /// The most executions that run at once. 0 is no limit.
+    pub max_concurrent: u64,
+    /// The most admissions within a window. 0 is no limit.
+    pub max_requests_per_window: u64,
+    /// The length of the sliding window.
+    pub window_seconds: u64,
+    /// The number of slots in use.
+    pub active: u64,
+    /// The admissions within the window. They are counted only under a rate limit.
+    pub in_window: u64,
+    /// The number of keys that wait only for the total.
+    pub waiting_keys: u64,
+}
+
+impl QuotaTotal {
+    /// Describes the total of a policy, if it has one.
+    #[doc(hidden)]
+    pub fn of(policy: &Quota, now: TimestampMs) -> Result<Option<Self>, EngineError> {
+        Ok(policy.total()?.map(|total| Self {
+            max_concurrent: total.terms.cap,
+            max_requests_per_window: total.terms.rate,
+            window_seconds: total.load.terms.window_seconds,
+            active: total.load.active,
+            in_window: total.load.in_window(now),
+            waiting_keys: total.load.head.waiting,
+        }))
     }
 }
 

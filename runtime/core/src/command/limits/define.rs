@@ -263,7 +263,7 @@ impl DeleteLimit {
                 let quota = books.quota(id);
                 (quota.terms, quota.window) = (QuotaTerms::default(), Vec::new());
                 quota.extensions.remove::<StopOrder>();
-                super::total::set_terms(books, id, QuotaTerms::default())?;
+                books.set_total(id, QuotaTerms::default())?;
             }
         }
         Ok(if existed { LimitOutcome::Deleted } else { LimitOutcome::AlreadySatisfied })

@@ -36,14 +36,14 @@ impl SetTotal {
                 let terms = self.applied_to(QuotaTerms::default())?;
                 let is_created = define.rule(books)? == LimitOutcome::Created;
                 if is_created {
-                    set_terms(books, define.id, terms)?;
+                    books.set_total(define.id, terms)?;
                 }
                 Ok(is_created)
             }
             QuotaChange::Adjust(adjust) => {
                 adjust.rule(books)?;
                 let terms = self.applied_to(books.total(adjust.id)?.terms)?;
-                set_terms(books, adjust.id, terms).map(|()| false)
+                books.set_total(adjust.id, terms).map(|()| false)
             }
         }
     }
@@ -63,30 +63,6 @@ impl SetTotal {
         };
         Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
     }
-}
-
-/// Gives a total its limits. Terms without any remove it.
-pub(super) fn set_terms(books: &mut Books<'_, '_>, id: QuotaPolicyId, terms: QuotaTerms) -> Result<(), EngineError> {
-    let now = books.now;
-    // Versions begin anew when a policy is created again, so the time is a part of the number.
-    let scan = books.quota(id).head.version + (now.0.unsigned_abs() << 10);
-    let total = books.total(id)?;
-    if total.terms == terms {
-        return Ok(());
-    }
-    let had_limits = total.has_limits();
-    total.terms = terms;
-    if had_limits != total.has_limits() {
-        total.counting = total.has_limits().then_some(scan);
-    }
-    if terms.rate == 0 {
-        total.load.window.clear();
-        total.rate_since = None;
-    } else {
-        total.rate_since.get_or_insert(now);
-    }
-    books.quota(id).head.version += 1;
-    Ok(())
 }
 
 /// Ends a turn of a total's upkeep. A key that has had its turn and has more waiters goes to the end of the queue.

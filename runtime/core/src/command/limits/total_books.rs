@@ -3,7 +3,7 @@
 use super::books::Books;
 use crate::error::EngineError;
 use crate::ids::QuotaPolicyId;
-use crate::record::limits::{Contenders, LimitId, Quota, Total, TotalPart, WaitingKey};
+use crate::record::limits::{Contenders, LimitId, Quota, QuotaTerms, Total, TotalPart, WaitingKey};
 use crate::record::{Kinded, RANK_PER_PRIORITY, band};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -26,6 +26,30 @@ impl Books<'_, '_> {
                 Ok(total)
             }
         }
+    }
+
+    /// Gives a total its limits. Terms without any remove it.
+    pub fn set_total(&mut self, id: QuotaPolicyId, terms: QuotaTerms) -> Result<(), EngineError> {
+        let now = self.now;
+        // Versions begin anew when a policy is created again, so the time is a part of the number.
+        let scan = self.quota(id).head.version + (now.0.unsigned_abs() << 10);
+        let total = self.total(id)?;
+        if total.terms == terms {
+            return Ok(());
+        }
+        let had_limits = total.has_limits();
+        total.terms = terms;
+        if had_limits != total.has_limits() {
+            total.counting = total.has_limits().then_some(scan);
+        }
+        if terms.rate == 0 {
+            total.load.window.clear();
+            total.rate_since = None;
+        } else {
+            total.rate_since.get_or_insert(now);
+        }
+        self.quota(id).head.version += 1;
+        Ok(())
     }
 
     fn policy_of(&mut self, id: QuotaPolicyId) -> Result<QuotaPolicyId, EngineError> {

@@ -2,7 +2,6 @@
 
 use super::alarm::{About, Alarm, CALLS_MAX, Head, Timed};
 use super::gate::LimitId;
-use super::total::Total;
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
 use crate::record::{AT_ONCE, Extensions, KeptKind, Named, RecordKey};
@@ -193,7 +192,7 @@ impl Quota {
     /// Returns the time of its next upkeep. A key in the queue of a total needs none for its waiters.
     pub(crate) fn next_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
         let call = if self.total_part()?.place.is_some() { None } else { self.next_call(now) };
-        let total = if self.stores_total() { Total::of(self)?.next_due(now) } else { None };
+        let total = self.total_due(now)?;
         let emptied = self.window.last().map(|(at, _)| at.plus(self.window_ms()));
         let removal = emptied.filter(|at| self.head.created_at.is_none() && *at > now);
         Ok([call, total, self.audit_at, removal].into_iter().flatten().min())

@@ -36,7 +36,7 @@ impl Named for WaitingKey {
     }
 }
 
-/// What a total has counted of one key. The counters of the total are the sums of these parts.
+/// The part of one key in a total. The counters of the total are the sums of these parts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct TotalPart {
     /// The key's slots. Those of the policy include the pooled ones.
@@ -109,11 +109,6 @@ impl Total {
         self.terms.cap > 0 || self.terms.rate > 0
     }
 
-    /// Returns the time of its next upkeep.
-    pub(crate) fn next_due(&self, now: TimestampMs) -> Option<TimestampMs> {
-        if self.counting.is_some() { Some(AT_ONCE) } else { self.load.next_call(now) }
-    }
-
     /// Writes it into its policy, or removes it from there.
     pub(crate) fn store(mut self, policy: &mut Quota) -> Result<(), EngineError> {
         let waiting = self.load.head.waiting;
@@ -142,6 +137,12 @@ impl Quota {
     #[doc(hidden)]
     pub fn total(&self) -> Result<Option<Total>, EngineError> {
         Ok(Some(Total::of(self)?).filter(Total::has_limits))
+    }
+
+    /// Returns the time of the next upkeep of this policy's total.
+    pub(super) fn total_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
+        let total = Total::of(self)?;
+        Ok(if total.counting.is_some() { Some(AT_ONCE) } else { total.load.next_call(now) })
     }
 
     /// Returns true if a total decides when its waiters wake.
