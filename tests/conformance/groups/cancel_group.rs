@@ -162,6 +162,19 @@ pub async fn a_root_that_comes_between_two_calls_is_spared(case: &mut Case) {
     assert_eq!(journal::claim(case).await.id, later);
 }
 
+pub async fn a_singleton_that_comes_during_a_cancel_is_no_duplicate_of_a_member(case: &mut Case) {
+    let singleton = |args: &mut CreateExecution| {
+        args.policy_json = act::policy(r#"{"group":"org=1","dedup_window_ms":1}"#);
+        args.idempotency_key = Some("sync".into());
+    };
+    let first = case.created(singleton).await;
+    let rest = begin(case).await;
+    case.pass(1).await;
+    let second = case.created(singleton).await;
+    finish(case, rest).await;
+    assert_eq!([state(case, first).await, state(case, second).await], [Cancelled, Waiting]);
+}
+
 pub async fn more_members_than_a_page_all_end(case: &mut Case) {
     let member = |_| CreateExecution { policy_json: act::policy(IN_GROUP), ..case.create(case.id()) };
     case.engine.create_executions((0..260).map(member).collect()).await.unwrap();
@@ -210,6 +223,7 @@ crate::suite::cases! {
     once_the_cut_off_is_stored_no_member_starts_or_fails
     roots_and_replays_after_a_cancel_go_on_until_the_next_in_the_same_millisecond
     a_root_that_comes_between_two_calls_is_spared
+    a_singleton_that_comes_during_a_cancel_is_no_duplicate_of_a_member
     more_members_than_a_page_all_end
     #[in_process] an_earlier_cut_off_never_replaces_a_later_one
     bad_arguments_are_refused_by_name

@@ -297,6 +297,12 @@ impl CreateExecution {
         let Reading { members, mailbox, key } = reading;
         let now = context.now;
         let stored = key.as_ref().and_then(|key| view.idempotency(key));
+        // A new root must not become the duplicate of a holder that the cancel of its group is about to reach.
+        if let Some(known) = stored.as_ref().filter(|_| members.texts("group").next().is_some())
+            && let Some(holder) = holder_of(view, known).filter(|holder| holder.flow_id.is_none())
+        {
+            groups::cancel_if_covered(view, context, &holder, None)?;
+        }
         let holds = |first: Arc<Execution>| !first.vector().is_terminal() || first.has_extension::<KeepsKey>();
         let known = stored.clone().filter(|known| now < known.expires_at || holder_of(view, known).is_some_and(holds));
         if let Some(known) = known.as_ref().filter(|_| !duplicates.changes_holder()) {

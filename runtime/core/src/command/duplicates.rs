@@ -189,7 +189,6 @@ impl Duplicates {
         let delay_until = wanted.delay_until.map(|until| until.min(latest)).filter(|until| *until > context.now);
         let mut next = Execution { last_mutation_at: context.now, ..holder.clone() };
         next.take_deadlines(wanted)?;
-        // The last payload must run, also if a cancel of the group is about to reach the holder.
         groups::rejoin(view, &mut next, wanted)?;
         let vector = holder.vector();
         if vector.eligibility_state() == EligibilityState::BlockedByOperator {
