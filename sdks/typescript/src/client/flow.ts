@@ -1,7 +1,7 @@
 // Flows: graphs of executions that are submitted as one.
 import type { Wire } from "../api/types.js";
 import type { Schema } from "../core/codec.js";
-import { type Policy, type Request, request, type TaskLike, toTask } from "../core/task.js";
+import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
 import { toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { Execution, type Link, type WaitOptions } from "./execution.js";
@@ -83,7 +83,7 @@ export class Flow {
   /** Stores all members. A second submit with the same `id`, a UUID, creates nothing. */
   async submit({ id = crypto.randomUUID() }: { id?: string } = {}): Promise<FlowRun> {
     if (this.request.members.length === 0) throw new TypeError("A flow needs a member; add one before the submit");
-    for (const { policy } of this.request.members as Request[]) warnOfOwnGroup(policy?.group);
+    for (const { policy } of this.request.members) warnOfOwnGroup(policy?.group);
     const flow = { ...this.request, flow_id: id, namespace: this.#namespace };
     const answer = await this.#link.connection.call("create_flow", flow, { repeatable: true });
     const [created] = Object.values<Wire["CreatedFlow"]>(answer);

@@ -176,7 +176,7 @@ export interface Request {
   lane_id?: string;
   priority?: number;
   tags?: Record<string, string>;
-  policy?: Wire["ExecutionPolicy"] & { group?: string | null; start_within_ms?: number; start_by?: number };
+  policy?: Wire["ExecutionPolicy"];
 }
 
 /** An execution that undoes a step. Make one with `child`. */
