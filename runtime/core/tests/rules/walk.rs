@@ -99,6 +99,10 @@ impl Walk {
         let mut world = World::keyed();
         let partitions = PartitionConfig { num_flow_partitions: 1, num_budget_partitions: 1, num_quota_partitions: 1 };
         world.partitions = partitions;
+        // Its flows are so small that they seldom leave work for `advance_flow` unless change sets are too.
+        if seed % 4 == 2 {
+            world.limits.rows = 8;
+        }
         Self {
             world,
             dice: Dice::new(seed),
