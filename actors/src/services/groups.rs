@@ -159,7 +159,8 @@ async fn sweep(
         ..Filter::default()
     };
     let found = scan(engine, &filter, Filter::matches, below, AT_ONCE, |member| Some(member.id)).await?;
-    let calls = found.items.into_iter().map(|execution_id| engine.router.submit(CancelInGroup { execution_id }));
+    // Parents come first, so that their handlers do not see a child fail.
+    let calls = found.items.into_iter().rev().map(|execution_id| engine.router.submit(CancelInGroup { execution_id }));
     let answers = join_all(calls).await;
     *cancelled += answers.iter().filter(|answer| matches!(answer, Ok(true))).count() as u64;
     answers.into_iter().try_for_each(|answer| answer.map(drop))?;

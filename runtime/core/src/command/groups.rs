@@ -16,7 +16,7 @@ use std::sync::Arc;
 const CANCELLED_BY: &str = "group";
 
 /// Returns the stored cancel that applies to an execution. Reads nothing for one without a group.
-fn cancel_of(view: &mut View<'_>, execution: &Execution) -> Result<Option<Arc<GroupCancel>>, EngineError> {
+pub(super) fn cancel_of(view: &mut View<'_>, execution: &Execution) -> Result<Option<Arc<GroupCancel>>, EngineError> {
     let Some((name, _)) = execution.group()? else { return Ok(None) };
     match view.named::<GroupCancel>(&GroupCancel::key_of(&execution.spec.namespace, &name)) {
         Some(cancel) if cancel.covers(execution)? => Ok(Some(cancel)),

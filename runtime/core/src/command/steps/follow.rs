@@ -3,7 +3,7 @@
 use super::ledger::{self, Ledger};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
 use crate::command::mailbox::yields;
-use crate::command::{fitted, promote_delayed};
+use crate::command::{fitted, groups, promote_delayed};
 use crate::decision::Context;
 use crate::envelope::readable;
 use crate::error::EngineError;
@@ -146,7 +146,12 @@ pub(super) fn append_end(
     role: ChildRole,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    ledger.append(view, end.clone(), now);
+    // A replay must resume a child that was cancelled with its parent's group. A running handler needs the error.
+    let is_cancelled_along = end.outcome == Some(PublicState::Cancelled)
+        && role != ChildRole::Undo
+        && !ledger.execution.vector().is_active()
+        && groups::cancel_of(view, &ledger.execution)?.is_some();
+    ledger.append(view, StepEntry { by_parent: end.by_parent || is_cancelled_along, ..end.clone() }, now);
     if role == ChildRole::Attached && end.category.as_deref() == Some(DEADLOCK) {
         yields::note_deadlock(view, &mut ledger.execution)?;
     }
