@@ -218,4 +218,6 @@ def _unsent() -> Iterator[Any]:
     for connection in _commit.open_connections():
         yield from (hook.result for hook in _commit.hooks(connection))
     if kit := _django.kit:
-        yield from (result for result, _ in list(kit._held))
+        with kit._lock:  # A task may start before its send has returned.
+            held = list(kit._held)
+        yield from (result for result, _ in held)
