@@ -193,8 +193,7 @@ impl Act {
             let mut wanted = BTreeMap::<_, u64>::new();
             self.open.values().for_each(|key| *wanted.entry(key).or_default() += 1);
             let possible = wanted.values().map(|open| CAP.min(*open)).sum::<u64>().min(TOTAL);
-            // The first step refuses the backlog. A refusal that waits for records sets its execution aside for 500 ms.
-            if step >= 2 && leases < possible {
+            if leases < possible {
                 let total = self.stored_total().await;
                 return Err(format!("slots stay idle in step {step}: {leases} of {possible} run, {total:?}"));
             }

@@ -300,7 +300,11 @@ impl State {
     /// waits for, as soon as its records are here.
     pub(crate) fn act(&mut self, command: Command) {
         match self.decide(&command) {
-            Tried::Decided(Ok(_), _) => {}
+            Tried::Decided(Ok(_), _) => {
+                if let Command::HoldBack(held) = &command {
+                    self.end_rest(held.execution_id.uuid());
+                }
+            }
             Tried::Decided(Err(error), _) if matches!(command, Command::Delay(_)) => {
                 tracing::debug!(partition = %self.partition, %error, "an undelivered task was not given back");
             }

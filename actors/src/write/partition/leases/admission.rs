@@ -39,8 +39,15 @@ impl State {
         self.leases.admissions.running -= 1;
         match news {
             News::Ruled(number, rulings) => self.ruled(number, rulings),
-            News::Rested(candidates) => self.scanners.ready.unreserve(&candidates, &self.commit.hot),
+            News::Rested(candidates) => candidates.into_iter().for_each(|id| self.end_rest(id)),
             News::Doubted => {}
+        }
+    }
+
+    /// Lets a resting candidate be chosen again. Once it is held back, its limit may wake it at any time.
+    pub(crate) fn end_rest(&mut self, id: Uuid) {
+        if self.leases.admissions.resting.remove(&id) {
+            self.scanners.ready.unreserve(&[id], &self.commit.hot);
         }
     }
 
@@ -111,6 +118,7 @@ impl State {
         }
         if !resting.is_empty() {
             // They stay reserved for a while, so that the work behind them runs.
+            self.leases.admissions.resting.extend(&resting);
             let pause = self.env.clock.sleep(PAUSE);
             self.start_request(async move {
                 pause.await;

@@ -13,7 +13,7 @@ use crate::apps::tenure::Issued;
 use crate::env::Env;
 use crate::supervision::{Presence, Role};
 use crate::write::messages::{ClaimRequest, ClaimSink};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use table::LeaseTable;
 use uuid::Uuid;
@@ -39,6 +39,8 @@ pub(super) struct Admissions {
     claims_begun: u64,
     /// Admitted candidates with their tickets, and the monotonic time until which each counts.
     passes: BTreeMap<Uuid, (Option<u64>, Duration)>,
+    /// Candidates that stay reserved for a pause, or until they are held back.
+    resting: BTreeSet<Uuid>,
 }
 
 impl Leases {
