@@ -89,6 +89,9 @@ class Engine:
         self._start_server()
         return self._server_url
 
+    def _worker_url(self) -> str:
+        return self.url
+
     def _start_server(self) -> None:
         command = self._command
         with tempfile.TemporaryFile() as errors:
@@ -114,7 +117,7 @@ class Engine:
         ready: Future[Service] = Future()
 
         async def serve() -> None:
-            service = Service(worker, Transport(AsyncIo, self._server_url, "", None))
+            service = Service(worker, Transport(AsyncIo, self._worker_url(), "", None))
             settings = service.attempts.settings
             settings.reruns, settings.skips_time, settings.on_misuse = rerun, True, self._faults.append
             await service.run(lambda: ready.set_result(service))

@@ -68,6 +68,10 @@ class Engine(testing.Engine):
         self._stack.callback(relay.close)
         return relay.url
 
+    def _worker_url(self) -> str:
+        """Passes the relay by, because the server runs before any worker."""
+        return self._server_url
+
     def _serve(self) -> str | None:
         """Starts the server and the workers that do not run yet. Returns the server's address."""
         with self._lock:
