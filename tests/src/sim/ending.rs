@@ -78,6 +78,10 @@ pub async fn left(backend: &dyn Backend) -> Vec<String> {
     for partition in 0..PARTITIONS {
         let timers = kept::scan(backend, partition, KeptKind::Timer).await;
         let soon = timers.iter().filter_map(Record::named::<Timer>).filter(|timer| timer.at < START.plus(FAR_MS));
+        // The cut-off of a group stays for a day, and holds up no work.
+        let soon = soon.filter(|timer| {
+            !timer.name.starts_with(&[KeptKind::GroupCancel as u8]) || timer.at < START.plus(86_400_000)
+        });
         left.extend(soon.map(|timer| format!("{timer:?}")));
     }
     let jobs = backend.scan_kept(Partition::SYSTEM, KeptKind::BulkRoll.into(), None, 1).await;
