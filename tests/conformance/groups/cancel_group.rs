@@ -1,6 +1,6 @@
 //! `cancel_group`: ends the members of a group, also those that arrive later, and nothing else.
 
-use crate::case::{Case, meets};
+use crate::case::Case;
 use crate::flows::graph;
 use crate::journal::{self, Run, state};
 use leasehold_contract::{CancelGroup, CreateExecution, GiveBack, PollTasks, SetExecutionTag};
@@ -203,7 +203,7 @@ pub async fn bad_arguments_are_refused_by_name(case: &mut Case) {
     ] {
         let mut args = json!(first_call());
         args[field] = value;
-        let refusal = meets(case.engine.cancel_group(serde_json::from_value(args).unwrap()).await, "invalid_input");
+        let refusal = case.code(case.engine.cancel_group(serde_json::from_value(args).unwrap()).await, "invalid_input");
         assert!(refusal.to_string().contains(field), "{refusal}");
     }
     for policy in [r#"{"group":""}"#, r#"{"group":"g","mailbox":{"name":"cart","key":"k","actor":true}}"#] {
