@@ -3,10 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { bytes, Client, task } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, mock, proxy, signal, until, worker } from "./rig.js";
-
-const times = <T>(length: number, work: (at: number) => Promise<T>) =>
-  Promise.all(Array.from({ length }, (_, at) => work(at)));
+import { engine, mock, proxy, signal, times, until, worker } from "./rig.js";
 
 const partitions = (runs: { id: string }[]) =>
   runs.map(({ id }) => id.split("-")[0]).filter((own, at, all) => own !== all[at - 1]);

@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage, request, type RequestListener, type
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { performance } from "node:perf_hooks";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
@@ -50,6 +51,17 @@ export function signal<T = void>() {
 
 /** Repeats a check until it holds. */
 export const until = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 100_000, interval: 25 });
+
+/** Stops the SDK's monotonic clock, which then moves only by `pass`. Timers still fire. */
+export function clock() {
+  let now = performance.now();
+  Object.defineProperty(performance, "now", { value: () => now, configurable: true });
+  onTestFinished(() => void Reflect.deleteProperty(performance, "now"));
+  return { pass: (ms: number) => void (now += ms) };
+}
+
+export const times = <T>(length: number, work: (at: number) => Promise<T>) =>
+  Promise.all(Array.from({ length }, (_, at) => work(at)));
 
 export function folder(): string {
   const path = mkdtempSync(join(tmpdir(), "leasehold-"));

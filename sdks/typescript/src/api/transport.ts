@@ -18,6 +18,8 @@ export interface Exchange {
 
 export interface Reply {
   status: number;
+  /** Takes a name in lower case. */
+  header(name: string): string | undefined;
   chunks: AsyncIterable<Uint8Array>;
   bytes(): Promise<Uint8Array>;
 }
@@ -63,7 +65,8 @@ export function fetchTransport(send: typeof fetch): Transport {
       }
     }
     const bytes = async () => new Uint8Array(await timed(response.arrayBuffer()));
-    return { status: response.status, chunks: chunks(), bytes };
+    const header = (name: string) => response.headers.get(name) ?? undefined;
+    return { status: response.status, header, chunks: chunks(), bytes };
   };
 }
 
@@ -83,7 +86,8 @@ export function nodeTransport(ca: string | undefined, proxy?: ForwardProxy): Tra
       const request = http.request(url, { ...options, agent: agents.get(http), timeout: timeoutMs }, (response) => {
         if (proxy && response.statusCode === 407) return void request.destroy(unsent(proxyRefusal(407)));
         answer = response;
-        resolve({ status: response.statusCode ?? 0, chunks: response, bytes: () => readAll(response) });
+        const header = (name: string) => response.headers[name]?.toString();
+        resolve({ status: response.statusCode ?? 0, header, chunks: response, bytes: () => readAll(response) });
       });
       request.on("timeout", () => {
         (answer ?? request).destroy(request.socket?.connecting ? unsent(late(timeoutMs)) : late(timeoutMs));

@@ -22,6 +22,7 @@ import { Flow } from "./flow.js";
 import { cancelAll, type CancelAllOptions, warnOfOwnGroup } from "./groups.js";
 import { LimitCheck } from "./limits.js";
 import { isOfOmittedLimit, omittedTotal, type QuotaOptions, quotaTerms } from "./quotas.js";
+import { Results } from "./result.js";
 import type { Schedule } from "./schedule.js";
 import { checkWithin, type CreateOptions, toDraft, warnOfDifference } from "./submit.js";
 
@@ -79,7 +80,7 @@ export class Client {
     const { namespace, telemetry, url, token, caFile, proxy, fetch, codec, logger = stderr, ...rest } = options;
     refuseUnknown(rest, "A client");
     const connection = new CodedConnection({ url, token, caFile, proxy, fetch }, codec);
-    this[link] = { connection, logger, warnOnce: warnOnce(logger) };
+    this[link] = { connection, results: new Results(connection), logger, warnOnce: warnOnce(logger) };
     this.#namespace = namespace;
     this.#telemetry = telemetry;
     this.#creator = new Creator(this[link].connection);

@@ -1,10 +1,10 @@
 // Sends creates, concurrent ones together. A key or a token lets the server recognise a repeat after a lost answer.
 import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
+import { Feature } from "../api/feature.js";
 import type { Wire } from "../api/types.js";
 import { hasFault, isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
-import { performance } from "../core/timers.js";
 import { generatedKey, isMisplaced, type Placed, Placement } from "./placement.js";
 import type { Draft } from "./submit.js";
 
@@ -14,9 +14,6 @@ interface Submit extends Item, Placed {
   /** True if its key passes from one execution to the next, and so does not tell a repeat from a new submit. */
   needsToken: boolean;
 }
-
-/** The time for which a server that has refused a token gets none. */
-const TOKENLESS_MS = 60_000;
 
 const refusesToken = (error: unknown) =>
   isRefused(error, "unavailable") || hasFault(error, "unknown_field", "submit_token");
@@ -32,7 +29,7 @@ export class Creator {
   });
   readonly #lines = new Lines();
   readonly #placement: Placement;
-  #tokenlessUntil = 0;
+  readonly #tokens = new Feature();
 
   constructor(private readonly connection: Connection) {
     this.#placement = new Placement(connection);
@@ -63,25 +60,21 @@ export class Creator {
       line,
       needsToken,
       isFree: !!random && !policy?.mailbox,
-      body: () => (marked && this.#sendsTokens ? marked : plain),
+      body: () => (marked && this.#tokens.isUsable ? marked : plain),
     });
     if ("Created" in answer) return { id: answer.Created.id };
     return { id: answer.Duplicate.id, differs: random ? undefined : (answer.Duplicate.differs ?? []) };
   }
 
-  get #sendsTokens(): boolean {
-    return performance.now() >= this.#tokenlessUntil;
-  }
-
   async #sendOne(submit: Submit): Promise<Created> {
     await this.#placement.place([submit]);
-    const hasToken = submit.needsToken && this.#sendsTokens;
+    const hasToken = submit.needsToken && this.#tokens.isUsable;
     const call = { ...route("create_execution", {}), body: bodyOf(submit), repeatable: hasToken || !submit.needsToken };
     try {
       return await this.connection.send(call, jsonOf<Created>);
     } catch (error) {
       if (submit.partition !== undefined && isMisplaced(error)) this.#placement.withdraw(submit);
-      else if (hasToken && refusesToken(error)) this.#tokenlessUntil = performance.now() + TOKENLESS_MS;
+      else if (hasToken && refusesToken(error)) this.#tokens.noteLack();
       else throw error;
       return this.#sendOne(submit);
     }
@@ -89,7 +82,7 @@ export class Creator {
 
   async #sendMany(submits: Submit[]): Promise<(Created | Error)[]> {
     await this.#placement.place(submits);
-    const hasTokens = this.#sendsTokens;
+    const hasTokens = this.#tokens.isUsable;
     const inOrder = serializer();
     const isSafe = ({ needsToken }: Submit) => hasTokens || !needsToken;
     const again = (submit: Submit) =>

@@ -3,15 +3,17 @@ import { segment } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import type { CodedConnection } from "../codec/connection.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
-import { advisedMs, ExecutionFailed, isOutage, isRefused, Refused, REJECTED, StillRunning } from "../core/errors.js";
+import { advisedMs, ExecutionFailed, isOutage, Refused, REJECTED, StillRunning } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { follow, type FollowItem, type FollowOptions } from "./follow.js";
+import type { End, Results } from "./result.js";
 
 /** What handles share with their client. */
 export interface Link {
   connection: CodedConnection;
+  results: Results;
   logger: Logger;
   warnOnce: (message: string) => void;
   /** Set in tests. It skips time until an execution has ended, or throws with the reason why it does not. */
@@ -69,23 +71,27 @@ export class Execution<Out = unknown> {
 
   /** Waits for the end, also across a restart of the server, and returns the final state. */
   async wait(options: WaitOptions = {}): Promise<Wire["PublicState"]> {
+    return (await this.#wait(options, "end")).state;
+  }
+
+  async #wait(options: WaitOptions, request: "end" | "endWithResult"): Promise<End> {
     try {
-      return await this.#wait(options);
+      return await this.#repeat(options, request);
     } catch (error) {
       if (error instanceof StillRunning) error.execution = this;
       throw error;
     }
   }
 
-  async #wait({ timeout, signal }: WaitOptions): Promise<Wire["PublicState"]> {
+  async #repeat({ timeout, signal }: WaitOptions, request: "end" | "endWithResult"): Promise<End> {
     const timeoutMs = toMs(timeout, "timeout");
     const until = performance.now() + (timeoutMs ?? Infinity);
     await this.#link.skip?.(this.id, timeoutMs);
     for (let failures = 0; ;) {
       const waitMs = Math.ceil(Math.max(0, Math.min(WAIT_MS, until - performance.now())));
       try {
-        const end = await this.#api.call("wait_terminal", { ...this.#args, timeout_ms: waitMs }, { waitMs, signal });
-        if (end) return end.public_state;
+        const end = await this.#link.results[request](this.id, waitMs, signal);
+        if (end) return end;
       } catch (error) {
         if (!isOutage(error) || !this.#api.isProven || performance.now() >= until) throw error;
         await pause(Math.max(backoffMs(failures++), advisedMs(error)), signal);
@@ -104,18 +110,11 @@ export class Execution<Out = unknown> {
   }
 
   /** Waits for the end and returns the result. Any other end is thrown as `ExecutionFailed`. */
-  async result(options?: WaitOptions): Promise<Out> {
-    const state = await this.wait(options);
+  async result(options: WaitOptions = {}): Promise<Out> {
+    const { state, stored } = await this.#wait(options, "endWithResult");
     if (state !== "completed") throw await this.#failure(state);
-    const call = { method: "GET", path: `/v1/executions/${segment(this.id, "id")}/result`, repeatable: true };
-    const stored = await this.#api
-      .send(call, (reply) => reply.bytes())
-      .catch(async (error: unknown) => {
-        if (!isRefused(error, "result_not_found")) throw error;
-        // The same code answers for an execution that was removed meanwhile, for which this call throws.
-        return void (await this.status());
-      });
-    return decode(stored && (await this.#api.codec.decode(stored)), this.#output, "the result");
+    const bytes = stored ? stored.bytes : await this.#link.results.stored(this.id);
+    return decode(bytes && (await this.#api.codec.decode(bytes)), this.#output, "the result");
   }
 
   async #failure(state: string): Promise<ExecutionFailed> {

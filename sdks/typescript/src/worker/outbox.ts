@@ -1,15 +1,12 @@
 // Sends a worker's reports, writes of steps and polls. Those that are ready together share a request.
 import { Batcher, type Item, type Ready } from "../api/batch.js";
 import { type CallOptions, type Connection, refusal, route, textOf } from "../api/connection.js";
+import { Feature } from "../api/feature.js";
 import type { Reply } from "../api/transport.js";
 import { withValue } from "../core/codec.js";
 import { isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
-import { performance } from "../core/timers.js";
 import { keepingTexts } from "../core/verbatim.js";
 import { type Answered, type Completion, pack, unpack } from "./exchange.js";
-
-/** The time on the older routes, after a server or a proxy has lacked the exchange. */
-const PAUSE_MS = 60_000;
 
 export interface Outgoing extends Item {
   operation: "complete" | "finish_messages" | "fail" | "write_steps" | "renew" | "poll_tasks";
@@ -32,7 +29,7 @@ function itemOf(call: Ready<Outgoing>): string {
 }
 
 export class Outbox extends Batcher<Outgoing, unknown> {
-  #exchangesFrom = 0;
+  readonly #exchanges = new Feature();
   #hasExchanged = false;
 
   constructor(private readonly connection: Connection) {
@@ -71,7 +68,7 @@ export class Outbox extends Batcher<Outgoing, unknown> {
   async #exchange(calls: Ready<Outgoing>[], options?: CallOptions): Promise<Answered[] | undefined> {
     const completions = calls.flatMap(({ item }) => item.completion ?? []);
     const polls = calls.some(isPoll);
-    if (performance.now() < this.#exchangesFrom || (completions.length === 0 && !polls)) return undefined;
+    if (!this.#exchanges.isUsable || (completions.length === 0 && !polls)) return undefined;
     const bytes = pack(completions, calls.filter(({ item }) => !item.completion).map(itemOf));
     const call = { ...options, method: "POST", path: "/v1/exchange", bytes, isOptional: true, repeatable: !polls };
     try {
@@ -83,8 +80,7 @@ export class Outbox extends Batcher<Outgoing, unknown> {
     } catch (error) {
       const lacksRoute = !isOutage(error) && isRefused(error, "route_not_found", "foreign");
       // A proxy may also answer an unknown route with 5xx, or hang up.
-      if (lacksRoute || (error instanceof OutcomeUnknown && !this.#hasExchanged))
-        this.#exchangesFrom = performance.now() + PAUSE_MS;
+      if (lacksRoute || (error instanceof OutcomeUnknown && !this.#hasExchanged)) this.#exchanges.noteLack();
       if (lacksRoute) return undefined;
       throw error;
     }

@@ -1,0 +1,67 @@
+// Waits for the end of an execution and reads its result, in one request where the server can do that.
+import { type Connection, segment } from "../api/connection.js";
+import { Feature } from "../api/feature.js";
+import type { Reply } from "../api/transport.js";
+import type { Wire } from "../api/types.js";
+import { isRefused, Refused } from "../core/errors.js";
+import { performance } from "../core/timers.js";
+
+export interface End {
+  state: Wire["PublicState"];
+  /** Set if the result came with the end. Its `bytes` are absent if the execution has none. */
+  stored?: { bytes?: Uint8Array };
+}
+
+const pathOf = (id: string) => `/v1/executions/${segment(id, "id")}/result`;
+
+/** An older server refuses or ignores the parameter. A key without the scope `payloads` may still wait. */
+const lacksWait = (error: unknown) =>
+  isRefused(error, "result_not_found") || (error instanceof Refused && [400, 403].includes(error.status));
+
+async function read(reply: Reply) {
+  const bytes = await reply.bytes();
+  const state = reply.header("leasehold-state") as End["state"] | undefined;
+  return { state, bytes: reply.status === 204 ? undefined : bytes };
+}
+
+export class Results {
+  readonly #wait = new Feature();
+
+  constructor(private readonly connection: Connection) {}
+
+  /** Returns none if the execution has not ended within `waitMs`. */
+  async end(execution_id: string, waitMs: number, signal?: AbortSignal): Promise<End | undefined> {
+    const end = await this.connection.call("wait_terminal", { execution_id, timeout_ms: waitMs }, { waitMs, signal });
+    return end && { state: end.public_state };
+  }
+
+  /** As `end`, but brings the result along if the server and the key allow that. */
+  async endWithResult(id: string, waitMs: number, signal?: AbortSignal): Promise<End | undefined> {
+    if (!this.#wait.isUsable) return this.end(id, waitMs, signal);
+    const begun = performance.now();
+    try {
+      const call = { method: "GET", path: `${pathOf(id)}?wait_ms=${waitMs}`, repeatable: true, waitMs, signal };
+      const { state, bytes } = await this.connection.send(call, read);
+      if (state) return { state, stored: { bytes } };
+      if (bytes) this.#wait.noteLack();
+      // An early 204 may be an end whose header a proxy has removed. The same request again would spin.
+      else if (waitMs > 0 && performance.now() - begun >= waitMs / 2) return undefined;
+    } catch (error) {
+      if (!lacksWait(error)) throw error;
+      this.#wait.noteLack();
+    }
+    return this.end(id, waitMs, signal);
+  }
+
+  /** Reads the result of an execution that has completed. Returns none for an empty one. */
+  async stored(execution_id: string): Promise<Uint8Array | undefined> {
+    const call = { method: "GET", path: pathOf(execution_id), repeatable: true };
+    try {
+      return await this.connection.send(call, (reply) => reply.bytes());
+    } catch (error) {
+      if (!isRefused(error, "result_not_found")) throw error;
+      // The same code answers for an execution that was removed meanwhile, for which this call throws.
+      return void (await this.connection.call("read_execution_info", { execution_id }));
+    }
+  }
+}
