@@ -17,7 +17,8 @@ import pytest
 import urllib3
 from django.conf import settings as django_settings
 
-from leasehold import Worker
+from leasehold import AsyncClient, Client, Worker
+from leasehold._io import drive
 from leasehold.testing import find_binary
 
 PATIENCE = 180
@@ -54,6 +55,18 @@ def eventually(holds):
 
 def journal(run):
     return [f"{entry['kind']} {entry.get('name', '')}".strip() for entry in run.steps()]
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+def run_with(request):
+    """Runs `await work(client)` on the rules of `Client`, and on those of `AsyncClient`."""
+
+    def run(work, url, **options):
+        if request.param == "blocking":
+            return drive(work(Client(url, **options)._async))
+        return asyncio.run(work(AsyncClient(url, **options)))
+
+    return run
 
 
 class Program:
@@ -116,7 +129,7 @@ def serve(folder, **settings):
 
 @pytest.fixture
 def mock_server():
-    """Serves `answer(path, body)`, which returns a status and a body.
+    """Serves `answer(path, body)`, which returns a status, a body and perhaps headers.
 
     It lacks the optional routes, unless it `is_raw`. Each body then stays bytes.
     """
@@ -127,11 +140,14 @@ def mock_server():
             def do_GET(self):
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
                 if not is_raw and self.path.endswith(("/v1/exchange", "/v1/placement")):
-                    status, content = 404, {"error": "no route"}
+                    reply = 404, {"error": "no route"}
                 else:
-                    status, content = answer(self.path, body or None if is_raw else json.loads(body or "null"))
+                    reply = answer(self.path, body or None if is_raw else json.loads(body or "null"))
+                status, content, *headers = reply
                 with suppress(ConnectionError):  # A worker that stops hangs up on its poll.
                     self.send_response(status)
+                    for name, value in dict(*headers).items():
+                        self.send_header(name, value)
                     self.end_headers()
                     self.wfile.write(content if isinstance(content, bytes) else json.dumps(content).encode())
 
@@ -150,15 +166,16 @@ def mock_server():
         server.server_close()
 
 
-def forward(url, path, body):
-    """Lets a mock server pass a request on to a real one."""
+def forward(url, path, body, *, headers=()):
+    """Lets a mock server pass a request on to a real one. It drops the headers of the answer, except those named."""
     is_raw = isinstance(body, bytes)
     content = {"body": body, "headers": {"Content-Type": "application/json"}} if is_raw else {"json": body}
     try:
         response = urllib3.request("GET" if body is None else "POST", url + path, retries=False, **content)
     except urllib3.exceptions.HTTPError:
         return 502, b""
-    return response.status, response.data
+    kept = {name: response.headers[name] for name in headers if name in response.headers}
+    return (response.status, response.data, kept) if kept else (response.status, response.data)
 
 
 @pytest.fixture(scope="session")

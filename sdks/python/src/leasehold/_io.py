@@ -12,7 +12,7 @@ import os
 import ssl
 import threading
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Protocol, TypeVar
@@ -37,6 +37,7 @@ class Unanswered(Exception):
 @dataclass(frozen=True, slots=True)
 class Response:
     status: int
+    headers: Mapping[str, str]
     read: Callable[[], Awaitable[bytes]]
     """Returns the whole body."""
     read_some: Callable[[], Awaitable[bytes]]
@@ -138,7 +139,7 @@ class BlockingIo:
                 method, url, redirect=False, body=body, headers=headers, timeout=limits, preload_content=False
             )
             try:
-                yield Response(response.status, read, read_some)
+                yield Response(response.status, response.headers, read, read_some)
             finally:
                 # A body that was read to its end has returned its connection already.
                 response.close()
@@ -232,7 +233,10 @@ class AsyncIo:
 
             async with response:
                 yield Response(
-                    response.status, lambda: limited(response.read), lambda: limited(response.content.readany)
+                    response.status,
+                    response.headers,
+                    lambda: limited(response.read),
+                    lambda: limited(response.content.readany),
                 )
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError, aiohttp.ClientHttpProxyError) as error:
             raise Unanswered(error, was_sent=False) from None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import suppress
 from difflib import get_close_matches
 from functools import cache
@@ -34,6 +34,9 @@ OUTAGE_MAX = 90
 
 WAIT_MAX = 25
 """The seconds of one request that waits. Proxies end longer ones."""
+
+LACK_PAUSE = 60
+"""The seconds for which older calls are used, after a server has lacked a newer one."""
 
 SEPARATOR = b"\x1e"
 """Ends the head of an exchange. Raw bytes follow it."""
@@ -88,6 +91,13 @@ class Servers:
         self.preferred = 0
         self.is_proven = False
         self.store_id: str | None = None
+        self._lacking_until: dict[str, float] = {}
+
+    def lacks(self, feature: str) -> bool:
+        return time.monotonic() < self._lacking_until.get(feature, 0)
+
+    def note_lack(self, feature: str) -> None:
+        self._lacking_until[feature] = time.monotonic() + LACK_PAUSE
 
 
 def _address(url: str) -> str:
@@ -159,6 +169,7 @@ class Transport:
         repeat: bool = False,
         deadline: float = DEADLINE,
         read: Callable[[bytes], Any] = json.loads,
+        on_headers: Callable[[Mapping[str, str]], object] | None = None,
     ) -> Any:
         """Returns the answer, or none for an empty one. `repeat` says that a write may be sent twice."""
         method, path, body = _request(operation, arguments)
@@ -171,7 +182,7 @@ class Transport:
                 index = (first + step) % len(servers.urls)
                 url, error = servers.urls[index], None
                 try:
-                    return await self._exchange(servers, url, method, path, body, deadline, read)
+                    return await self._exchange(servers, url, method, path, body, deadline, read, on_headers)
                 except Unanswered as cause:
                     error = _unanswered(operation, url, cause, is_write=method != "GET")
                     if cause.was_sent and not cause.is_late and rounds + 1 < BREAKS_MAX:
@@ -204,6 +215,7 @@ class Transport:
         body: bytes | None,
         deadline: float,
         read: Callable[[bytes], Any],
+        on_headers: Callable[[Mapping[str, str]], object] | None,
     ) -> Any:
         name, headers = path.removeprefix("/v1/"), servers.headers
         if name == "exchange":
@@ -217,6 +229,8 @@ class Transport:
         except ValueError as error:
             raise Unanswered(error, was_sent=True) if servers.is_proven else _foreign(url, status) from None
         servers.is_proven = True
+        if on_headers:
+            on_headers(response.headers)
         return answer
 
     async def _explained(self, operation: str, url: str, refusal: Refused) -> Refused:

@@ -9,16 +9,16 @@ import math
 import time
 import warnings
 from collections.abc import AsyncGenerator, Awaitable, Iterator, Mapping
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from uuid import uuid4
 
 from ._blocking import blocking
+from ._ending import wait_for_end
 from ._io import drive
-from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, advised_pause, is_outage
 from ._values import Duration, Json, Misfit, decode, encode, ms, present, wait_ms
-from .errors import REJECTED, ExecutionFailed, LeaseholdError, Refused, StillRunning
+from .errors import REJECTED, ExecutionFailed, Refused, StillRunning
 from .flow import Member
 from .task import Out
 
@@ -102,49 +102,19 @@ class AsyncExecution(Generic[Out]):
 
     async def wait(self, timeout: Duration | None = None) -> str:
         """Waits for the end, and returns the state. Raises `StillRunning` after the timeout."""
-        try:
-            return await self._wait(_end_of(timeout))
-        except StillRunning as error:
-            error.execution = self
-            raise
-
-    async def _wait(self, end: float) -> str:
-        transport, heard = self._client._transport, time.monotonic()
-        while True:
-            seconds = max(min(end - time.monotonic(), WAIT_MAX), 0)
-            try:
-                if self._client._skip_time:
-                    await self._client._skip_time(self.id, end)
-                wait = {"timeout_ms": math.ceil(seconds * 1000)}
-                if answer := await self._call("wait_terminal", wait, deadline=DEADLINE + seconds):
-                    return str(answer["public_state"])
-                heard = time.monotonic()
-            except LeaseholdError as error:
-                is_early = self._is_in_inbox and isinstance(error, Refused) and error.code == "execution_not_found"
-                patience = PATIENCE if is_early else OUTAGE_MAX * (is_outage(error) and transport.servers().is_proven)
-                if time.monotonic() >= min(heard + patience, end):
-                    raise
-                await transport.io().sleep(max(min(advised_pause(error), end - time.monotonic()), 0.1))
-                continue
-            if time.monotonic() >= end:
-                cause = ""
-                with suppress(LeaseholdError):  # The timeout is the error, also for a key that may not read.
-                    found = await self._call("explain_execution", deadline=2)
-                    cause = f" ({'; '.join(one['detail'] for one in found['blockers']) or found['summary']})"
-                raise StillRunning(
-                    f"{self.id} has not ended in time{cause}; `leasehold explain {self.id}` shows the cause"
-                )
+        return (await wait_for_end(self, _end_of(timeout), wants_result=False)).state
 
     async def result(self, timeout: Duration | None = None) -> Out:
         """Waits for the result. Raises `ExecutionFailed` for any other end, and `StillRunning` after the timeout."""
-        if (state := await self.wait(timeout)) != "completed":
+        state, data = await wait_for_end(self, _end_of(timeout), wants_result=True)
+        if state != "completed":
             raise await self._failure(state)
-        try:
-            data = await self._call("get_execution_result", read=bytes)
-        except Refused as refusal:
-            if refusal.code != "result_not_found":
-                raise
-            data = None
+        if data is None:
+            try:
+                data = await self._call("get_execution_result", read=bytes)
+            except Refused as refusal:
+                if refusal.code != "result_not_found":
+                    raise
         return self._decode(data)
 
     def _decode(self, data: bytes | None) -> Out:

@@ -1,0 +1,95 @@
+"""Waits for the end of an execution, through outages. The result comes with the end where the server can send it."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, advised_pause, is_outage
+from .errors import LeaseholdError, Refused, StillRunning
+
+if TYPE_CHECKING:
+    from .execution import AsyncExecution
+
+_WAITING_RESULT = "result with wait_ms"
+
+
+class Ending(NamedTuple):
+    state: str
+    result: bytes | None
+    """None if it has not been read. An execution without a result has empty bytes."""
+
+
+async def wait_for_end(execution: AsyncExecution[Any], end: float, *, wants_result: bool) -> Ending:
+    """Raises `StillRunning` at the monotonic time `end`."""
+    try:
+        return await _wait(execution, end, wants_result)
+    except StillRunning as error:
+        error.execution = execution
+        raise
+
+
+async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) -> Ending:
+    client, id = execution._client, execution.id
+    transport, heard = client._transport, time.monotonic()
+    while True:
+        try:
+            if client._skip_time:
+                await client._skip_time(id, end)
+            if wants_result and not transport.servers().lacks(_WAITING_RESULT):
+                if ending := await _with_result(execution, _seconds_until(end)):
+                    return ending
+                # The plain wait takes over, because behind a proxy that drops the header no end would ever show.
+                wants_result = False
+                heard = time.monotonic()
+            if ending := await _without_result(execution, _seconds_until(end)):
+                return ending
+            heard = time.monotonic()
+        except LeaseholdError as error:
+            is_early = execution._is_in_inbox and isinstance(error, Refused) and error.code == "execution_not_found"
+            patience = PATIENCE if is_early else OUTAGE_MAX * (is_outage(error) and transport.servers().is_proven)
+            if time.monotonic() >= min(heard + patience, end):
+                raise
+            await transport.io().sleep(max(min(advised_pause(error), end - time.monotonic()), 0.1))
+            continue
+        if time.monotonic() >= end:
+            cause = ""
+            with suppress(LeaseholdError):  # The timeout is the error, also for a key that may not read.
+                found = await execution._call("explain_execution", deadline=2)
+                cause = f" ({'; '.join(one['detail'] for one in found['blockers']) or found['summary']})"
+            raise StillRunning(f"{id} has not ended in time{cause}; `leasehold explain {id}` shows the cause")
+
+
+def _seconds_until(end: float) -> float:
+    return max(min(end - time.monotonic(), WAIT_MAX), 0)
+
+
+async def _without_result(execution: AsyncExecution[Any], seconds: float) -> Ending | None:
+    wait = {"timeout_ms": math.ceil(seconds * 1000)}
+    answer = await execution._call("wait_terminal", wait, deadline=DEADLINE + seconds)
+    return Ending(answer["public_state"], None) if answer else None
+
+
+async def _with_result(execution: AsyncExecution[Any], seconds: float) -> Ending | None:
+    """Returns none if it has not ended, or if only the plain wait can say: the server is older, or the key limited."""
+    servers = execution._client._transport.servers()
+    wait = {"wait_ms": math.ceil(seconds * 1000)}
+    headers: list[Mapping[str, str]] = []
+    try:
+        data = await execution._call(
+            "get_execution_result", wait, deadline=DEADLINE + seconds, read=bytes, on_headers=headers.append
+        )
+    except Refused as refusal:
+        if is_outage(refusal):
+            raise
+        if refusal.code != "execution_not_found":
+            servers.note_lack(_WAITING_RESULT)
+        return None
+    if state := headers[0].get("Leasehold-State"):
+        return Ending(state, data or b"")
+    if data is not None:  # A server of 0.1.0 ignores the parameter.
+        servers.note_lack(_WAITING_RESULT)
+    return None
