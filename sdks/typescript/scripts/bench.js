@@ -6,7 +6,7 @@ import { Client, task, Worker } from "leasehold";
 const N = Number(process.env.N ?? 10_000);
 const FN = Number(process.env.FN ?? 1000);
 const CONC = Number(process.env.CONC ?? 16);
-const prefetch = Number(process.env.PREFETCH ?? 0);
+const prefetch = process.env.PREFETCH ? Number(process.env.PREFETCH) : undefined;
 const payload = { p: "x".repeat(1024 - 12) };
 const lane = `bench-${process.pid}`;
 const job = task("job", { lane });

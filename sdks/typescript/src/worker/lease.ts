@@ -72,6 +72,8 @@ export class Lease {
   reason?: CancelReason;
   /** The moment of the cancellation, on the monotonic clock. */
   cancelledAt = Infinity;
+  /** The moment at which it got its slot, on the monotonic clock. */
+  slotAt = 0;
   isLost = false;
   /** True once it has run out without an answer. The server may still accept its finished work. */
   hasLapsed = false;

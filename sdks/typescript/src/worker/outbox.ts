@@ -14,6 +14,8 @@ export interface Outgoing extends Item {
   id: string;
   /** Stands for the body of a `complete`. */
   completion?: Completion;
+  /** The credits of a poll that have no free slot. */
+  prefetch?: number;
 }
 
 const isPoll = ({ item }: Ready<Outgoing>) => item.operation === "poll_tasks";
@@ -24,8 +26,11 @@ function bodyOf({ item: { id, completion }, body }: Ready<Outgoing>): string {
 }
 
 function itemOf(call: Ready<Outgoing>): string {
-  const content = isPoll(call) ? `{"worker_id":${JSON.stringify(call.item.id)},"request":${call.body}}` : bodyOf(call);
-  return `{"${call.item.operation}":${content}}`;
+  const { operation, id, prefetch } = call.item;
+  const content = isPoll(call)
+    ? withValue({ worker_id: id, prefetch: prefetch || undefined }, call.body, "request", "")
+    : bodyOf(call);
+  return `{"${operation}":${content}}`;
 }
 
 export class Outbox extends Batcher<Outgoing, unknown> {
@@ -44,19 +49,29 @@ export class Outbox extends Batcher<Outgoing, unknown> {
   async #one(call: Ready<Outgoing>, options?: CallOptions): Promise<unknown> {
     const answers = await this.#exchange([call], options);
     if (answers) return answers[0]!.answer;
-    const { operation, id } = call.item;
+    const { operation, id, prefetch } = call.item;
+    if (prefetch) {
+      // A poll's own route has no member for it.
+      const answer = this.#answerOf((await this.#batch([call], options))[0]!);
+      if (answer instanceof Error) throw answer;
+      return answer;
+    }
     const own = route(operation, isPoll(call) ? { worker_id: id } : { execution_id: id });
     return this.connection.send({ ...own, ...options, body: bodyOf(call), repeatable: !isPoll(call) }, withValueTexts);
   }
 
   async #many(calls: Ready<Outgoing>[]): Promise<unknown[]> {
     const answers = (await this.#exchange(calls)) ?? (await this.#batch(calls));
-    const url = this.connection.settings.urls.join();
-    return answers.map((item) => (item.outcome === "refused" ? refusal(url, item.answer) : item.answer));
+    return answers.map((item) => this.#answerOf(item));
   }
 
-  async #batch(calls: Ready<Outgoing>[]): Promise<Answered[]> {
+  #answerOf(item: Answered): unknown {
+    return item.outcome === "refused" ? refusal(this.connection.settings.urls.join(), item.answer) : item.answer;
+  }
+
+  async #batch(calls: Ready<Outgoing>[], options?: CallOptions): Promise<Answered[]> {
     const call = {
+      ...options,
       ...route("batch", {}),
       body: `{"items":[${calls.map(itemOf).join()}]}`,
       repeatable: !calls.some(isPoll),

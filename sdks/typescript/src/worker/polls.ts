@@ -1,4 +1,4 @@
-// Names polls, so that a repeat recovers the tasks of a lost answer.
+// Names polls, so that a repeat recovers the tasks of a lost answer. Knows what the server's polls can do.
 import type { Connection } from "../api/connection.js";
 import { builtin } from "../core/node.js";
 import { pause } from "../core/time.js";
@@ -7,6 +7,8 @@ const VERSION_PAUSE_MS = 60_000;
 
 /** An id is the word `poll`, 64 random bits, and 1. A repeat ends in 0, and the server looks only that up. */
 export class PollIds {
+  /** True while the server is known to fill an earned prefetch only with tasks that may wait. */
+  takesPrefetch = false;
   #isOlder = false;
   #isWatching = false;
 
@@ -35,6 +37,7 @@ export class PollIds {
       try {
         const { major, minor } = (await connection.call("capabilities", {}, { signal })).identity.version;
         this.#isOlder = major === 0 && minor < 4;
+        this.takesPrefetch = !this.#isOlder;
       } catch {
         // The polls report an outage or a wrong address.
       }

@@ -1,22 +1,24 @@
 // One life of a worker: polls for its free slots, runs the tasks, and stops in order.
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
-import { advisedMs, isOutage, isRefused, LeaseholdError, messageOf } from "../core/errors.js";
+import { LeaseholdError } from "../core/errors.js";
 import { type Logger, warnOnce } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Telemetry } from "../core/telemetry.js";
-import { backoffMs, deferred, nextTurn, optional, pause, within } from "../core/time.js";
+import { deferred, optional, within } from "../core/time.js";
 import { clearInterval, performance, setInterval } from "../core/timers.js";
 import { Cache } from "../steps/cache.js";
 import { Catalogue } from "./catalogue.js";
+import { Earned } from "./earned.js";
 import { type Deployment, handle } from "./handle.js";
 import { Keeper } from "./keeper.js";
-import { ADVICE_MAX_MS, type Assignment, type Host, Lease } from "./lease.js";
+import { type Assignment, type Host, Lease } from "./lease.js";
 import { Outbox } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
+import { type Offer, POLL_WAIT_MS, Poller, type PollHost } from "./poller.js";
 import { PollIds } from "./polls.js";
 import { Presence } from "./presence.js";
-import { CREDITS_MAX, Slots } from "./slots.js";
+import { Slots } from "./slots.js";
 import { Suspects } from "./suspects.js";
 
 export interface Plan extends Deployment {
@@ -24,7 +26,8 @@ export interface Plan extends Deployment {
   connection: ConnectionOptions;
   namespace?: string;
   slots: number;
-  prefetch: number;
+  /** Without it the worker earns one. */
+  prefetch?: number;
   lanes?: readonly string[];
   capabilities: readonly string[];
   leaseMs: number;
@@ -36,9 +39,6 @@ export interface Plan extends Deployment {
   logger: Logger;
   telemetry?: Telemetry;
 }
-
-/** A stop reads the open poll to its end, so this bounds its time. */
-const POLL_WAIT_MS = 2000;
 
 /** A task that has waited longer is renewed before it starts. */
 const FRESH_MS = 1000;
@@ -54,20 +54,6 @@ const STUCK_MS = 60_000;
 
 /** The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server. */
 const HELD_FACTOR = 4;
-
-const HELD_PAUSE_MS = 20;
-
-interface Polled {
-  tasks: Assignment[];
-  credits: number;
-  sentAt: number;
-}
-
-interface Offer {
-  worker_instance_id: string;
-  lanes: string[];
-  capabilities: string[];
-}
 
 export class Pool implements Host {
   readonly connection: Connection;
@@ -88,6 +74,7 @@ export class Pool implements Host {
   /** Each lease until its report is done. */
   readonly #leases = new Map<Lease, Promise<void>>();
   readonly #slots: Slots;
+  readonly #earned?: Earned;
   /** Actors have slots of their own, so that handlers which wait for them cannot take all. */
   readonly #actorSlots: Slots;
   hasMetMailboxes = false;
@@ -111,7 +98,8 @@ export class Pool implements Host {
     this.#keeper = new Keeper(this, { leaseMs, blockedMaxMs, graceMs, exitsWhenFrozen });
     this.#cache = new Cache(plan.cacheBytes);
     this.#catalogue = new Catalogue(this);
-    this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch });
+    if (plan.prefetch === undefined && plan.slots > 1) this.#earned = new Earned(plan.slots, this.#pollIds);
+    this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch ?? 0 }, this.#earned);
     this.#actorSlots = new Slots({ slots: plan.slots, prefetch: 0 });
     const tasks = this.#offerFor(this.#slots).lanes;
     const actors = this.#offerFor(this.#actorSlots).lanes;
@@ -178,7 +166,7 @@ export class Pool implements Host {
       this.#stopIfStuck(this.#slots);
       this.#stopIfStuck(this.#actorSlots);
     }, 1000);
-    const loops = (slots: Slots) => [true, false].map((waits) => this.#poll(slots, waits).catch(fail));
+    const loops = (slots: Slots) => [true, false].map((waits) => this.#poller(slots).run(waits).catch(fail));
     this.#polling = ready
       .then(() => Promise.all([this.#slots, this.#actorSlots].flatMap(loops)))
       .finally(() => clearInterval(watch));
@@ -226,82 +214,16 @@ export class Pool implements Host {
     await Promise.all([this.#keeper.stop(), this.#presence.leave()]);
   }
 
-  /** Sends one poll after another. The loop that does not wait for work rests without a backlog. */
-  async #poll(slots: Slots, waits: boolean): Promise<void> {
-    const { leaseMs, handlers } = this.plan;
-    let isBusy = false;
-    let roomMin = 1;
-    // A poll without handlers would claim what it cannot run. It may still get a handler.
-    while (waits && this.#offerFor(slots).lanes.length === 0 && !this.isStopping)
-      await pause(handlers.size > 0 ? 1000 : 100, this.#stopping.signal);
-    while (!this.isStopping) {
-      if (!waits && !isBusy) {
-        isBusy = await slots.backlog().then(() => true);
-        continue;
-      }
-      if (slots.isolation || slots.room < (slots.prefetch > 0 ? roomMin : 1)) {
-        await (slots.isolation ?? slots.freed());
-        continue;
-      }
-      if (this.#leases.size >= HELD_FACTOR * (this.plan.slots + this.plan.prefetch)) {
-        await pause(HELD_PAUSE_MS, this.#stopping.signal);
-        continue;
-      }
-      const answer: Polled | undefined = await this.#claim(slots, waits, isBusy);
-      if (!answer) return;
-      const { tasks, credits, sentAt } = answer;
-      isBusy = tasks.length === credits;
-      slots.release(credits, isBusy);
-      roomMin = 1;
-      if (tasks.length === 0) continue;
-      const hasKeptAll = this.#begin(slots, tasks, performance.now() - sentAt > leaseMs / 3);
-      // With a backlog, a poll waits until half of the queue is free.
-      if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
-      if (!hasKeptAll)
-        slots.isolation = this.#suspects.vacancy(this.#stopping.signal).then(() => (slots.isolation = undefined));
-      // Short handlers end within this turn, and the next poll then counts their slots.
-      if (!isBusy) await nextTurn();
-    }
-  }
-
-  /** Repeats one poll until it is answered. Returns none once the worker stops. */
-  async #claim(slots: Slots, waits: boolean, isBusy: boolean): Promise<Polled | undefined> {
-    let credits = slots.ask(0, isBusy);
-    let id = this.#pollIds.first();
-    const body = () => {
-      credits = slots.ask(credits, isBusy);
-      return JSON.stringify({
-        ...this.#offerFor(slots),
-        credits,
-        lease_ttl_ms: this.plan.leaseMs,
-        max_wait_ms: isBusy ? 0 : POLL_WAIT_MS,
-        payload_json: false,
-        request_id: id,
-      });
+  #poller(slots: Slots): Poller {
+    const { plan, outbox, logger } = this;
+    const heldMax = () => HELD_FACTOR * (plan.slots + (plan.prefetch ?? this.#earned?.prefetch() ?? 0));
+    const host: PollHost = {
+      ...{ plan, outbox, logger, pollIds: this.#pollIds, stopping: this.#stopping.signal, hangUp: this.#hangUp.signal },
+      holdsTooMany: () => this.#leases.size >= heldMax(),
+      offer: () => this.#offerFor(slots),
+      begin: (tasks, mayBeStale) => this.#begin(slots, tasks, mayBeStale),
     };
-    const poll = { operation: "poll_tasks", id: this.plan.name, isSingle: true, body } as const;
-    for (let failures = 0; !this.isStopping; failures++) {
-      const sentAt = performance.now();
-      try {
-        // A busy poll does not wait, so it may share a request with the reports that have freed its slots.
-        const { tasks } = (await (isBusy && failures === 0
-          ? this.outbox.add(poll)
-          : this.outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal: this.#hangUp.signal }))) as { tasks: Assignment[] };
-        if (waits && failures > 0) this.logger.info("The server answers again.");
-        return { tasks, credits, sentAt };
-      } catch (error) {
-        if (this.isStopping) break;
-        if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
-          throw error;
-        if (waits && failures === 0) this.logger.warn(`${messageOf(error)} The worker keeps trying.`);
-        await pause(
-          Math.max(backoffMs(failures, 2000), Math.min(advisedMs(error), ADVICE_MAX_MS)),
-          this.#stopping.signal,
-        );
-        id = this.#pollIds.repeat(id);
-      }
-    }
-    return undefined;
+    return new Poller(host, slots);
   }
 
   #logQuietRuns(): void {
@@ -324,8 +246,8 @@ export class Pool implements Host {
     void this.stop(0);
   }
 
-  /** Returns false if it gives suspects back. The other tasks then start once that is done. */
-  #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean): boolean {
+  /** If it gives suspects back, the other tasks start once that is done. */
+  #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean): void {
     const leases = tasks.map((task) => new Lease(this, task));
     this.hasMetMailboxes ||= tasks.some(({ actor }) => actor);
     this.#keeper.add(leases);
@@ -339,7 +261,8 @@ export class Pool implements Host {
     for (const [at, turn] of slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
       void this.#track(slots, admitted[at]!, returned?.then(() => turn) ?? turn, mayBeStale);
     }
-    return !returned;
+    if (returned)
+      slots.isolation = this.#suspects.vacancy(this.#stopping.signal).then(() => (slots.isolation = undefined));
   }
 
   #track(slots: Slots, lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {

@@ -1,6 +1,7 @@
 // Gives the slots to claimed tasks: by priority, and then in the order of their arrival.
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
-import { performance } from "../core/timers.js";
+import { performance, setTimeout } from "../core/timers.js";
+import { type Earned, mayBePrefetched } from "./earned.js";
 import type { Lease } from "./lease.js";
 
 /** The time for which handlers may follow each other before the event loop reads signals and sends reports. */
@@ -13,6 +14,18 @@ export const CREDITS_MAX = 1024;
 
 /** The slots and prefetch from which a worker with a backlog has two polls open, each for half of them. */
 const SPLIT_FROM = 64;
+
+/** The longest wait under an earned prefetch, and the time between two looks at the queue. */
+const WAIT_MAX_MS = 250;
+const LOOK_MS = 25;
+
+/** The credits of one poll. `prefetch` of them are earned, and have no free slot. */
+export interface Ask {
+  credits: number;
+  prefetch: number;
+}
+
+export const NO_ASK: Ask = { credits: 0, prefetch: 0 };
 
 /** The waiting tasks of one priority. It is never empty. */
 interface Queue {
@@ -36,10 +49,17 @@ export class Slots {
   #pausedUntil = 0;
   #freed?: Deferred<void>;
   #backlog?: Deferred<void>;
-  /** The credits of the open polls. */
-  #asked = 0;
+  /** The sums over the open polls. */
+  readonly #asked = { ...NO_ASK };
+  /** True if the last poll has filled its earned prefetch. Otherwise the next task may need a free slot. */
+  #isAhead = false;
+  #watch?: NodeJS.Timeout;
 
-  constructor(private readonly limits: { slots: number; prefetch: number }) {}
+  /** With `earned`, the prefetch of `limits` is 0. */
+  constructor(
+    private readonly limits: { slots: number; prefetch: number },
+    private readonly earned?: Earned,
+  ) {}
 
   /** Resolves when a task leaves or a poll ends, or at the close. */
   freed(): Promise<void> {
@@ -51,18 +71,46 @@ export class Slots {
     return (this.#backlog = deferred()).promise;
   }
 
-  /** Returns the credits of a poll that holds `held` so far. `release` must follow. */
-  ask(held: number, isBusy: boolean): number {
-    const share = isBusy && this.#size >= SPLIT_FROM ? Math.ceil(this.#size / 2) : Infinity;
-    const credits = Math.min(Math.max(held + this.room, 1), share, CREDITS_MAX);
-    this.#asked += credits - held;
-    return credits;
+  /** Returns true if a poll is due. One that only fills the queue needs room for `roomMin` tasks. */
+  hasRoom(roomMin: number, isBusy: boolean): boolean {
+    if (!this.earned) return this.#room >= (this.prefetch > 0 ? roomMin : 1);
+    if (this.#free > 0) return true;
+    const prefetch = isBusy && this.#isAhead ? this.prefetch : 0;
+    return prefetch > 0 && this.#room >= Math.max(prefetch >> 1, 1);
   }
 
-  release(credits: number, hasBacklog: boolean): void {
-    this.#asked -= credits;
-    if (hasBacklog && this.#size >= SPLIT_FROM) this.#backlog?.resolve();
+  /** Returns the credits of a poll that holds `held` so far. `release` must follow. */
+  ask(held: Ask, isBusy: boolean): Ask {
+    this.#count(held, -1);
+    const size = this.#size;
+    const share = isBusy && size >= SPLIT_FROM ? Math.ceil(size / 2) : Infinity;
+    const free = Math.max(this.#free, 0);
+    // A poll that waits could hang with earned credits which nothing fills.
+    const room = this.earned && !isBusy ? 0 : this.#room;
+    const credits = Math.min(Math.max(room, this.earned ? free : 0, 1), share, CREDITS_MAX);
+    const ask = { credits, prefetch: isBusy && this.earned?.isOffered ? Math.max(credits - free, 0) : 0 };
+    this.#count(ask, 1);
+    return ask;
+  }
+
+  /** Ends a poll that has brought `count` tasks. Returns true if the backlog goes on. */
+  release(ask: Ask, count: number): boolean {
+    this.#count(ask, -1);
+    const hasBacklog = count >= (ask.credits - ask.prefetch || ask.credits);
+    this.#isAhead = ask.prefetch > 0 && count === ask.credits;
+    if (hasBacklog && this.keepsSecondPoll && this.#size >= SPLIT_FROM) this.#backlog?.resolve();
     this.#wake();
+    return hasBacklog;
+  }
+
+  #count({ credits, prefetch }: Ask, sign: 1 | -1): void {
+    this.#asked.credits += sign * credits;
+    this.#asked.prefetch += sign * prefetch;
+  }
+
+  /** False if only an earned prefetch calls for a second poll, and the server does not fill it. */
+  get keepsSecondPoll(): boolean {
+    return !this.earned || this.#isAhead || this.limits.slots >= SPLIT_FROM;
   }
 
   get #size(): number {
@@ -71,33 +119,34 @@ export class Slots {
 
   /** The prefetch that is in force. */
   get prefetch(): number {
+    if (this.earned) return this.earned.prefetch(this.running);
     // Only a task shows that its lane is fair.
     if (!this.#hasHadTask) return Math.min(this.limits.prefetch, this.limits.slots);
     return this.#pausedUntil > 0 && performance.now() < this.#pausedUntil ? 0 : this.limits.prefetch;
   }
 
   /** The number of further tasks for which the worker may poll. */
-  get room(): number {
-    return this.#size - this.running.size - this.#waiting - this.#asked;
+  get #room(): number {
+    return this.#size - this.running.size - this.#waiting - this.#asked.credits;
+  }
+
+  /** The slots that no task and no open poll has taken. */
+  get #free(): number {
+    return this.limits.slots - this.running.size - this.#waiting - (this.#asked.credits - this.#asked.prefetch);
   }
 
   /** Queues the tasks of one poll. Each promise is true once its task has a slot, or false if it gets none. */
   enter(leases: Lease[], mayWait: (lease: Lease) => boolean): Promise<boolean>[] {
-    const turns = leases.map((lease) => {
-      const { priority } = lease.task;
-      const turn = deferred<boolean>();
-      const at = this.#placeOf(priority);
-      if (this.#queues[at]?.priority !== priority) {
-        const turns: Queue["turns"] = new Map();
-        this.#queues.splice(at, 0, { priority, turns, heads: turns.keys() });
-      }
-      this.#queues[at]!.turns.set(lease, turn);
-      lease.onCancel = () => this.leave(lease);
-      return turn.promise;
-    });
+    const turns = leases.map(() => deferred<boolean>());
+    const isOver = this.earned && this.running.size + this.#waiting + leases.length > this.limits.slots;
+    // Tasks that must not wait take the free slots first, where their priority allows.
+    const urgent = new Set(isOver ? leases.filter((lease) => !(mayWait(lease) && mayBePrefetched(lease))) : []);
+    leases.forEach((lease, at) => urgent.has(lease) && this.#queue(lease, turns[at]!));
+    leases.forEach((lease, at) => urgent.has(lease) || this.#queue(lease, turns[at]!));
     this.#hasHadTask = true;
-    this.#waiting += leases.length;
     this.#advance();
+    for (const lease of urgent) this.#endWait(lease, false);
+    if (this.earned && this.#waiting > 0) this.#watch ??= setTimeout(() => this.#look(), LOOK_MS).unref();
     for (const lease of this.limits.prefetch > 0 ? leases : []) {
       if (mayWait(lease)) continue;
       this.#pausedUntil = performance.now() + PAUSE_MS;
@@ -105,7 +154,35 @@ export class Slots {
     }
     const fair = this.limits.prefetch > this.limits.slots && leases.find(({ task }) => task.fair);
     if (fair) this.#shorten(fair);
-    return turns;
+    return turns.map(({ promise }) => promise);
+  }
+
+  #queue(lease: Lease, turn: Deferred<boolean>): void {
+    const { priority } = lease.task;
+    const at = this.#placeOf(priority);
+    if (this.#queues[at]?.priority !== priority) {
+      const turns: Queue["turns"] = new Map();
+      this.#queues.splice(at, 0, { priority, turns, heads: turns.keys() });
+    }
+    this.#queues[at]!.turns.set(lease, turn);
+    this.#waiting++;
+    lease.onCancel = () => this.leave(lease);
+  }
+
+  /** The waiting tasks, in the order of their turns. */
+  get #queued(): Lease[] {
+    return this.#queues.toReversed().flatMap(({ turns }) => [...turns.keys()]);
+  }
+
+  /** Gives an earned queue back that stands behind long handlers. Another worker may have a free slot. */
+  #look(): void {
+    this.#watch = this.#waiting > 0 ? this.#watch!.refresh() : undefined;
+    // Handlers that block the event loop hold no slot at this moment, but they have used up the prefetch.
+    if (this.running.size < this.limits.slots && this.prefetch > 0) return;
+    const queued = this.#queued;
+    if (!queued.some(({ ageMs }) => ageMs >= WAIT_MAX_MS)) return;
+    this.earned!.reset();
+    for (const lease of queued) this.#endWait(lease, false);
   }
 
   /** A long queue in the worker would stand before the turns of all other keys. */
@@ -114,13 +191,13 @@ export class Slots {
     host.logger.warn(
       `The lane ${JSON.stringify(task.lane_id)} is fair, so this worker prefetches at most ${most} tasks.`,
     );
-    const waiting = this.#queues.toReversed().flatMap(({ turns }) => [...turns.keys()]);
-    for (const lease of waiting.slice(most)) this.#endWait(lease, false);
+    for (const lease of this.#queued.slice(most)) this.#endWait(lease, false);
   }
 
   /** Frees the slot of a task, or its place in the queue. A second call does nothing. */
   leave(lease: Lease): void {
-    if (!this.running.delete(lease)) this.#endWait(lease, false);
+    if (this.running.delete(lease)) this.earned?.note(lease);
+    else this.#endWait(lease, false);
     this.#wake();
     if (this.#waiting > 0) this.#follow();
   }
@@ -157,7 +234,9 @@ export class Slots {
     while (this.#waiting > 0 && (this.#isClosed || this.running.size < this.limits.slots)) {
       const lease = this.#queues.at(-1)!.heads.next().value as Lease;
       this.#endWait(lease, !this.#isClosed);
-      if (!this.#isClosed) this.running.add(lease);
+      if (this.#isClosed) continue;
+      this.running.add(lease);
+      lease.slotAt = performance.now();
     }
   }
 

@@ -18,7 +18,10 @@ import { type Plan, Pool } from "./pool.js";
 export interface WorkerOptions extends Omit<ConnectionOptions, "fetch">, StepSettings {
   /** The handlers that run at once. The default is 16. */
   slots?: number;
-  /** The further tasks that it claims, which wait for a slot: 0 to 65,536. The default is 0. */
+  /**
+   * The further tasks that it claims, which wait for a slot: 0 to 65,536. By default a worker with several slots
+   * claims about 50 ms of work ahead while its handlers take at most 10 ms, and only tasks that a wait cannot harm.
+   */
   prefetch?: number;
   /** The queues from which it claims. The default is the lanes of its tasks. */
   lanes?: readonly string[];
@@ -85,7 +88,7 @@ export class Worker {
       ...more
     } = options;
     const {
-      prefetch = 0,
+      prefetch,
       lease,
       grace,
       blockedMax,
@@ -100,7 +103,7 @@ export class Worker {
     refuseUnknown(rest, "A worker");
     if (typeof name !== "string" || !name) throw new TypeError('A worker needs a name, as new Worker("payments")');
     if (!Number.isInteger(slots) || slots < 1) throw new RangeError("slots must be a whole number of 1 or more");
-    if (!Number.isInteger(prefetch) || prefetch < 0 || prefetch > 65_536) {
+    if (prefetch !== undefined && (!Number.isInteger(prefetch) || prefetch < 0 || prefetch > 65_536)) {
       throw new RangeError("prefetch must be a whole number from 0 to 65536");
     }
     if (typeof exitWhenFrozen !== "boolean") throw new TypeError("exitWhenFrozen must be true or false");

@@ -1,0 +1,61 @@
+// The prefetch that a worker earns with short handlers, where none is configured.
+import { performance } from "../core/timers.js";
+import type { Lease } from "./lease.js";
+
+/** The work that the queue holds. */
+const AHEAD_MS = 50;
+
+/** The longest time in a slot that still earns a prefetch. */
+const SHORT_MS = 10;
+
+const TASKS_MAX = 512;
+const BYTES_MAX = 4 << 20;
+
+/** The number of recent tasks over which the means move. */
+const WINDOW = 256;
+
+/** A killed worker costs each waiting task a reclaim, so it must have many left. */
+const RECLAIMS_MIN = 10;
+
+/** Returns true if a wait in the queue can change neither the task's outcome nor the turns of a fair lane. */
+export function mayBePrefetched({ task: { fair, terms, lease_reclaim_count } }: Lease): boolean {
+  const hasReclaims = lease_reclaim_count === 0 && (terms?.max_reclaim_count ?? 0) >= RECLAIMS_MIN;
+  return hasReclaims && !fair && !terms?.budget_ids?.length;
+}
+
+export class Earned {
+  #finished = 0;
+  #meanMs = 0;
+  #meanBytes = 0;
+
+  constructor(
+    private readonly slots: number,
+    private readonly server: { readonly takesPrefetch: boolean },
+  ) {}
+
+  get isOffered(): boolean {
+    return this.server.takesPrefetch;
+  }
+
+  /** Counts a task that leaves its slot. */
+  note({ slotAt, task }: Lease): void {
+    const weight = 1 / Math.min(++this.#finished, WINDOW);
+    this.#meanMs += (performance.now() - slotAt - this.#meanMs) * weight;
+    this.#meanBytes += (task.payload.length - this.#meanBytes) * weight;
+  }
+
+  reset(): void {
+    this.#finished = 0;
+  }
+
+  /** Returns the tasks that may wait. A slot whose handler already runs long takes none of them soon. */
+  prefetch(running: Iterable<Lease> = []): number {
+    if (!this.isOffered || this.#finished === 0 || this.#meanMs > SHORT_MS) return 0;
+    const longSince = performance.now() - SHORT_MS;
+    let quick = this.slots;
+    for (const { slotAt } of running) if (slotAt < longSince) quick--;
+    if (quick === 0) return 0;
+    const work = (quick * AHEAD_MS) / this.#meanMs;
+    return Math.floor(Math.min(work, BYTES_MAX / this.#meanBytes, TASKS_MAX, this.#finished));
+  }
+}

@@ -1,0 +1,132 @@
+// Polls for one set of slots: decides when a poll is due, and repeats it through outages.
+import { advisedMs, hasFault, isOutage, isRefused, messageOf } from "../core/errors.js";
+import type { Logger } from "../core/log.js";
+import { backoffMs, nextTurn, pause } from "../core/time.js";
+import { performance } from "../core/timers.js";
+import { ADVICE_MAX_MS, type Assignment } from "./lease.js";
+import type { Outbox, Outgoing } from "./outbox.js";
+import type { PollIds } from "./polls.js";
+import { type Ask, CREDITS_MAX, NO_ASK, type Slots } from "./slots.js";
+
+/** A stop reads the open poll to its end, so this bounds its time. */
+export const POLL_WAIT_MS = 2000;
+
+const HELD_PAUSE_MS = 20;
+
+export interface Offer {
+  worker_instance_id: string;
+  lanes: string[];
+  capabilities: string[];
+}
+
+/** What a poller needs of its worker. */
+export interface PollHost {
+  readonly plan: { name: string; leaseMs: number; handlers: { size: number } };
+  readonly outbox: Outbox;
+  readonly logger: Logger;
+  readonly pollIds: PollIds;
+  readonly stopping: AbortSignal;
+  /** Ends a poll that waits. */
+  readonly hangUp: AbortSignal;
+  /** Returns true while too many outcomes wait for the server. */
+  holdsTooMany(): boolean;
+  offer(): Offer;
+  begin(tasks: Assignment[], mayBeStale: boolean): void;
+}
+
+interface Polled {
+  tasks: Assignment[];
+  ask: Ask;
+  sentAt: number;
+}
+
+export class Poller {
+  constructor(
+    private readonly host: PollHost,
+    private readonly slots: Slots,
+  ) {}
+
+  /** Sends one poll after another. The loop that does not wait for work rests without a backlog. */
+  async run(waits: boolean): Promise<void> {
+    const { host, slots } = this;
+    const { stopping, plan } = host;
+    let isBusy = false;
+    let roomMin = 1;
+    // A poll without handlers would claim what it cannot run. It may still get a handler.
+    while (waits && host.offer().lanes.length === 0 && !stopping.aborted)
+      await pause(plan.handlers.size > 0 ? 1000 : 100, stopping);
+    while (!stopping.aborted) {
+      if (!waits && !isBusy) {
+        isBusy = await slots.backlog().then(() => true);
+        continue;
+      }
+      if (slots.isolation || !slots.hasRoom(roomMin, isBusy)) {
+        await (slots.isolation ?? slots.freed());
+        continue;
+      }
+      if (host.holdsTooMany()) {
+        await pause(HELD_PAUSE_MS, stopping);
+        continue;
+      }
+      const answer: Polled | undefined = await this.#claim(waits, isBusy);
+      if (!answer) return;
+      const { tasks, ask, sentAt } = answer;
+      const hasBacklog = slots.release(ask, tasks.length);
+      isBusy = hasBacklog && (waits || slots.keepsSecondPoll);
+      roomMin = 1;
+      if (tasks.length === 0) continue;
+      host.begin(tasks, performance.now() - sentAt > plan.leaseMs / 3);
+      // With a backlog, a poll waits until half of the queue is free.
+      if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
+      // Short handlers end within this turn, and the next poll then counts their slots.
+      if (!isBusy) await nextTurn();
+    }
+  }
+
+  /** Repeats one poll until it is answered. Returns none once the worker stops. */
+  async #claim(waits: boolean, isBusy: boolean): Promise<Polled | undefined> {
+    const { host, slots } = this;
+    const { stopping, outbox, logger, pollIds } = host;
+    let ask = slots.ask(NO_ASK, isBusy);
+    let id = pollIds.first();
+    let failures = 0;
+    const body = () => {
+      // A repeat keeps an earned prefetch, because fewer credits would not recover all tasks of a lost answer.
+      if (failures === 0 || ask.prefetch === 0) ask = slots.ask(ask, isBusy);
+      poll.prefetch = ask.prefetch;
+      return JSON.stringify({
+        ...host.offer(),
+        credits: ask.credits,
+        lease_ttl_ms: host.plan.leaseMs,
+        max_wait_ms: isBusy ? 0 : POLL_WAIT_MS,
+        payload_json: false,
+        request_id: id,
+      });
+    };
+    const poll: Outgoing = { operation: "poll_tasks", id: host.plan.name, isSingle: true, body };
+    for (; !stopping.aborted; failures++) {
+      const sentAt = performance.now();
+      try {
+        // A busy poll does not wait, so it may share a request with the reports that have freed its slots.
+        const { tasks } = (await (isBusy && failures === 0
+          ? outbox.add(poll)
+          : outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal: host.hangUp }))) as { tasks: Assignment[] };
+        if (waits && failures > 0) logger.info("The server answers again.");
+        return { tasks, ask, sentAt };
+      } catch (error) {
+        if (stopping.aborted) break;
+        if (ask.prefetch > 0 && hasFault(error, "unknown_field")) {
+          // It has claimed nothing. The next poll asks only for free slots.
+          pollIds.takesPrefetch = false;
+          return { tasks: [], ask, sentAt };
+        }
+        if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
+          throw error;
+        if (waits && failures === 0) logger.warn(`${messageOf(error)} The worker keeps trying.`);
+        await pause(Math.max(backoffMs(failures, 2000), Math.min(advisedMs(error), ADVICE_MAX_MS)), stopping);
+        id = pollIds.repeat(id);
+      }
+    }
+    return undefined;
+  }
+}

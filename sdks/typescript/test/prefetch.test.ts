@@ -1,0 +1,208 @@
+// The prefetch that a default worker earns. The clock stands, so a handler takes only the time that it passes.
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Client, type SubmitOptions, type WorkerOptions } from "leasehold";
+import { expect, test } from "vitest";
+import { clock, engine, proxy, signal, times, until, worker } from "./rig.js";
+
+interface Poll {
+  credits: number;
+  prefetch?: number;
+  waits: boolean;
+}
+
+type Intercept = (incoming: IncomingMessage, response: ServerResponse, body: string) => unknown;
+
+/** A server, and a worker behind a proxy that lists its polls and counts its reports and returns. */
+async function rig(options?: WorkerOptions, intercept?: Intercept) {
+  const e = await engine();
+  const seen = { polls: [] as Poll[], requests: 0, returns: 0 };
+  const versioned = signal();
+  const url = await proxy(e.url, async (incoming, response, body) => {
+    if (incoming.url === "/v1/capabilities") response.on("finish", versioned.resolve);
+    if (/\/(exchange|batch)$/.test(incoming.url!) && !body.includes('"renew"')) seen.requests++;
+    if (/give.back$/.test(incoming.url!)) seen.returns++;
+    const credits = /"credits":(\d+)/.exec(body);
+    if (credits) {
+      const prefetch = /"prefetch":(\d+)/.exec(body);
+      const waits = !body.includes('"max_wait_ms":0');
+      seen.polls.push({ credits: Number(credits[1]), prefetch: prefetch ? Number(prefetch[1]) : undefined, waits });
+      await versioned;
+    }
+    return intercept?.(incoming, response, body);
+  });
+  const fill = (length: number, payload?: unknown, given?: SubmitOptions) =>
+    times(length, () => e.client.submit("t", payload, given));
+  const drained = () =>
+    until(async () => expect([await count(e, "waiting"), await count(e, "active")]).toEqual([0, 0]));
+  const ahead = () => Math.max(...seen.polls.map(({ prefetch }) => prefetch ?? 0));
+  const w = worker({ url, ...options });
+  return { e, w, seen, fill, drained, ahead, time: clock() };
+}
+
+const count = async ({ client }: { client: Client }, state: "waiting" | "active" | "completed") =>
+  (await client.call("search_executions", { limit: 1000, state })).items.length;
+
+test("a drain of 4,000 takes at most 0.03 requests a task, and only a poll that does not wait asks ahead", async () => {
+  const { e, w, seen, fill, drained, ahead } = await rig();
+  await fill(4000);
+  let runs = 0;
+  await w.on("t", (_) => void runs++).start();
+  await drained();
+  expect([runs, seen.returns]).toEqual([4000, 0]);
+  expect(seen.requests / 4000).toBeLessThanOrEqual(0.03);
+  expect(ahead()).toBeGreaterThan(16);
+  for (const { credits, prefetch = 0, waits } of seen.polls) {
+    expect(credits - prefetch).toBeLessThanOrEqual(16);
+    expect(prefetch).toBeLessThanOrEqual(waits ? 0 : 512);
+  }
+  await e.stop();
+});
+
+test.each<[string, WorkerOptions, number]>([
+  ["handlers of 30 ms", {}, 30],
+  ["prefetch: 0", { prefetch: 0 }, 0],
+  ["one slot", { slots: 1 }, 0],
+])("with %s no poll exceeds the slots", async (_, options, ms) => {
+  const { e, w, seen, fill, drained, time } = await rig(options);
+  await fill(160);
+  await w.on("t", (_) => time.pass(ms)).start();
+  await drained();
+  expect(Math.max(...seen.polls.map(({ credits }) => credits))).toBe(options.slots ?? 16);
+  expect(seen.polls.filter(({ prefetch }) => prefetch !== undefined)).toEqual([]);
+  await e.stop();
+});
+
+test("a configured prefetch is not marked as earned", async () => {
+  const { e, w, seen, fill, drained, ahead } = await rig({ prefetch: 20 });
+  await fill(160);
+  await w.on("t", (_) => {}).start();
+  await drained();
+  expect([Math.max(...seen.polls.map(({ credits }) => credits)), ahead()]).toEqual([36, 0]);
+  await e.stop();
+});
+
+test("large payloads are prefetched up to 4 MiB", async () => {
+  const { e, w, fill, drained, ahead } = await rig({ slots: 4 });
+  await fill(48, "x".repeat((512 << 10) - 2));
+  await w.on("t", (_) => {}).start();
+  await drained();
+  expect(ahead()).toBe(8);
+  await e.stop();
+});
+
+/** Starts a worker of 2 slots whose handlers turn long after 40 short ones, and waits until it has a queue. */
+async function stalled() {
+  const made = await rig({ slots: 2 });
+  await made.fill(200);
+  const full = signal();
+  const end = signal();
+  const started: string[] = [];
+  const handler = (_: unknown, __: unknown, { id }: { id: string }) => {
+    if (started.push(id) === 42) full.resolve();
+    return started.length > 40 ? end : undefined;
+  };
+  await Promise.all([made.w.on("t", handler, { steps: false }).start(), full]);
+  await until(async () => {
+    expect(await count(made.e, "completed")).toBe(40);
+    expect(await count(made.e, "active")).toBeGreaterThan(2);
+  });
+  return { ...made, end, started };
+}
+
+test("a queue behind long handlers goes back unstarted, and no poll asks for more", async () => {
+  const { e, seen, time, drained, end, started } = await stalled();
+  // A poll may still be under way, whose tasks then wait as long.
+  await until(async () => {
+    time.pass(250);
+    expect([await count(e, "active"), await count(e, "waiting")]).toEqual([2, 158]);
+  });
+  const polls = seen.polls.length;
+  expect(started).toHaveLength(42);
+  end.resolve();
+  await drained();
+  expect(seen.polls[polls]).toMatchObject({ credits: 2, prefetch: undefined });
+  expect([started.length, new Set(started).size]).toEqual([200, 200]);
+  await e.stop();
+});
+
+test("a stop gives an earned queue back", async () => {
+  const { e, w, end, started } = await stalled();
+  const stopped = w.stop();
+  await until(async () => expect(await count(e, "active")).toBe(2));
+  end.resolve();
+  await stopped;
+  expect([started.length, await count(e, "waiting")]).toEqual([42, 158]);
+});
+
+const UNWAITING: [string, SubmitOptions][] = [
+  ["a timeout", { timeout: { minutes: 5 } }],
+  ["max_reclaim_count: 0", { policy: { max_reclaim_count: 0 } }],
+  ["a fair lane", { lane: "fair", fairKey: "a" }],
+];
+
+test.each(UNWAITING)("a backlog with %s is never prefetched, and takes no further request", async (_, options) => {
+  const { e, w, seen, fill, drained } = await rig({ lanes: ["default", "fair"] });
+  await fill(320, 0, options);
+  const full = signal();
+  const end = signal();
+  let runs = 0;
+  const handler = (_: unknown) => {
+    if (++runs === 176) full.resolve();
+    return runs > 160 ? end : undefined;
+  };
+  await Promise.all([w.on("t", handler).start(), full]);
+  await until(async () => expect(await count(e, "completed")).toBe(160));
+  expect([await count(e, "active"), seen.requests]).toEqual([16, 11]);
+  end.resolve();
+  await drained();
+  expect([runs, seen.returns]).toEqual([320, 0]);
+  await e.stop();
+});
+
+test.each(UNWAITING)("tasks with %s are not starved beside a plain backlog", async (_, options) => {
+  const { e, w, fill, drained, ahead } = await rig({ lanes: ["default", "fair"] });
+  await fill(300, "plain");
+  await fill(20, "other", options);
+  await fill(2000, "plain");
+  const order: unknown[] = [];
+  await w.on("t", (sort) => void order.push(sort)).start();
+  await drained();
+  expect([order.length, ahead() > 16]).toEqual([2320, true]);
+  expect(order.lastIndexOf("other")).toBeLessThan(1200);
+  await e.stop();
+});
+
+test("a server before 0.4.0 gets no prefetch", async () => {
+  const version = JSON.stringify({ identity: { version: { major: 0, minor: 3, patch: 0 } } });
+  const older: Intercept = ({ url }, response) => url === "/v1/capabilities" && response.end(version);
+  const { e, w, fill, drained, ahead } = await rig({}, older);
+  await fill(160);
+  await w.on("t", (_) => {}).start();
+  await drained();
+  expect(ahead()).toBe(0);
+  await e.stop();
+});
+
+test("an older node that refuses the prefetch loses no report, and gets none again", async () => {
+  const refusal = JSON.stringify({ code: "invalid_input", error: "invalid_input: unknown field `prefetch`" });
+  const older: Intercept = (_, response, body) => body.includes('"prefetch"') && response.writeHead(400).end(refusal);
+  const { e, w, seen, fill, drained } = await rig({}, older);
+  await fill(160);
+  let runs = 0;
+  await w.on("t", (_) => void runs++).start();
+  await drained();
+  // The one poll is refused with its reports, and then alone.
+  expect([runs, w.lines, seen.polls.filter(({ prefetch }) => prefetch).length]).toEqual([160, [], 2]);
+  await e.stop();
+});
+
+test("without the exchange, a poll names its prefetch in a batch", async () => {
+  const lacking: Intercept = ({ url }, response) => url === "/v1/exchange" && response.writeHead(404).end("<html>");
+  const { e, w, seen, fill, drained, ahead } = await rig({}, lacking);
+  await fill(600);
+  await w.on("t", (_) => {}).start();
+  await drained();
+  expect(ahead()).toBeGreaterThan(16);
+  expect(seen.polls.filter(({ credits, prefetch = 0 }) => credits - prefetch > 16)).toEqual([]);
+  await e.stop();
+});
