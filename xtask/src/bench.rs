@@ -3,11 +3,12 @@
 use leasehold_services::{Kind, Services};
 
 use crate::failure::{During, Failure, Outcome};
+use crate::languages::Tools;
 use crate::proofs;
 use crate::workspace::{Workspace, execute, profile};
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 29] = [
+const NAMES: [&str; 30] = [
     "throughput",
     "latency",
     "remote",
@@ -37,7 +38,11 @@ const NAMES: [&str; 29] = [
     "suspend",
     "suspended",
     "waiting",
+    REQUESTS,
 ];
+
+/// The bench of the SDKs. It needs those of Python and TypeScript installed.
+const REQUESTS: &str = "requests";
 
 /// The benches of a cluster. They need a store on a server.
 const OF_CLUSTERS: [&str; 7] = ["moves", "rolling", "forward", "elsewhere", "scale", "alone", "idle-cluster"];
@@ -72,8 +77,6 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if name == FLOOD || OF_CLUSTERS.contains(&name.as_str()) {
         return with_processes(workspace, profile, &args);
     }
-    let flag = [format!("--{profile}")];
-    let rest = &[rest, &flag].concat();
     let backend = backend(rest);
     let server = match backend {
         "postgres" => Some(Kind::Postgres),
@@ -83,7 +86,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if let Some(server) = server {
         Services::install(&[server]).during("services")?;
     }
-    let run = |name: &str| workspace.run_release("bench", &[&[name.to_owned()][..], rest].concat());
+    let run = |name: &str| {
+        execute(&mut workspace.build(profile, "--bin bench"))?;
+        let mut bench = workspace.binary(profile, "bench", &[&[name.to_owned()][..], rest].concat())?;
+        if name == REQUESTS {
+            bench.env("PATH", with_sdks(workspace, profile)?.path());
+        }
+        execute(&mut bench)
+    };
     if name != "all" {
         return run(name);
     }
@@ -103,6 +113,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         }
     }
     Ok(())
+}
+
+/// Installs the SDKs of Python and TypeScript.
+fn with_sdks(workspace: &Workspace, profile: &str) -> Outcome<Tools> {
+    let tools = Tools::locate(workspace, workspace.target().join(profile))?;
+    tools.install_python()?;
+    tools.install_typescript()?;
+    Ok(tools)
 }
 
 /// Runs a bench that starts the `leasehold` program.

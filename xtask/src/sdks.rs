@@ -57,6 +57,9 @@ const PEERS: Lane = (
     ],
 );
 
+/// The scripts of `bench requests`.
+const REQUESTS: Lane = ("tests/bench/requests", PEERS.1);
+
 /// The scripts of `cargo xtask docs`. Their checks need none of the generators.
 const SITE: Lane = (
     docs::FOLDER,
@@ -86,9 +89,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         part => (None, part),
     };
     let (lanes, scenarios): (&[Lane], _) = match part {
-        [] => (&[PYTHON, TYPESCRIPT, PEERS, SITE, TWINS], Some(part)),
+        [] => (&[PYTHON, TYPESCRIPT, PEERS, REQUESTS, SITE, TWINS], Some(part)),
         ["python"] => (&[PYTHON, SITE, TWINS], None),
-        ["typescript"] => (&[TYPESCRIPT, PEERS], None),
+        ["typescript"] => (&[TYPESCRIPT, PEERS, REQUESTS], None),
         ["interop"] => (&[INTEROP, AGENTS], None),
         ["programs", ..] | ["django" | "s3"] => (&[], None),
         ["scenarios", args @ ..] => (&[], Some(args)),

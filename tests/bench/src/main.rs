@@ -28,6 +28,7 @@ mod peers;
 mod policies;
 mod reads;
 mod remote;
+mod requests;
 mod retention;
 mod rig;
 mod schedules;
@@ -95,6 +96,7 @@ async fn run(options: Options) -> BenchResult<()> {
         Command::Remote(args) => remote::run(args).await,
         Command::Policies(args) => policies::run(args).await,
         Command::Peers(args) => Box::pin(peers::run(args)).await,
+        Command::Requests(args) => Box::pin(requests::run(args)).await,
         Command::Latency(args) => latency::run(args).await,
         Command::Lanes(args) => lanes::run(args).await,
         Command::Subscribe(args) => subscribe::run(args).await,

@@ -23,6 +23,8 @@ pub(super) enum Command {
     Policies(Policies),
     /// Leasehold beside graphile_worker, pg-boss, DBOS, BullMQ and Restate, which it installs.
     Peers(super::peers::Args),
+    /// The requests, commits and rows that the SDKs of Node, Python and Rust cause with their defaults.
+    Requests(super::requests::Args),
     /// Submit to handler start to result on an idle node.
     Latency(Latency),
     /// A drain beside subscribers, and a subscriber that keeps dying.
