@@ -1,6 +1,6 @@
 """Measures the SDK against the server at LEASEHOLD_URL, and prints one line of JSON.
 
-    python tests/bench.py drain|steps|actor [COUNT] [asyncio|blocking] [PREFETCH] [SLOTS]
+    python tests/bench.py drain|steps|actor [COUNT] [asyncio|blocking] [PREFETCH|earned] [SLOTS]
 
 drain   COUNT tasks of 1 KiB are submitted first. The time runs from the worker's start to the last completion.
 steps   16 callers each submit a task of ten steps and wait for its result, COUNT in all.
@@ -18,7 +18,7 @@ from leasehold import Actor, AsyncClient, Task, Worker, method
 scenario = sys.argv[1]
 count = int(sys.argv[2]) if len(sys.argv) > 2 else {"drain": 20_000, "steps": 1000, "actor": 10_000}[scenario]
 style = sys.argv[3] if len(sys.argv) > 3 else "asyncio"
-prefetch = int(sys.argv[4]) if len(sys.argv) > 4 else 0
+prefetch = int(sys.argv[4]) if len(sys.argv) > 4 and sys.argv[4] != "earned" else None
 slots = int(sys.argv[5]) if len(sys.argv) > 5 else {"asyncio": 256, "blocking": 64}[style]
 task, payload = Task(scenario, str, lane=f"bench-{uuid4().hex}"), "x" * 1022
 client, worker = AsyncClient(), Worker("bench", slots=slots, prefetch=prefetch)

@@ -35,7 +35,7 @@ def start_worker(start):
     if fair := start.get("fair_lanes"):
         lanes = [f"{fair['lane']}.{number}" for number in range(fair["count"])]
     times = {"lease": span(start["lease_ms"]), "grace": span(start["grace_ms"])}
-    sizes = {"slots": start["slots"], "prefetch": start.get("prefetch", 0)}
+    sizes = {"slots": start["slots"], "prefetch": start.get("prefetch")}
     handling = {name: start[name] for name in ("step_defaults", "on_bug") if name in start}
     worker = Worker(start["worker"], url=start["url"], lanes=lanes, **sizes, **times, **handling)
 

@@ -158,6 +158,14 @@ def test_max_tasks_counts_claims(pool, client):
     assert "WARNING leasehold: the process" not in stop(program)
 
 
+def test_max_tasks_bounds_an_earned_prefetch(pool, client):
+    runs = client.submit_many("pid", [None] * 100)
+    program = pool("--max-tasks 40", slots=2)
+    counts = Counter(run.result(PATIENCE) for run in runs).values()
+    assert (max(counts) <= 40, len(counts) >= 3) == (True, True)
+    stop(program)
+
+
 def test_no_task_starts_above_max_memory(pool, client):
     runs = client.submit_many("leak", [10 * MIB] * 20)
     program = pool("--max-memory 150MB", slots=1, prefetch=10)

@@ -35,7 +35,8 @@ class Worker:
     * `url`, `token`, `ca_file`, `proxy` and `codec` are those of `Client`.
     * `leasehold workers` shows `name` and `version`. The default `logger` is `leasehold`.
     * The default `lanes` are those of its tasks. `capabilities` meet the `requires` of a task.
-    * It claims up to `prefetch` further tasks, which wait for a slot.
+    * It claims up to `prefetch` further tasks, which wait for a slot. By default, a worker with several slots and
+      quick handlers holds about 50 ms of work, of tasks without limits. With 0 it claims only for free slots.
     * The tasks of a dead worker run elsewhere after `lease`, and a blocked one keeps its leases for `blocked_max`.
     * At a stop, handlers have `grace` to end. A supervisor gives a cancelled handler the same time.
     * `journal_cache` is the memory in bytes for journals between runs.
@@ -47,7 +48,7 @@ class Worker:
         name: str = "worker",
         *,
         slots: int = 32,
-        prefetch: int = 0,
+        prefetch: int | None = None,
         url: str | None = None,
         token: str | None = None,
         ca_file: str | None = None,
@@ -66,7 +67,7 @@ class Worker:
     ) -> None:
         if type(slots) is not int or not 1 <= slots <= 65_536:
             raise ValueError(f"slots: {slots!r}; give 1 to 65536")
-        if type(prefetch) is not int or not 0 <= prefetch <= 65_536:
+        if prefetch is not None and (type(prefetch) is not int or not 0 <= prefetch <= 65_536):
             raise ValueError(f"prefetch: {prefetch!r}; give 0 to 65536")
         if min(ms(lease, "lease"), ms(blocked_max, "blocked_max")) < 100:
             raise ValueError("lease and blocked_max must be at least 0.1 s")

@@ -13,6 +13,7 @@ from typing import Any
 from .._transport import Transport, is_outage
 from .._values import Json, loads_verbatim
 from .exchange import Calls, Exchange, answer_of, has_poll, items_of
+from .polls import refuses_prefetch
 
 CALLS_MAX = 512
 
@@ -65,9 +66,15 @@ class Batcher:
 
     async def alone(self, operation: str, arguments: Json) -> Any:
         """Sends a call in a request of its own, where a poll may wait. A poll is repeated by its own loop."""
-        if answers := await self._exchange.send([(operation, arguments)]):
-            return answers[0]
-        return await self._transport.call(operation, arguments, repeat=operation != "poll_tasks", read=loads_verbatim)
+        calls = [(operation, arguments)]
+        # The route of a single poll takes no prefetch.
+        answers = await (self._together(calls) if "prefetch" in arguments else self._exchange.send(calls))
+        if not answers:
+            repeat = operation != "poll_tasks"
+            return await self._transport.call(operation, arguments, repeat=repeat, read=loads_verbatim)
+        if isinstance(answers[0], Exception):
+            raise answers[0]
+        return answers[0]
 
     def close(self) -> None:
         self.is_closed = True
@@ -114,9 +121,16 @@ class Batcher:
             for call, answer in zip(calls, answers, strict=True):
                 call.settle(answer)
         except Exception as error:
+            self._after_error(calls, error)
+
+    def _after_error(self, calls: list[_Call], error: Exception) -> None:
+        polls = [call for call in calls if call.operation == "poll_tasks"]
+        if len(calls) == 1 or is_outage(error):
             for call in calls:
-                # One malformed call spoils the request, so each gets its own answer.
-                if len(calls) > 1 and not is_outage(error):
-                    self._start([call])
-                else:
-                    call.settle(error)
+                call.settle(error)
+        elif polls and refuses_prefetch(error):
+            polls[0].settle(error)
+            self._start([call for call in calls if call is not polls[0]])
+        else:
+            for call in calls:  # One malformed call spoils the request, so each gets its own answer.
+                self._start([call])

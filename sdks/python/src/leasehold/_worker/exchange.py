@@ -25,7 +25,8 @@ def items_of(calls: Calls, *, is_alone: bool = False) -> list[Json]:
     for operation, arguments in calls:
         if operation == "poll_tasks":
             request = arguments | ({} if is_alone else {"max_wait_ms": 0})
-            items.append({operation: {"worker_id": request.pop("worker_id"), "request": request}})
+            beside = {name: request.pop(name) for name in ("worker_id", "prefetch") if name in request}
+            items.append({operation: beside | {"request": request}})
         else:
             items.append({operation: arguments})
     return items

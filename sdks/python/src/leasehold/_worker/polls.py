@@ -1,4 +1,4 @@
-"""Names polls, so that a repeat recovers the tasks of a lost answer."""
+"""Names polls, so that a repeat recovers the tasks of a lost answer, and learns which members the server takes."""
 
 from __future__ import annotations
 
@@ -8,9 +8,14 @@ from contextlib import suppress
 from uuid import UUID
 
 from .._transport import Transport
-from ..errors import LeaseholdError
+from ..errors import LeaseholdError, Refused
 
 VERSION_PAUSE = 60
+
+
+def refuses_prefetch(error: Exception) -> bool:
+    """Returns true if a node is too old for a poll's `prefetch`. Nothing of that request has taken effect."""
+    return isinstance(error, Refused) and error.cause == "unknown_field" and error.field == "prefetch"
 
 
 class PollIds:
@@ -18,6 +23,8 @@ class PollIds:
 
     def __init__(self) -> None:
         self._is_older = False
+        self.takes_prefetch = False
+        """True once the server's version allows that member, until a node refuses it."""
 
     def first(self) -> str | None:
         """Returns none for a server before 0.4.0, which would look each id up."""
@@ -32,4 +39,5 @@ class PollIds:
             with suppress(LeaseholdError, KeyError, TypeError):  # The polls report an outage or a wrong address.
                 version = (await transport.call("capabilities", {}))["identity"]["version"]
                 self._is_older = (version["major"], version["minor"]) < (0, 4)
+                self.takes_prefetch = not self._is_older
             await asyncio.sleep(VERSION_PAUSE)

@@ -12,7 +12,7 @@ from .._supervisor.limits import MIB, Limits, format_memory, resident_memory
 from .._supervisor.link import Link, Word
 from .lease import Lease
 from .overdue import Overdue
-from .slots import CREDITS_MAX, Slots
+from .slots import CREDITS_MAX, Slots, Turn
 
 LOOK_PAUSE = 0.2
 
@@ -67,6 +67,11 @@ class Retirement:
         if not self.tasks_left:
             self._retire(f"it has reached --max-tasks {self._claimed}")
         return True
+
+    def discount_unstarted(self, turn: Turn) -> None:
+        """Takes an admitted task that goes back out of the count, because this worker may claim it again."""
+        if not (self.reason or turn.cancelled() or turn.result()):
+            self._claimed -= 1
 
     def _retire(self, reason: str) -> None:
         if not self.reason:

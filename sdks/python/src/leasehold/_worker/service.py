@@ -21,12 +21,13 @@ from ..steps.run import Settings
 from .attempt import Attempts
 from .batch import Batcher
 from .catalogue import keep_declared
+from .earning import Earning
 from .keeper import Keeper
 from .keeper_process import STALL
 from .lease import ADVICE_MAX, Lease
-from .polls import PollIds
+from .polls import PollIds, refuses_prefetch
 from .retirement import Retirement
-from .slots import CREDITS_MAX, Slots, Turn
+from .slots import CREDITS_MAX, Credits, Slots, Turn
 from .suspects import Suspects
 
 if TYPE_CHECKING:
@@ -62,25 +63,36 @@ class Service:
         self._loop = asyncio.get_running_loop()
         self._batcher = Batcher(transport)
         self._instance = f"{socket.gethostname()[:64]}-{os.getpid()}-{secrets.token_hex(4)}"
+        self._poll_ids = PollIds()
         # Actors have slots of their own, so that handlers which wait for them cannot take all.
         self._slots = {
             Slots(worker._slots, prefetch, self._stops): self._offer(lanes, has_actors=has_actors)
-            for has_actors, prefetch in ((False, worker._prefetch), (True, 0))
+            for has_actors, prefetch in ((False, self._prefetch()), (True, 0))
             if (lanes := worker._lanes_of(actors=has_actors)) is not None
         }
-        self._held_max = HELD_FACTOR * (worker._slots * len(self._slots) + worker._prefetch)
         self._retirement: Retirement | None = None
         if worker._supervision:
             self._retirement = Retirement(worker._supervision, self._slots, worker._grace, worker._blocked_max)
         self._is_retired = False
         self._polling: list[asyncio.Task[None]] = []
-        self._poll_ids = PollIds()
         self.has_met_mailboxes = False
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped = asyncio.Event()
         self._declared: dict[tuple[str, str | None], list[str]] = {}
         """The last warnings of each set of schedules that the server has accepted."""
         self._error: BaseException | None = None
+
+    def _prefetch(self) -> int | Earning:
+        """A worker with one slot earns none, so that it always starts the most urgent task."""
+        worker = self._worker
+        if worker._prefetch is None and worker._slots > 1:
+            return Earning(worker._slots, lambda: self._poll_ids.takes_prefetch)
+        return worker._prefetch or 0
+
+    @property
+    def _held_max(self) -> int:
+        prefetch = self._worker._prefetch or sum(slots.prefetch for slots in self._slots)
+        return HELD_FACTOR * (self._worker._slots * len(self._slots) + prefetch)
 
     def _stops(self) -> bool:
         return self.is_stopping
@@ -189,13 +201,13 @@ class Service:
 
     async def _poll(self, slots: Slots, *, waits: bool) -> None:
         """Sends one poll after another. The loop that does not wait for work rests without a backlog."""
-        room_min, is_busy = 1, False
+        room_min, is_busy, is_full = 1, False, False
         while self._claims:
             if not (waits or is_busy):
                 slots.backlog.clear()
-                is_busy = await slots.backlog.wait()
+                is_busy = is_full = await slots.backlog.wait()
                 continue
-            if (pause := self._suspects.pause) or slots.unasked < (room_min if slots.prefetch else 1):
+            if (pause := self._suspects.pause) or not slots.has_room(room_min, was_full=is_full):
                 slots.freed.clear()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(pause or None):
@@ -204,27 +216,30 @@ class Service:
             if len(self._tasks) >= self._held_max:
                 await asyncio.sleep(HELD_PAUSE)
                 continue
-            count, credits = await self._claim(slots, waits=waits, is_busy=is_busy)
-            is_busy = count == credits
-            if is_busy and slots.is_large:
+            credits = Credits()
+            count = await self._claim(slots, credits, waits=waits, is_busy=is_busy)
+            is_busy = credits.show_backlog(count)
+            is_full = count == credits.total
+            if is_full and slots.is_large:
                 slots.backlog.set()
             # With a backlog, a poll waits until half of the queue is free.
             room_min = min(max(slots.prefetch // 2, 1), CREDITS_MAX) if is_busy or count > 1 else 1
 
-    async def _claim(self, slots: Slots, *, waits: bool, is_busy: bool) -> tuple[int, int]:
-        """Repeats one poll until it is answered, and begins its tasks. Returns their number, and its credits."""
+    async def _claim(self, slots: Slots, credits: Credits, *, waits: bool, is_busy: bool) -> int:
+        """Repeats one poll until it is answered, and begins its tasks. Returns their number."""
         lease_ms, batcher = self._worker._lease_ms, self._batcher
         fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
-        fixed["max_wait_ms"] = POLL_WAIT * 1000 if waits else 0
         at_most = self._retirement.tasks_left if self._retirement else CREDITS_MAX
-        credits = slots.ask(0, is_busy=is_busy, at_most=at_most)
+        slots.ask(credits, is_busy=is_busy, at_most=at_most)
         id = self._poll_ids.first()
         outages = 0
 
         def request() -> Json:
-            nonlocal credits
-            credits = slots.ask(credits, is_busy=is_busy, at_most=at_most)
-            return present(**fixed, credits=credits, request_id=id)
+            slots.ask(credits, is_busy=is_busy, at_most=at_most)
+            # A poll with a prefetch must not wait, because the next task may be one that it cannot take.
+            wait_ms = POLL_WAIT * 1000 if waits and not credits.prefetch else 0
+            asked = {"max_wait_ms": wait_ms, "credits": credits.total, "prefetch": credits.prefetch or None}
+            return present(**fixed, **asked, request_id=id)
 
         while self._claims:
             sent = time.monotonic()
@@ -233,6 +248,10 @@ class Service:
                     batcher.call("poll_tasks", request) if is_busy else batcher.alone("poll_tasks", request())
                 )
             except LeaseholdError as error:
+                if credits.prefetch and refuses_prefetch(error):
+                    self._poll_ids.takes_prefetch = False
+                    slots.release(credits)
+                    return 0
                 if not is_outage(error):
                     raise
                 if waits and not outages:
@@ -248,8 +267,8 @@ class Service:
                 self._log.info("the server answers again")
             # An answer may have lain unread while the loop was blocked.
             self._begin(slots, answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
-            return len(answer["tasks"]), credits
-        return 0, credits
+            return len(answer["tasks"])
+        return 0
 
     def _begin(self, slots: Slots, tasks: list[Json], *, is_late: bool) -> None:
         leases = [Lease(task, self._batcher, self._log, self._warned, self._worker._codec) for task in tasks]
@@ -258,6 +277,9 @@ class Service:
         admitted, no_slot = list(filter(self._admits, leases)), self._loop.create_future()
         turns = dict(zip(admitted, slots.enter(admitted, self._is_limited), strict=True))
         no_slot.set_result(False)
+        if self._retirement and slots.earning:
+            for turn in turns.values():
+                turn.add_done_callback(self._retirement.discount_unstarted)
         for lease in leases:
             task = asyncio.create_task(self._attempt(slots, lease, turns.get(lease, no_slot), is_late))
             self._tasks.add(task)

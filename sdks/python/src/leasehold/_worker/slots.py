@@ -7,8 +7,10 @@ import time
 from bisect import bisect_left, insort
 from collections import OrderedDict
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 
+from .earning import Earning, may_wait
 from .lease import Lease
 
 Turn = asyncio.Future[bool]
@@ -22,24 +24,47 @@ CREDITS_MAX = 1024
 SPLIT_FROM = 64
 """The slots and prefetch from which a worker with a backlog has two polls open, each for half of them."""
 
+EARNED_WAIT_MAX = 0.25
+"""The seconds after which a task under an earned prefetch sends the whole queue back, for other workers."""
+
+
+@dataclass(eq=False, slots=True)
+class Credits:
+    """The tasks that one poll asks for."""
+
+    total: int = 0
+    prefetch: int = 0
+    """The part of an earned prefetch, which has no free slot. The server fills it only with tasks that may wait."""
+
+    def show_backlog(self, count: int) -> bool:
+        """Returns true if an answer with so many tasks suggests that more are ready."""
+        return count >= (self.total - self.prefetch or self.total)
+
 
 class Slots:
-    def __init__(self, count: int, prefetch: int, is_stopping: Callable[[], bool]) -> None:
+    """`prefetch` is either the user's number, or earned."""
+
+    def __init__(self, count: int, prefetch: int | Earning, is_stopping: Callable[[], bool]) -> None:
         self.count, self._is_stopping = count, is_stopping
+        self.earning = prefetch if isinstance(prefetch, Earning) else None
         self.running: set[Lease] = set()
-        self._prefetch, self._prefetch_from, self._claimed = prefetch, 0.0, 0
+        self._prefetch = prefetch if isinstance(prefetch, int) else 0
+        self._prefetch_from, self._claimed = 0.0, 0
         self._has_had_task = False
         self._is_closed = False
         self.freed = asyncio.Event()
         self.backlog = asyncio.Event()
         """Wakes the second loop of polls."""
-        self._asked = 0
+        self._polls: set[Credits] = set()
+        self._watch: asyncio.TimerHandle | None = None
         self._waiting: dict[int, OrderedDict[Lease, Turn]] = {}
         self._priorities: list[int] = []
         """The keys of `_waiting`, in ascending order. None has an empty queue."""
 
     @property
     def prefetch(self) -> int:
+        if self.earning:
+            return self.earning.prefetch
         if not self._has_had_task:  # Only a task shows that its lane is fair.
             return min(self._prefetch, self.count)
         return self._prefetch if time.monotonic() >= self._prefetch_from else 0
@@ -52,27 +77,48 @@ class Slots:
     @property
     def unasked(self) -> int:
         """The room for which no poll is open."""
-        return self.room - self._asked
+        return self.room - sum(poll.total for poll in self._polls)
+
+    @property
+    def _free(self) -> int:
+        """The slots that no task has, and for which no poll is open."""
+        return max(self.count - self._claimed - sum(poll.total - poll.prefetch for poll in self._polls), 0)
 
     @property
     def is_large(self) -> bool:
         return self.count + self.prefetch >= SPLIT_FROM
 
-    def ask(self, held: int, *, is_busy: bool, at_most: int = CREDITS_MAX) -> int:
-        """Returns the credits of a poll that holds `held` so far. `release` must follow."""
-        share = (self.count + self.prefetch + 1) // 2 if is_busy and self.is_large else CREDITS_MAX
-        credits = min(max(held + self.unasked, 1), share, at_most, CREDITS_MAX)
-        self._asked += credits - held
-        return credits
+    def has_room(self, room_min: int, *, was_full: bool) -> bool:
+        """Returns true if the next poll is due. `was_full` says that the last one has used all its credits."""
+        if not self.earning:
+            return self.unasked >= (room_min if self.prefetch else 1)
+        # Unused credits show that no task is ready, or that the next one needs a free slot.
+        return self.unasked >= max(self.prefetch // 2, 1) if was_full else self._free > 0
 
-    def release(self, credits: int) -> None:
-        self._asked -= credits
+    def ask(self, credits: Credits, *, is_busy: bool, at_most: int) -> None:
+        """Sets the credits of a poll, or brings them up to date. `release` must follow."""
+        self._polls.discard(credits)
+        room, free = self.unasked, self._free
+        if self.earning:
+            # A repeat recovers no more tasks of a lost answer than it has credits.
+            room = max(free, room if is_busy else credits.total)
+        share = (self.count + self.prefetch + 1) // 2 if is_busy and self.is_large else CREDITS_MAX
+        credits.total = min(max(room, 1), share, at_most, CREDITS_MAX)
+        credits.prefetch = max(credits.total - free, 0) if self.earning and self.earning.is_offered() else 0
+        self._polls.add(credits)
+
+    def release(self, credits: Credits) -> None:
+        self._polls.remove(credits)
         self.freed.set()
 
     def enter(self, leases: list[Lease], is_limited: Callable[[Lease], bool]) -> list[Turn]:
         """Queues the tasks of one poll. A limited one gets a slot now or never. `leave` must follow for each."""
         turns = [asyncio.get_running_loop().create_future() for _ in leases]
-        for lease, turn in zip(leases, turns, strict=True):
+        arrivals = list(zip(leases, turns, strict=True))
+        is_crowded = bool(self.earning) and self._claimed + len(leases) > self.count
+        if is_crowded:
+            arrivals.sort(key=lambda arrival: may_wait(arrival[0]))
+        for lease, turn in arrivals:
             if (priority := lease.task["priority"]) not in self._waiting:
                 self._waiting[priority] = OrderedDict()
                 insort(self._priorities, priority)
@@ -81,6 +127,11 @@ class Slots:
         self._claimed += len(leases)
         self._has_had_task |= bool(leases)
         self.advance()
+        if is_crowded:
+            for lease in leases:
+                if lease not in self.running and not may_wait(lease):
+                    self.leave(lease)
+            self._watch_queue()
         for lease in filter(is_limited, leases if self._prefetch else ()):
             self._prefetch_from = time.monotonic() + PREFETCH_PAUSE
             if lease not in self.running:
@@ -95,10 +146,27 @@ class Slots:
                 self.leave(next(reversed(self._waiting[self._priorities[0]])))
         return turns
 
+    def _watch_queue(self) -> None:
+        """Gives the queue of an earned prefetch back once a task has waited too long, or looks again then."""
+        if self._watch:
+            self._watch.cancel()
+        heads = [next(iter(queue)) for queue in self._waiting.values()]
+        if not (heads and self.earning):
+            return
+        waited = max(lease.now() - lease.claimed_at for lease in heads) / 1000
+        if waited < EARNED_WAIT_MAX:
+            self._watch = asyncio.get_running_loop().call_later(EARNED_WAIT_MAX - waited, self._watch_queue)
+            return
+        self.earning.reset()
+        for lease in [lease for queue in self._waiting.values() for lease in queue]:
+            self.leave(lease)
+
     def leave(self, lease: Lease) -> None:
         """Frees the slot of a task, or its place in the queue. A second call does nothing."""
         if lease in self.running:
             self.running.remove(lease)
+            if self.earning:
+                self.earning.end(lease)
         elif lease in self._waiting.get(lease.task["priority"], ()):
             self._end_wait(lease, has_slot=False)
         else:
@@ -126,6 +194,8 @@ class Slots:
             self._end_wait(lease, has_slot=not is_stopping)
             if not is_stopping:
                 self.running.add(lease)
+                if self.earning:
+                    self.earning.begin(lease)
 
     def _end_wait(self, lease: Lease, *, has_slot: bool) -> None:
         priority = lease.task["priority"]
