@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Client, type SubmitOptions, type WorkerOptions } from "leasehold";
 import { expect, test } from "vitest";
-import { clock, engine, proxy, signal, times, until, worker } from "./rig.js";
+import { clock, engine, node, proxy, signal, times, until, worker } from "./rig.js";
 
 interface Poll {
   credits: number;
@@ -56,6 +56,14 @@ test("a drain of 4,000 takes at most 0.03 requests a task, and only a poll that 
     expect(prefetch).toBeLessThanOrEqual(waits ? 0 : 512);
   }
   await e.stop();
+});
+
+test("a plain task makes at most 16 promises", async () => {
+  const e = await engine();
+  await times(4000, (at) => e.client.submit("t", { at }));
+  const app = node(["test/fixtures/promises.js"], { LEASEHOLD_URL: e.url, TASKS: "4000" });
+  expect(Number(await app.line())).toBeLessThanOrEqual(16);
+  expect([await count(e, "waiting"), await count(e, "active")]).toEqual([0, 0]);
 });
 
 test.each<[string, WorkerOptions, number]>([

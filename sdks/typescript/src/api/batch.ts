@@ -117,7 +117,8 @@ export class Batcher<T extends Item, Answer> {
         length = 0;
       }
       if (this.#held.get(item.key)?.push([item, answer])) continue;
-      batch.push({ item, body, ...answer, reject: (error) => (item.line?.note(error), answer.reject(error)) });
+      const reject = (error: unknown) => (item.line?.note(error), answer.reject(error));
+      batch.push({ item, body, promise: answer.promise, resolve: answer.resolve, reject });
       length += own;
     }
     if (batch.length > 0) void this.#sendHolding(batch);

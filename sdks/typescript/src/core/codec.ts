@@ -114,19 +114,23 @@ export function encode(value: unknown, subject: string, log: Logger = stderr): E
   }
 }
 
-/** Reads a stored value. Its error names each field that does not fit the schema. */
-export async function decode<T>(encoded: Encoded, schema: Schema<T> | undefined, subject: string): Promise<T> {
-  if (schema?.["~standard"].vendor === "leasehold") {
-    return (typeof encoded === "string" ? utf8(encoded) : new Uint8Array(encoded ?? [])) as T;
-  }
-  let value: unknown;
+/** Reads a stored value that has no schema. */
+export function parse(encoded: Encoded, subject: string): unknown {
   try {
-    if (encoded?.length) value = JSON.parse(typeof encoded === "string" ? encoded : strict.decode(encoded));
+    return encoded?.length ? JSON.parse(typeof encoded === "string" ? encoded : strict.decode(encoded)) : undefined;
   } catch (cause) {
     throw new TypeError(`${subject} is no JSON in UTF-8 (other data needs the schema \`bytes\`): ${messageOf(cause)}`, {
       cause,
     });
   }
+}
+
+/** Reads a stored value. Its error names each field that does not fit the schema. */
+export async function decode<T>(encoded: Encoded, schema: Schema<T> | undefined, subject: string): Promise<T> {
+  if (schema?.["~standard"].vendor === "leasehold") {
+    return (typeof encoded === "string" ? utf8(encoded) : new Uint8Array(encoded ?? [])) as T;
+  }
+  const value = parse(encoded, subject);
   if (!schema) return value as T;
   const checked = await schema["~standard"].validate(value);
   if (!checked.issues) return checked.value;

@@ -8,7 +8,7 @@ import { type Holder, type Places, WORKERS_ENTRY, WORKERS_SUSPENSION } from "../
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
 import { CodecError, hasFault, messageOf } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
-import type { Lease } from "./lease.js";
+import type { Assignment, Lease } from "./lease.js";
 
 const VALUE: Places = { value: ["json", "value"] };
 
@@ -36,15 +36,15 @@ export async function coded<T>(lease: Lease, operation: string, body: string, se
 }
 
 /** Reports a result, which travels beside the JSON of its call. */
-export async function complete(lease: Lease, result: Encoded): Promise<unknown> {
+export function complete(lease: Lease, result: Encoded): Promise<unknown> {
   const isText = typeof result === "string";
-  if (result !== undefined && (isSet(lease.codec) || (isText ? result.startsWith(MARK) : hasMark(result)))) {
-    const data = typeof result === "string" ? utf8(result) : result;
-    const owner = ownerOf(lease.host.connection);
-    const encoded = await patiently(lease, () => lease.codec.encode(data, lease.task.handle, { owner }));
-    return lease.complete(isText ? toText(encoded) : encoded);
+  if (result === undefined || !(isSet(lease.codec) || (isText ? result.startsWith(MARK) : hasMark(result)))) {
+    return lease.complete(result);
   }
-  return lease.complete(result);
+  const data = isText ? utf8(result) : result;
+  const owner = ownerOf(lease.host.connection);
+  const encoding = patiently(lease, () => lease.codec.encode(data, lease.task.handle, { owner }));
+  return encoding.then((encoded) => lease.complete(isText ? toText(encoded) : encoded));
 }
 
 /** Waits for an absent store while the lease lasts. Giving the task back would repeat the work behind the value. */
@@ -66,15 +66,22 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
 export const decodeEntries = <T>(lease: Lease, entries: T[]): Promise<T[]> =>
   decodeAnswer(lease.codec, entries, WORKERS_ENTRY, true);
 
+/** Returns true if the engine has put the payload together from other values. */
+const isComposed = ({ payload_encoding, tags }: Assignment) =>
+  payload_encoding === "json+results" || "leasehold.after_failure" in tags;
+
+/** Returns false if `openTask` would find nothing to decode. */
+export const needsOpening = ({ task, payload }: Lease): boolean =>
+  !!(task.actor ?? task.suspension) || isComposed(task) || hasMark(payload);
+
 /** Decodes all but the journal, of which the cache may have most. A further run brings only a new state. */
 export async function openTask(lease: Lease): Promise<void> {
   const { codec, task, isDecoded, payload } = lease;
   lease.isDecoded = true;
   if (!isDecoded) {
-    const isComposed = task.payload_encoding === "json+results" || "leasehold.after_failure" in task.tags;
     let opened = payload;
     if (hasMark(payload)) opened = await codec.decode(payload);
-    else if (isComposed && Buffer.from(payload).includes("$leasehold")) opened = await openParts(codec, payload);
+    else if (isComposed(task) && Buffer.from(payload).includes("$leasehold")) opened = await openParts(codec, payload);
     Object.assign(task, { payload: opened });
     if (task.suspension) await decodeAnswer(codec, task.suspension, WORKERS_SUSPENSION);
   }

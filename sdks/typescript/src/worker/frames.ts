@@ -140,6 +140,11 @@ export class Frames {
     return true;
   }
 
+  /** True if `flush` has nothing to wait for or to throw. */
+  get isFlushed(): boolean {
+    return !this.#sending && !this.#failure;
+  }
+
   /** Waits until the frames so far are durable. It throws a failed append once, and later frames may follow. */
   async flush(): Promise<void> {
     this.#flushes++;

@@ -1,6 +1,7 @@
 // Runs the handler of one task, and turns its end into an outcome.
+// Each promise passes the hooks of `AsyncLocalStorage`, so the path of a plain task awaits only what exists.
 import type { Codec } from "../codec/envelope.js";
-import { checkSize, decode, encode, type Encoded, sizeOf } from "../core/codec.js";
+import { checkSize, decode, encode, type Encoded, parse, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
 import { CodecError, messageOf, Permanent } from "../core/errors.js";
 import { STEP_RETRIES, type StepSettings, type Task } from "../core/task.js";
@@ -10,7 +11,7 @@ import { drive } from "../steps/driver.js";
 import type { Testing } from "../steps/state.js";
 import { Steps } from "../steps/steps.js";
 import type { Catalogue } from "./catalogue.js";
-import { openTask } from "./coding.js";
+import { needsOpening, openTask } from "./coding.js";
 import { Context } from "./context.js";
 import { publish } from "./current.js";
 import type { Lease } from "./lease.js";
@@ -57,6 +58,8 @@ export const NO_STEPS = new Proxy({} as Steps, {
 
 export function handle(lease: Lease, deployment: Deployment, cache: Cache, catalogue: Catalogue): Promise<Outcome> {
   const { id, execution_kind: kind, attempt_index, trace_context } = lease.task;
+  const retryOn = deployment.handlers.get(kind)?.task.policy.retryOn;
+  if (!lease.host.telemetry && !retryOn) return dispatch(lease, deployment, cache, catalogue);
   // Days may lie between the submit and the run, so that span is a link and no parent.
   const attributes = { execution_id: id, kind, attempt: attempt_index };
   const options = () => ({
@@ -69,17 +72,30 @@ export function handle(lease: Lease, deployment: Deployment, cache: Cache, catal
     const outcome = await dispatch(lease, deployment, cache, catalogue);
     if (outcome.type === "fail") {
       fail?.(outcome.reason);
-      checkRetryOn(lease.log, outcome, deployment.handlers.get(kind)?.task.policy.retryOn);
+      checkRetryOn(lease.log, outcome, retryOn);
     }
     return outcome;
   });
 }
 
-async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, catalogue: Catalogue): Promise<Outcome> {
-  const { execution_kind: kind, steps } = lease.task;
-  const registration = deployment.handlers.get(kind);
+function dispatch(lease: Lease, deployment: Deployment, cache: Cache, catalogue: Catalogue): Promise<Outcome> {
+  const registration = deployment.handlers.get(lease.task.execution_kind);
   if (!registration) return catalogue.decline(lease);
   catalogue.compare(lease, registration.task);
+  if (registration.actor || registration.takesSteps || lease.task.steps?.length || needsOpening(lease)) {
+    return loadAndRun(lease, registration, deployment, cache);
+  }
+  return runPlain(lease, registration, deployment.middleware);
+}
+
+/** Runs a task once its values are decoded and its journal is read. */
+async function loadAndRun(
+  lease: Lease,
+  registration: Registration | MethodRegistration,
+  deployment: Deployment,
+  cache: Cache,
+): Promise<Outcome> {
+  const { execution_kind: kind, steps } = lease.task;
   if (registration.takesSteps && !steps) {
     return postpone(lease, `the server is too old for steps; ${TOO_OLD}`);
   }
@@ -128,11 +144,12 @@ async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, cata
     }
   }
   // A method always has a journal.
-  return runPlain(lease, () => invoke(lease, registration as Registration, deployment.middleware, NO_STEPS));
+  return runPlain(lease, registration as Registration, deployment.middleware);
 }
 
 /** Runs a handler without steps. It may never return after an unhandled rejection, so that is reported at once. */
-async function runPlain(lease: Lease, handler: () => Promise<Encoded>): Promise<Outcome> {
+async function runPlain(lease: Lease, registration: Registration, chain: Middleware[]): Promise<Outcome> {
+  const handler = () => invoke(lease, registration, chain, NO_STEPS);
   lease.beginRun();
   const rejections = new Rejections(lease);
   let outcome: Outcome, reported: Promise<Outcome> | undefined;
@@ -153,6 +170,9 @@ async function runPlain(lease: Lease, handler: () => Promise<Encoded>): Promise<
   return reported ?? outcome;
 }
 
+const isThenable = (value: unknown): value is PromiseLike<unknown> =>
+  typeof (value as Partial<PromiseLike<unknown>> | undefined)?.then === "function";
+
 export async function invoke(
   lease: Lease,
   { task, handler }: Pick<Registration, "task" | "handler">,
@@ -160,9 +180,12 @@ export async function invoke(
   steps: Steps,
 ): Promise<Encoded> {
   const stored = lease.payload;
-  const payload = await decode(stored, task.input, "the payload").catch((error: unknown) => {
+  let payload;
+  try {
+    payload = task.input ? await decode(stored, task.input, "the payload") : parse(stored, "the payload");
+  } catch (error) {
     throw new Permanent(messageOf(error), { category: "extractor_payload_decode" });
-  });
+  }
   if (steps !== NO_STEPS && task.input) await checkDefaults(stored, task.input, payload, "the payload", lease.log);
   // The lease may have ended while a large value was read.
   if (lease.reason) throw lease.signal.reason;
@@ -173,23 +196,28 @@ export async function invoke(
   };
   let value;
   try {
-    value = await from(0);
+    value = chain.length > 0 ? from(0) : handler(payload, steps, ctx);
+    if (isThenable(value)) value = await value;
   } finally {
     lease.returnedAt = lease.now();
   }
   // It may have returned early, with half its work.
   if (lease.reason) throw lease.signal.reason;
-  await lease.frames.flush();
+  if (!lease.frames.isFlushed) await lease.frames.flush();
   return encodeResult(lease, task, value);
 }
 
-export async function encodeResult(lease: Lease, task: Task, value: unknown): Promise<Encoded> {
+/** Returns a promise only if the task has a schema for its result. */
+export function encodeResult(lease: Lease, task: Task, value: unknown): Encoded | Promise<Encoded> {
   try {
     const result = encode(value, "the result", lease.log);
     checkSize("the result", lease.codec.size(sizeOf(result)), 1 << 20);
-    if (task.output) await decode(result, task.output, "the result");
-    return result;
+    return task.output ? decode(result, task.output, "the result").then(() => result, refuseResult) : result;
   } catch (error) {
-    throw new Permanent(messageOf(error), { category: "handler_result" });
+    return refuseResult(error);
   }
+}
+
+function refuseResult(error: unknown): never {
+  throw new Permanent(messageOf(error), { category: "handler_result" });
 }

@@ -166,9 +166,11 @@ export class Lease {
     else void this.#callHook(hook);
   }
 
-  async endRun(): Promise<void> {
-    while (this.#hooks?.length) await this.#callHook(this.#hooks.pop()!);
+  /** Calls the hooks, the last one first. Returns a promise only if there is one. */
+  endRun(): Promise<void> | undefined {
+    if (this.#hooks?.length) return this.#callHook(this.#hooks.pop()!).then(() => this.endRun());
     this.#hooks = undefined;
+    return undefined;
   }
 
   async #callHook(hook: () => unknown): Promise<void> {

@@ -79,7 +79,7 @@ export class Pool implements Host {
   readonly #actorSlots: Slots;
   hasMetMailboxes = false;
   /** The latest returns of tasks without a start. Each further one follows the oldest of these. */
-  readonly #returns: Promise<boolean>[] = [];
+  readonly #returns: Promise<boolean | void>[] = [];
   #polling?: Promise<unknown>;
   #error?: Error;
   /** Settles when the worker has ended. */
@@ -291,28 +291,23 @@ export class Pool implements Host {
     } catch (error) {
       outcome = outcomeOf(lease, error);
     }
-    await lease.endRun();
-    await lease.frames.settle();
+    const hooks = lease.endRun();
+    if (hooks) await hooks;
+    if (!lease.frames.isFlushed) await lease.frames.settle();
     slots.leave(lease);
-    const runsAgain = await (outcome ? finish(lease, outcome) : this.#giveBack(lease));
-    if (runsAgain) return this.#work(slots, lease, slots.enter([lease], () => true)[0]!, false);
+    const runsAgain = await (outcome ? report(lease, outcome) : this.#giveBack(lease));
+    if (lease.mayLinger) await lease.writer.release();
+    if (runsAgain && !lease.isLost) return this.#work(slots, lease, slots.enter([lease], () => true)[0]!, false);
     this.#suspects.leave(lease);
     lease.isDropped = true;
     this.#keeper.drop(lease);
     this.#leases.delete(lease);
   }
 
-  #giveBack(lease: Lease): Promise<boolean> {
+  #giveBack(lease: Lease): Promise<boolean | void> {
     const oldest = this.#returns.length < RETURNS_MAX ? undefined : this.#returns.shift();
-    const returned = Promise.resolve(oldest).then(() => finish(lease, { type: "leave", isStarted: false }));
+    const returned = Promise.resolve(oldest).then(() => report(lease, { type: "leave", isStarted: false }));
     this.#returns.push(returned);
     return returned;
   }
-}
-
-/** Returns true if a message must run again under this lease. */
-async function finish(lease: Lease, outcome: Outcome): Promise<boolean> {
-  const runsAgain = await report(lease, outcome);
-  if (lease.mayLinger) await lease.writer.release();
-  return runsAgain === true && !lease.isLost;
 }
