@@ -26,8 +26,8 @@ test("500 submits lie in 32 runs, and their repeat doubles none", async () => {
   const client = new Client({ url: e.url, fetch: losing });
   const { length } = partitions(await times(500, (at) => client.submit("t", at)));
   expect([length > 1 && length <= 32, await count(e)]).toEqual([true, 500]);
-  const stamps = [...seen][0]!.match(/(?<="idempotency_key":")~lh.{11}/g)!;
-  expect(stamps).toEqual(stamps.toSorted());
+  const ids = [...seen][0]!.match(/(?<="execution_id":"\{fp:\d+\}:)[^"]+/g)!;
+  expect([ids.length, ids]).toEqual([256, ids.toSorted()]);
 });
 
 test("a user's key and a mailbox still choose the partition", async () => {

@@ -42,6 +42,8 @@ export interface Call extends CallOptions {
   bytes?: Uint8Array;
   /** True if the SDK works without this route. A proxy's 404 is then no outage. */
   isOptional?: boolean;
+  /** Decides before each repeat of a try that may have taken effect. With false, the outcome stays unknown. */
+  mayRepeat?: () => Promise<boolean>;
 }
 
 /** The time that one address has to answer. */
@@ -98,6 +100,7 @@ export class Connection {
       let isBroken = false;
       let adviceMs: number | undefined;
       for (let tried = 0, first = this.#preferred; tried < urls.length; tried++) {
+        if (unknown && call.mayRepeat && !(await call.mayRepeat())) throw unknown;
         const index = (first + tried) % urls.length;
         const outcome = await this.#exchange(urls[index]!, call, read);
         if ("value" in outcome) return outcome.value;

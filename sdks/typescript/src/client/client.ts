@@ -9,7 +9,7 @@ import { encode, toBase64 } from "../core/codec.js";
 import { hasFault, isRefused, Refused, refuseUnknown } from "../core/errors.js";
 import { type Logger, stderr, warnOnce } from "../core/log.js";
 import { isUuid, limitId } from "../core/names.js";
-import { type TaskLike, toTask } from "../core/task.js";
+import { type TaskLike, toTask, withPayload } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
 import type { Transaction } from "../database/drivers.js";
@@ -100,15 +100,17 @@ export class Client {
     const trace_context = traceContext(this.#telemetry);
     // A transaction must not wait for the server, which may be down.
     const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
-    const { create, ready } = toDraft(task, payload, rest, now, this[link].logger, this[link].connection.codec);
+    const draft = toDraft(task, payload, rest, now, this[link].logger, this[link].connection.codec);
+    const { create } = draft;
     create.namespace = this.#namespace;
     warnOfOwnGroup(create.policy?.group);
     if (trace_context) create.policy = { ...create.policy, trace_context };
     if (within) {
-      await ready;
-      return this.execution(await createWithin(within, await this[link].connection.forInbox(create)), task);
+      await draft.ready;
+      const row = await this[link].connection.forInbox(withPayload(create, draft.payload));
+      return this.execution(await createWithin(within, row), task);
     }
-    const { id, differs } = await this.#creator.create({ create, ready });
+    const { id, differs } = await this.#creator.create(draft);
     if (create.policy) await this.#limits.check(create.policy, { ...toTask(task).policy, ...rest });
     // The other kinds of key exist for submits that differ.
     const isPlain = rest.idempotencyKey !== undefined && (create.policy?.on_duplicate ?? "keep") === "keep";

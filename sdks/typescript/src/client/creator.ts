@@ -1,25 +1,62 @@
-// Sends creates, concurrent ones together. A key or a token lets the server recognise a repeat after a lost answer.
+// Sends creates, concurrent ones together. An id, a key or a token lets the server recognise a repeat.
 import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
 import type { Wire } from "../api/types.js";
+import { withValue } from "../core/codec.js";
 import { hasFault, isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
-import { generatedKey, isMisplaced, type Placed, Placement } from "./placement.js";
-import type { Draft } from "./submit.js";
+import { generatedKey } from "./ids.js";
+import { isMisplaced, type Placed, Placement } from "./placement.js";
+import type { Create, Draft } from "./submit.js";
 
 type Created = Wire["CreateExecutionAnswer"];
 
 interface Submit extends Item, Placed {
   /** True if its key passes from one execution to the next, and so does not tell a repeat from a new submit. */
   needsToken: boolean;
+  /** Returns its JSON with a key, and with a token if it needs one. `body` has only the caller's members. */
+  keyed(): string;
 }
+
+/** The life of a generated key. An id stands for a create while its execution is kept, which must be as long. */
+const REPEAT_WINDOW_MS = 600_000;
+
+/** The most characters that a key, a token or an id adds to a create. */
+const ADDED_MAX = 128;
+
+/** The members of a policy that concern its key. */
+const OF_KEY = [
+  "dedup_window_ms",
+  "on_duplicate",
+  "keep_key",
+  "debounce_max_ms",
+  "debounce_waits",
+  "replace_unclaimed",
+];
+
+const needsKey = (policy: Create["policy"]) =>
+  !!policy && ((policy.retention_ms ?? Infinity) < REPEAT_WINDOW_MS || OF_KEY.some((name) => name in policy));
 
 const refusesToken = (error: unknown) =>
   isRefused(error, "unavailable") || hasFault(error, "unknown_field", "submit_token");
 
-const bodyOf = (submit: Submit) =>
-  submit.partition === undefined ? submit.body() : `{"partition_id":${submit.partition},${submit.body().slice(1)}`;
+const isUnknown = (error: unknown) => isRefused(error, ...UNKNOWN_OUTCOMES);
+
+function bodyOf(submit: Submit): string {
+  if (submit.id !== undefined) return `{"execution_id":"${submit.id}",${submit.body().slice(1)}`;
+  return submit.partition === undefined
+    ? submit.keyed()
+    : `{"partition_id":${submit.partition},${submit.keyed().slice(1)}`;
+}
+
+/** Adds a key to a create without one, and to any other a token. */
+function repeatable(create: Create): Create {
+  const { idempotency_key, policy } = create;
+  return idempotency_key === undefined
+    ? { ...create, idempotency_key: generatedKey(), policy: { dedup_window_ms: REPEAT_WINDOW_MS, ...policy } }
+    : { ...create, policy: { ...policy, submit_token: crypto.randomUUID() } };
+}
 
 export class Creator {
   readonly #inCallOrder = serializer();
@@ -44,32 +81,42 @@ export class Creator {
   }
 
   /** Creates with the same `key` keep their order. */
-  async #create({ create, ready }: Draft, key: string | undefined, line?: Line) {
+  async #create({ create, payload, ready }: Draft, key: string | undefined, line?: Line) {
     const { idempotency_key, policy } = create;
-    const random = idempotency_key === undefined && {
-      idempotency_key: generatedKey(),
-      policy: { dedup_window_ms: 600_000, ...policy },
-    };
+    const isKeyless = idempotency_key === undefined;
     await this.#inCallOrder(key, () => ready);
-    const needsToken = !random && (policy?.dedup_window_ms === 1 || (policy?.on_duplicate ?? "keep") !== "keep");
-    const plain = JSON.stringify({ ...create, ...random });
-    const marked =
-      needsToken && JSON.stringify({ ...create, policy: { ...policy, submit_token: crypto.randomUUID() } });
+    const needsToken = !isKeyless && (policy?.dedup_window_ms === 1 || (policy?.on_duplicate ?? "keep") !== "keep");
+    const json = (members: Create) => withValue(members, payload, "payload", "input_payload");
+    const plain = json(create);
+    let marked: string | undefined;
     const answer = await this.#batcher.add({
       key,
       line,
       needsToken,
-      isFree: !!random && !policy?.mailbox,
-      body: () => (marked && this.#tokens.isUsable ? marked : plain),
+      isFree: isKeyless && !policy?.mailbox,
+      takesId: !needsKey(policy),
+      length: ADDED_MAX,
+      body: () => plain,
+      keyed: () => (isKeyless || (needsToken && this.#tokens.isUsable) ? (marked ??= json(repeatable(create))) : plain),
     });
     if ("Created" in answer) return { id: answer.Created.id };
-    return { id: answer.Duplicate.id, differs: random ? undefined : (answer.Duplicate.differs ?? []) };
+    return { id: answer.Duplicate.id, differs: isKeyless ? undefined : (answer.Duplicate.differs ?? []) };
+  }
+
+  /** Retention may have been shortened since the first try, and a repeat would not find a removed execution. */
+  async #mayRepeat(submits: Submit[]): Promise<boolean> {
+    return submits.every(({ id }) => id === undefined) || this.#placement.keepsEnded();
   }
 
   async #sendOne(submit: Submit): Promise<Created> {
     await this.#placement.place([submit]);
     const hasToken = submit.needsToken && this.#tokens.isUsable;
-    const call = { ...route("create_execution", {}), body: bodyOf(submit), repeatable: hasToken || !submit.needsToken };
+    const call = {
+      ...route("create_execution", {}),
+      body: bodyOf(submit),
+      repeatable: hasToken || !submit.needsToken,
+      mayRepeat: () => this.#mayRepeat([submit]),
+    };
     try {
       return await this.connection.send(call, jsonOf<Created>);
     } catch (error) {
@@ -88,20 +135,29 @@ export class Creator {
     const again = (submit: Submit) =>
       inOrder(submit.key, () => inLine(submit, () => this.#sendOne(submit))).catch((error: Error) => error);
     const body = `{"executions":[${submits.map(bodyOf).join()}]}`;
-    const call = { ...route("create_executions", {}), body, repeatable: submits.every(isSafe) };
+    let isHalted = false;
+    const mayRepeat = async () => {
+      isHalted = !(await this.#mayRepeat(submits));
+      return !isHalted;
+    };
+    const call = { ...route("create_executions", {}), body, repeatable: submits.every(isSafe), mayRepeat };
+    const afterUnknown = async (submit: Submit, error: OutcomeUnknown) => {
+      const isRepeatable = submit.id === undefined ? isSafe(submit) : !isHalted && (await this.#mayRepeat([submit]));
+      return isRepeatable ? again(submit) : error;
+    };
     let items: Wire["CreatedItem"][];
     try {
       items = await this.connection.send(call, jsonOf<typeof items>);
     } catch (error) {
-      if (call.repeatable || !(error instanceof OutcomeUnknown)) throw error;
-      return Promise.all(submits.map(async (submit) => (isSafe(submit) ? again(submit) : error)));
+      if (!(error instanceof OutcomeUnknown) || (call.repeatable && !isHalted)) throw error;
+      return Promise.all(submits.map((submit) => afterUnknown(submit, error)));
     }
+    if (!items.some((item) => "Error" in item)) return items as Created[];
     const outcomes = items.map(async (item, at) => {
       if (!("Error" in item)) return item;
       const submit = submits[at]!;
       const error = refusal(this.connection.settings.urls.join(), item.Error);
-      if (!isSafe(submit) && isRefused(error, ...UNKNOWN_OUTCOMES))
-        return new OutcomeUnknown(error.message, { cause: error });
+      if (isUnknown(error)) return afterUnknown(submit, new OutcomeUnknown(error.message, { cause: error }));
       return isOutage(error) || isMisplaced(error) || (submit.needsToken && refusesToken(error))
         ? again(submit)
         : error;

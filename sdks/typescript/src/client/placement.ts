@@ -1,7 +1,9 @@
-// Places the creates whose keys the SDK generates. A store reads and writes neighbours far more cheaply.
+// Places the creates that have no key of their caller. A store reads and writes neighbours far more cheaply.
+// Where the server keeps ended executions, such a create also gets its id here, and then needs no key at all.
 import { type Connection, jsonOf } from "../api/connection.js";
 import { hasFault } from "../core/errors.js";
 import { performance } from "../core/timers.js";
+import { orderedUuid } from "./ids.js";
 
 /** The consecutive creates that share a partition. */
 const RUN = 16;
@@ -11,19 +13,24 @@ const FRESH_MS = 10_000;
 
 const LOOKUP_MS = 2000;
 
-/** The prefix lets the server delete the key once it lapses. The time keeps new keys together in an index. */
-export function generatedKey(): string {
-  const random = crypto.randomUUID();
-  return `~lh${Date.now().toString(16)}${random.slice(0, 8)}${random.slice(24)}`;
-}
-
 /** Returns true if the store lacks the partition of a create. No earlier try can have reached it. */
-export const isMisplaced = (error: unknown): boolean => hasFault(error, "unknown_partition", "partition_id");
+export const isMisplaced = (error: unknown): boolean =>
+  hasFault(error, "unknown_partition", "partition_id") || hasFault(error, "unknown_partition", "execution_id");
 
 export interface Placed {
   /** True until it has had its turn. Any server then finds a repeat where the first try went. */
   isFree: boolean;
+  /** True if an id may take the place of its generated key. */
+  takesId: boolean;
   partition?: number;
+  id?: string;
+}
+
+/** An older server sends only the partitions. */
+interface Answer {
+  partitions?: number[];
+  now_ms?: number;
+  keeps_ended?: boolean;
 }
 
 export class Placement {
@@ -31,7 +38,10 @@ export class Placement {
   #partition?: number;
   #count = 0;
   #freshUntil = 0;
+  /** The server's time minus the monotonic clock. It is set only while the server keeps ended executions. */
+  #offsetMs?: number;
   #learning?: Promise<void>;
+  #confirming?: Promise<void>;
 
   constructor(private readonly connection: Connection) {}
 
@@ -39,30 +49,47 @@ export class Placement {
     const free = creates.filter(({ isFree }) => isFree);
     if (free.length === 0) return;
     // A process that submits little sends no further request.
-    if (this.#count + free.length >= RUN && performance.now() >= this.#freshUntil) this.#learning ??= this.#learn();
+    if (this.#count + free.length >= RUN && performance.now() >= this.#freshUntil) {
+      this.#learning ??= this.#learn(AbortSignal.timeout(LOOKUP_MS)).then(() => (this.#learning = undefined));
+    }
     await this.#learning;
+    const nowMs = this.#serverTime();
     for (const create of free) {
       if (this.#count++ % RUN === 0)
         this.#partition = this.#partitions[Math.floor(Math.random() * this.#partitions.length)];
       create.isFree = false;
       create.partition = this.#partition;
+      if (create.takesId && nowMs !== undefined && this.#partition !== undefined)
+        create.id = `{fp:${this.#partition}}:${orderedUuid(nowMs)}`;
     }
+  }
+
+  /** Reads the placement anew. Returns true if the server still has each execution that an earlier try has created. */
+  async keepsEnded(): Promise<boolean> {
+    await (this.#confirming ??= this.#learn().then(() => (this.#confirming = undefined)));
+    return this.#offsetMs !== undefined;
   }
 
   /** Takes back a partition that the store lacks. */
   withdraw(create: Placed): void {
-    create.partition = this.#partition = undefined;
+    create.id = create.partition = this.#partition = undefined;
     this.#partitions = [];
     this.#freshUntil = 0;
   }
 
-  async #learn(): Promise<void> {
-    const call = { method: "GET", path: "/v1/placement", isOptional: true, signal: AbortSignal.timeout(LOOKUP_MS) };
+  /** Returns none unless a fresh placement allows ids. It rounds up, so that an id follows the server's own so far. */
+  #serverTime(): number | undefined {
+    const now = performance.now();
+    return this.#offsetMs !== undefined && now < this.#freshUntil ? Math.floor(now + this.#offsetMs) + 1 : undefined;
+  }
+
+  async #learn(signal?: AbortSignal): Promise<void> {
+    const call = { method: "GET", path: "/v1/placement", isOptional: true, signal };
     // An older server lacks the route, and the create itself reports an outage.
-    const answer = await this.connection.send(call, jsonOf<{ partitions?: number[] }>).catch(() => undefined);
+    const answer = await this.connection.send(call, jsonOf<Answer>).catch(() => undefined);
     this.#partitions = answer?.partitions ?? [];
+    this.#offsetMs = answer?.keeps_ended && answer.now_ms !== undefined ? answer.now_ms - performance.now() : undefined;
     this.#count = 0;
     this.#freshUntil = performance.now() + FRESH_MS;
-    this.#learning = undefined;
   }
 }

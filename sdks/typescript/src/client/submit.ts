@@ -1,9 +1,9 @@
 // Turns a submit into a create.
 import type { Codec } from "../codec/envelope.js";
-import { utf8 } from "../core/codec.js";
+import { type Encoded, utf8 } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
-import { type Policy, type Request, request, type Task, type TaskLike, toTask } from "../core/task.js";
+import { encodePayload, head, type Policy, type Request, type Task, type TaskLike, toTask } from "../core/task.js";
 import { type Duration, optional, timeOf, toMs } from "../core/time.js";
 
 /** The options of a submit, apart from `within`. */
@@ -41,7 +41,9 @@ export interface Create extends Request {
 
 /** A create whose key is known at once. It has its time and its lane when `ready` resolves. */
 export interface Draft {
+  /** All but the payload, which stays in its stored form. */
   create: Create;
+  payload: Encoded;
   ready: Promise<void>;
 }
 
@@ -78,9 +80,20 @@ export function warnOfDifference(
   );
 }
 
+const READY = Promise.resolve();
+
+const heads = new WeakMap<Task, Request>();
+
+/** Builds the members of a declared task once for all submits that override none of them. */
+function headOf(task: TaskLike, policy: Policy): Request {
+  if (typeof task === "string" || Object.keys(policy).length > 0) return head(toTask(task), policy);
+  if (!heads.has(task)) heads.set(task, head(task, policy));
+  return { ...heads.get(task)! };
+}
+
 export function toDraft(
   task: TaskLike,
-  payload: unknown,
+  value: unknown,
   options: CreateOptions,
   now: () => Promise<number>,
   log: Logger,
@@ -88,7 +101,8 @@ export function toDraft(
 ): Draft {
   const { delay, idempotencyKey, keepKey, refuseDifferent, singleton, replacing, debounce, fairBy, ...policy } =
     options;
-  const create: Create = request(task, payload, policy, log, codec);
+  const create: Create = headOf(task, policy);
+  const payload = encodePayload(value, log, codec);
   const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });
   const [chosen, other] = keys.filter(([, key]) => key !== undefined);
   if (chosen && other) throw new TypeError(`Give either ${chosen[0]} or ${other[0]}`);
@@ -110,10 +124,11 @@ export function toDraft(
     create.policy = { ...create.policy, on_duplicate: "debounce", debounce_max_ms: toMs(atMost, "debounce.atMost") };
     if (afterEnd) create.policy.debounce_waits = true;
   }
+  if (!debounce && delay === undefined && !fairBy) return { create, payload, ready: READY };
   const finish = async () => {
     if (debounce) create.delay_until = await timeOf(debounce.wait ?? {}, "debounce.wait", now);
     if (delay !== undefined) create.delay_until = await timeOf(delay, "delay", now);
     if (fairBy) create.lane_id = await fairLane(create.lane_id ?? "default", fairBy.key, fairBy.lanes);
   };
-  return { create, ready: optional(finish()) };
+  return { create, payload, ready: optional(finish()) };
 }

@@ -34,10 +34,12 @@ export async function encodeRequest<T = Holder>(
     const origin = isImport
       ? [holder.namespace, holder.name, holder.key]
       : [at, execution_id, handle, sequence, idempotency_key, key];
+    // An item of a bulk has the salt that it would have alone.
+    const id = operation === "create_executions" ? (holder.execution_id as string | undefined) : execution_id;
     // A repeat has the same salt, so that the engine recognises it. Any other value has another.
     const salt =
       role === "payload"
-        ? ((holder.idempotency_key as string | undefined) ?? (flow_id ?? execution_id ?? "").slice(-36))
+        ? ((holder.idempotency_key as string | undefined) ?? (flow_id ?? id ?? "").slice(-36))
         : JSON.stringify(origin);
     const encoded = await (role === "reason"
       ? encodeReason(codec, data, salt)

@@ -1,7 +1,7 @@
 // Tasks, and the policy that travels with each submit.
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
-import { checkSize, encode, type Schema, sizeOf, toBase64 } from "./codec.js";
+import { checkSize, encode, type Encoded, type Schema, sizeOf, toBase64 } from "./codec.js";
 import { type Delay, type Permanent, refuseUnknown, type Transient } from "./errors.js";
 import type { Logger } from "./log.js";
 import { limitId } from "./names.js";
@@ -289,7 +289,23 @@ export const CHECKED_LATER: Sizes = { size: () => 0 };
 
 /** Builds the request for one execution. The options win over the task's policy, and the payload is copied. */
 export function request(given: TaskLike, payload: unknown, options: Policy, log?: Logger, codec?: Sizes): Request {
-  const task = toTask(given);
+  return withPayload(head(toTask(given), options), encodePayload(payload, log, codec));
+}
+
+export function encodePayload(payload: unknown, log?: Logger, codec?: Sizes): Encoded {
+  const encoded = encode(payload, "the payload", log);
+  checkSize("the payload", codec?.size(sizeOf(encoded)) ?? sizeOf(encoded), 1 << 20);
+  return encoded;
+}
+
+export function withPayload<T extends Request>({ execution_kind, ...rest }: T, encoded: Encoded): T {
+  const payload: unknown = typeof encoded === "string" ? JSON.parse(encoded) : undefined;
+  const input_payload = typeof encoded === "object" ? toBase64(encoded) : undefined;
+  return { execution_kind, payload, input_payload, ...rest } as T;
+}
+
+/** Builds a request without its payload. */
+export function head(task: Task, options: Policy): Request {
   const all = { ...task.policy, ...withoutUndefined(options) };
   const { lane, priority, tags, retries, backoff, retryOn, timeout, deadline, ...more } = all;
   const { retention, budgets, quota, quotaKey, requires, policy, afterFailure, ...order } = more;
@@ -298,8 +314,6 @@ export function request(given: TaskLike, payload: unknown, options: Policy, log?
   else if (options.mailbox !== undefined) throw new TypeError("mailbox orders nothing without a key; give orderedBy");
   if (![undefined, "pause", "skip"].includes(onFailure)) throw new TypeError('onFailure must be "pause" or "skip"');
   refuseUnknown(rest, `The task ${task.kind}`);
-  const encoded = encode(payload, "the payload", log);
-  checkSize("the payload", codec?.size(sizeOf(encoded)) ?? sizeOf(encoded), 1 << 20);
   const named = withoutUndefined({
     retry_policy: retryPolicy(all),
     timeout_policy: unlessEmpty({
@@ -320,8 +334,6 @@ export function request(given: TaskLike, payload: unknown, options: Policy, log?
   });
   return {
     execution_kind: task.kind,
-    payload: typeof encoded === "string" ? JSON.parse(encoded) : undefined,
-    input_payload: typeof encoded === "object" ? toBase64(encoded) : undefined,
     lane_id: lane,
     priority,
     tags: unlessEmpty({ ...task.policy.tags, ...tags }),
