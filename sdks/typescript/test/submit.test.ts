@@ -135,7 +135,7 @@ test("an id in a partition that the store lacks gives way to a key", async () =>
 });
 
 test("a codec salts each payload with its id, in a bulk as alone", async () => {
-  const layers = [encryption({ keys: { k: Buffer.alloc(32, 1).toString("base64") }, current: "k" })];
+  const layers = [encryption({ keys: { k: Buffer.alloc(32, 1).toString("hex") }, current: "k" })];
   const { client, net, warm } = await rig({ codec: new Codec({ layers }) });
   await warm();
   net.lose = unknownItems;
