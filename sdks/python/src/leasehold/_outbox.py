@@ -7,6 +7,7 @@ import time
 from collections import deque
 from collections.abc import Hashable
 from dataclasses import dataclass
+from functools import partial
 from itertools import groupby
 
 from ._io import Event
@@ -139,8 +140,11 @@ class Outbox:
         items: list[Json] = [{}] * len(batch)
         if len(batch) > 1:
             try:
-                bodies = {"executions": [_body(create, repeat) for create in batch]}
-                items = await self._transport.call("create_executions", bodies, repeat=repeat)
+                bodies = [_body(create, repeat) for create in batch]
+                may_repeat = partial(self._placement.may_repeat, bodies)
+                items = await self._transport.call(
+                    "create_executions", {"executions": bodies}, repeat=repeat, may_repeat=may_repeat
+                )
             except Exception as error:
                 # One malformed create spoils the request. Each then gets its own answer below.
                 if concerns_all(error):
@@ -148,6 +152,9 @@ class Outbox:
         for create, item in zip(batch, items, strict=True):
             if item and "Error" not in item:
                 create.answer = item
+        doubted = [create for create, item in zip(batch, items, strict=True) if _is_in_doubt(create, item)]
+        if not await self._placement.may_repeat([create.body for create in doubted]):
+            fail(doubted, OutcomeUnknown("the server could not confirm the submit, which may have taken effect"))
         for create in batch:
             try:
                 create.answer = create.answer or await self._alone(create, repeat=repeat)
@@ -156,8 +163,10 @@ class Outbox:
         return None
 
     async def _alone(self, create: Create, *, repeat: bool) -> Json:
+        body = _body(create, repeat)
+        may_repeat = partial(self._placement.may_repeat, [body])
         try:
-            return dict(await self._transport.call("create_execution", _body(create, repeat), repeat=repeat))
+            return dict(await self._transport.call("create_execution", body, repeat=repeat, may_repeat=may_repeat))
         except Refused as refusal:
             if self._placement.withdraw(create.body, refusal):
                 return await self._alone(create, repeat=repeat)
@@ -172,6 +181,11 @@ class Outbox:
 def _body(create: Create, repeat: bool) -> Json:
     body = create.body
     return body | {"policy": body["policy"] | {"submit_token": create.token}} if repeat and create.token else body
+
+
+def _is_in_doubt(create: Create, item: Json) -> bool:
+    """Returns true for a create with an id, if its error in a bulk answer leaves open whether it is stored."""
+    return "execution_id" in create.body and "Error" in item and item["Error"].get("status", 500) >= 500
 
 
 def concerns_all(error: Exception) -> bool:

@@ -1,10 +1,15 @@
-"""Places the creates whose keys the SDK generates. A store reads and writes neighbours far more cheaply."""
+"""Makes the creates without a key safe to repeat, and places them. A store reads and writes neighbours more cheaply.
+
+Such a create gets an id where the server keeps ended executions long enough for a repeat to find it. Otherwise it gets
+a generated key, which costs the store a further row.
+"""
 
 from __future__ import annotations
 
 import secrets
 import time
 
+from ._ids import rising_uuid
 from ._transport import Transport
 from ._values import Json
 from .errors import LeaseholdError, Refused
@@ -15,54 +20,97 @@ RUN = 16
 FRESH = 10
 """The seconds for which the server's partitions are used. In a cluster they move."""
 
+REPEAT_WINDOW_MS = 600_000
+"""The time for which the server recognises the repeat of a create without a key of the caller."""
 
-class GeneratedKey(str):
-    """A key that no later submit names, so it need not choose the partition."""
-
-    __slots__ = ()
-
-    @classmethod
-    def new(cls) -> GeneratedKey:
-        """The prefix lets the server delete it once it lapses. The time keeps new keys together in an index."""
-        return cls(f"~lh{time.time_ns() // 1_000_000:011x}{secrets.token_hex(10)}")
+_NEEDS_KEY = frozenset(("on_duplicate", "keep_key", "debounce_max_ms", "debounce_waits", "submit_token"))
+"""The members of a raw policy that concern the key."""
 
 
 class Placement:
-    """A create gets its partition once, before it is first sent. Any server then finds its repeat there."""
+    """A create gets its id or key, and its partition, once, before it is first sent. Any server then finds a repeat."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._partitions: list[int] = []
         self._fresh_until = 0.0
         self._count = self._partition = 0
+        self._clock_lead_ms: float | None = None
+        """The server's time less the monotonic time. None unless the server keeps ended executions."""
 
     async def place(self, bodies: list[Json]) -> None:
-        bodies = [body for body in bodies if _is_free(body)]
-        # A process that submits little sends no further request.
-        if self._count + len(bodies) >= RUN and time.monotonic() >= self._fresh_until:
-            await self._learn()
+        free = []
         for body in bodies:
-            if self._partitions:
-                if self._count % RUN == 0:
-                    self._partition = secrets.choice(self._partitions)
-                body["partition_id"] = self._partition
+            if "idempotency_key" in body:
+                continue
+            if body.get("policy", {}).get("mailbox"):  # The mailbox chooses the partition.
+                _give_key(body)
+            else:
+                free.append(body)
+        # A process that submits little sends no further request.
+        if self._count + len(free) >= RUN and time.monotonic() >= self._fresh_until:
+            await self._learn()
+        now_ms, engine = self._now_ms(), self._transport.servers().urls[0]
+        for body in free:
+            if self._partitions and self._count % RUN == 0:
+                self._partition = secrets.choice(self._partitions)
             self._count += 1
+            if not self._partitions:
+                _give_key(body)
+            elif now_ms is None or _needs_key(body):
+                _give_key(body)
+                body["partition_id"] = self._partition
+            else:
+                body["execution_id"] = f"fp{self._partition}-{rising_uuid(engine, now_ms)}"
 
     def withdraw(self, body: Json, refusal: Refused) -> bool:
         """Returns true after removing a partition that the store lacks. No earlier try can have reached it."""
-        if "partition_id" not in body or refusal.cause != "unknown_partition":
+        if refusal.cause != "unknown_partition" or not body.keys() & {"partition_id", "execution_id"}:
             return False
-        del body["partition_id"]
+        body.pop("partition_id", None)
+        if body.pop("execution_id", None):
+            _give_key(body)
         self._partitions, self._fresh_until = [], 0
         return True
 
+    async def may_repeat(self, bodies: list[Json]) -> bool:
+        """Returns false if retention may have removed the execution of an earlier try, which a repeat would double."""
+        if not any("execution_id" in body for body in bodies):
+            return True
+        try:
+            keeps_ended = (await self._transport.call("placement", {})).get("keeps_ended")
+        except LeaseholdError:  # The caller reports that the outcome of its create is unknown.
+            return False
+        if not keeps_ended:
+            self._clock_lead_ms = None
+        return bool(keeps_ended)
+
+    def _now_ms(self) -> int | None:
+        """Returns the server's time while creates may get ids."""
+        now = time.monotonic()
+        if self._clock_lead_ms is None or now >= self._fresh_until:
+            return None
+        return int(now * 1000 + self._clock_lead_ms)
+
     async def _learn(self) -> None:
         try:
-            self._partitions = (await self._transport.call("placement", {}, deadline=2))["partitions"]
+            answer = await self._transport.call("placement", {}, deadline=2)
         except LeaseholdError:  # An older server lacks the route, and the create itself reports an outage.
-            self._partitions = []
-        self._count, self._fresh_until = 0, time.monotonic() + FRESH
+            answer = {"partitions": []}
+        now = time.monotonic()
+        self._partitions = answer["partitions"]
+        self._clock_lead_ms = answer["now_ms"] - now * 1000 if answer.get("keeps_ended") else None
+        self._count, self._fresh_until = 0, now + FRESH
 
 
-def _is_free(body: Json) -> bool:
-    return isinstance(body.get("idempotency_key"), GeneratedKey) and not body["policy"].get("mailbox")
+def _needs_key(body: Json) -> bool:
+    policy = body.get("policy", {})
+    retention_ms = policy.get("retention_ms")
+    is_brief = isinstance(retention_ms, int) and retention_ms < REPEAT_WINDOW_MS
+    return is_brief or "refuse_different" in body or not _NEEDS_KEY.isdisjoint(policy)
+
+
+def _give_key(body: Json) -> None:
+    """The prefix lets the server delete the key once it lapses. The time keeps new keys together in an index."""
+    body["idempotency_key"] = f"~lh{time.time_ns() // 1_000_000:011x}{secrets.token_hex(10)}"
+    body["policy"] = body.get("policy", {}) | {"dedup_window_ms": REPEAT_WINDOW_MS}

@@ -5,13 +5,13 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 from uuid import uuid4
 
 from . import _django, _groups, _inbox, _tracing
 from ._options import listed, mailbox_of
 from ._outbox import Create, Outbox
-from ._placement import GeneratedKey
 from ._values import Json
 from .codec.canonical import canonical
 from .execution import AsyncExecution
@@ -20,27 +20,41 @@ from .task import Out, Request, SubmitOptions, Task, as_task
 if TYPE_CHECKING:
     from .client import AsyncClient
 
-REPEAT_WINDOW_MS = 600_000
-"""The life of the random key that makes any submit safe to repeat."""
-
 log = logging.getLogger("leasehold")
 
 
 def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[str, Any], keys: Any) -> list[Request]:
     """Gives each payload its key. Refuses keys under which a payload would be dropped."""
-    requests = [Request.of(task, payload, options, SubmitOptions) for payload in payloads]
+    requests = Request.of_each(task, payloads, options, SubmitOptions)
+    if keys is None and options.get("idempotency_key") is None:
+        return requests
     if keys is not None:
         if len(keys := listed(keys)) != len(requests) or None in keys or options.get("idempotency_key") is not None:
             raise ValueError(f"idempotency_keys: give one for each of the {len(requests)} payloads, and no other key")
-        for request, key in zip(requests, keys, strict=True):
-            request.options["idempotency_key"] = key
+        requests = [
+            replace(request, options=request.options | {"idempotency_key": key})
+            for request, key in zip(requests, keys, strict=True)
+        ]
     firsts: dict[str, Request] = {}
     for request in requests:
-        key = request.options.get("idempotency_key")
-        first = request if key is None else firsts.setdefault(str(key), request)
+        key = request.options["idempotency_key"]
+        first = firsts.setdefault(str(key), request)
         if first.payload != request.payload and canonical(first.payload.data) != canonical(request.payload.data):
             raise ValueError(f"the key {key!r} stands for differing payloads; give each its own in idempotency_keys")
     return requests
+
+
+def _bodies(requests: list[Request], now: int) -> list[Json]:
+    """Builds the other members than the payload once for the requests that share their options."""
+    bodies, options, head = list[Json](), None, Json()
+    trace = _tracing.current()
+    for request in requests:
+        if request.options is not options:
+            options, head = request.options, request.head(now)
+            if trace:
+                head.setdefault("policy", {}).setdefault("trace_context", trace)
+        bodies.append(head | request.payload_member())
+    return bodies
 
 
 def warn_of_difference(verb: str, kind: str, execution: AsyncExecution[Any]) -> None:
@@ -77,29 +91,18 @@ async def submit(
     requests = _requests(task, payloads, options, keys)
     is_within = options.get("within") is not None
     now = time.time_ns() // 1_000_000 if is_within else 0  # The outbox adds the server's time.
-    bodies = [request.body(now) for request in requests]
-    _groups.warn_of_own_group(bodies)
-    if trace := _tracing.current():
-        for body in bodies:
-            body.setdefault("policy", {}).setdefault("trace_context", trace)
+    if not (bodies := _bodies(requests, now)) and not is_within:
+        return []
+    _groups.warn_of_own_group(bodies[:1])
     if is_within:
         return await submit_within(client, task, requests, bodies, options)
-    is_keyed = any("idempotency_key" in body for body in bodies)
-    for body in () if is_keyed else bodies:
-        body["idempotency_key"] = GeneratedKey.new()
-        body.setdefault("policy", {})["dedup_window_ms"] = REPEAT_WINDOW_MS
+    # The submits of one call differ only in their payloads and keys. The outbox makes those without a key repeatable.
+    is_keyed, needs_now, mailbox = "idempotency_key" in bodies[0], requests[0].needs_now, mailbox_of(bodies[0])
     io = client._transport.io()
     outbox = client._outboxes.get(io) or client._outboxes.setdefault(io, Outbox(client._transport))
     has_mode = any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce"))
     creates = [
-        Create(
-            body,
-            len(request.payload.data),
-            None,
-            request.needs_now,
-            uuid4().hex if has_mode else None,
-            mailbox_of(body),
-        )
+        Create(body, len(request.payload.data), None, needs_now, uuid4().hex if has_mode else None, mailbox)
         for request, body in zip(requests, bodies, strict=True)
     ]
     executions: list[AsyncExecution[Out]] = []
@@ -109,8 +112,7 @@ async def submit(
         execution.differs = found.get("differs", []) if is_duplicate else []
         if "idempotency_key" in request.options:
             warn_of_difference("submit", task.kind, execution)
-    if bodies:
-        await client._check_limits(task, bodies[0].get("policy", {}), requests[0].options)
+    await client._check_limits(task, bodies[0].get("policy", {}), requests[0].options)
     if _django.kit:
         _django.kit._run_eagerly()
     return executions

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import suppress
 from difflib import get_close_matches
 from functools import cache
@@ -167,11 +167,15 @@ class Transport:
         arguments: Json,
         *,
         repeat: bool = False,
+        may_repeat: Callable[[], Awaitable[bool]] | None = None,
         deadline: float = DEADLINE,
         read: Callable[[bytes], Any] = json.loads,
         on_headers: Callable[[Mapping[str, str]], object] | None = None,
     ) -> Any:
-        """Returns the answer, or none for an empty one. `repeat` says that a write may be sent twice."""
+        """Returns the answer, or none for an empty one. `repeat` says that a write may be sent twice.
+
+        `may_repeat` must confirm that before each try that follows one with an unknown outcome.
+        """
         method, path, body = _request(operation, arguments)
         servers, began = self.servers(), time.monotonic()
         unknown: LeaseholdError | None = None
@@ -181,6 +185,8 @@ class Transport:
             for step in range(len(servers.urls)):
                 index = (first + step) % len(servers.urls)
                 url, error = servers.urls[index], None
+                if unknown and may_repeat and not await may_repeat():
+                    raise unknown
                 try:
                     return await self._exchange(servers, url, method, path, body, deadline, read, on_headers)
                 except Unanswered as cause:

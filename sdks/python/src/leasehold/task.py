@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar, Unpack, overload
@@ -259,12 +259,20 @@ class Request:
 
     @classmethod
     def of(cls, task: Task[Any, Any] | str, payload: Any, options: Mapping[str, Any], known: Any = Options) -> Request:
+        return cls.of_each(task, [payload], options, known)[0]
+
+    @classmethod
+    def of_each(
+        cls, task: Task[Any, Any] | str, payloads: Iterable[Any], options: Mapping[str, Any], known: Any
+    ) -> list[Request]:
+        """Returns a request for each payload. All share one dictionary of options."""
         task = as_task(task)
         merged = {**task.options, **check_options(options, known)}
         if "tags" in task.options:
             merged["tags"] = {**task.options["tags"], **(merged["tags"] or {})}
+        shared = present(**merged)
         try:
-            return cls(task, encode(payload, task.input), present(**merged))
+            return [cls(task, encode(payload, task.input), shared) for payload in payloads]
         except Misfit as error:
             raise ValueError(f"the payload does not fit {task.kind!r}: {error}") from None
 
@@ -276,6 +284,13 @@ class Request:
 
     def body(self, now: int = 0) -> Json:
         """Returns the members that creates, children, members of flows and schedules share."""
+        return self.head(now) | self.payload_member()
+
+    def payload_member(self) -> Json:
+        return self.payload.member("payload", "input_payload")
+
+    def head(self, now: int = 0) -> Json:
+        """Returns the members of `body` that follow from the task and the options."""
         options, policy = self.options, policy_of(self.options)
         key, delay, deadline = self._key(policy), options.get("delay"), options.get("deadline")
         if "mailbox" in options and "ordered_by" not in options:
@@ -284,7 +299,6 @@ class Request:
             delay = options["debounce"].wait
         return present(
             execution_kind=self.task.kind,
-            **self.payload.member("payload", "input_payload"),
             namespace=options.get("namespace"),
             lane_id=lane_of(options),
             priority=options.get("priority"),

@@ -64,8 +64,8 @@ class Coder:
     def _salt(self, arguments: Json, holder: Json, place: Place) -> bytes:
         """Returns the same bytes for a repeat, so that the engine recognises it, and others for any other value."""
         if place.role == "payload":
-            owner = str(arguments.get("flow_id") or arguments.get("execution_id") or "")[-36:]
-            return str(holder.get("idempotency_key") or owner).encode()
+            owner = arguments.get("flow_id") or arguments.get("execution_id") or holder.get("execution_id") or ""
+            return str(holder.get("idempotency_key") or str(owner)[-36:]).encode()
         if place.role == "state" and holder is not arguments and "key" in holder:  # An import may be paged anew.
             return repr([holder.get("namespace"), holder.get("name"), holder.get("key")]).encode()
         self._count += 1
