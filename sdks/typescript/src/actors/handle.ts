@@ -1,14 +1,12 @@
 // The handle of one actor, for a client.
-import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.js";
-import { jsonOf, refusal, route } from "../api/connection.js";
-import type { Answer, Wire } from "../api/types.js";
+import type { Wire } from "../api/types.js";
 import { ENDED, Execution, type Link, type WaitOptions } from "../client/execution.js";
 import { watch, watchPath } from "../client/follow.js";
 import type { LimitCheck } from "../client/limits.js";
 import { checkWithin, type Create, warnOfDifference } from "../client/submit.js";
 import { decodeAnswer } from "../codec/calls.js";
 import { ANSWERS } from "../codec/places.js";
-import { decode, withValue } from "../core/codec.js";
+import { decode } from "../core/codec.js";
 import { ExecutionFailed, Refused, REJECTED } from "../core/errors.js";
 import type { Request } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
@@ -28,12 +26,8 @@ import {
   taskOf,
   type TellOptions,
 } from "./actor.js";
+import { Sends, type Sent } from "./sends.js";
 import { read, storedOf } from "./state.js";
-
-const ITEMS_MAX = 128;
-
-/** The time for which a request waits for results. A slow ask must not hold later sends back. */
-const WAIT_MS = 100;
 
 /** The life of the random key that makes any send safe to repeat. */
 const REPEAT_WINDOW_MS = 3_600_000;
@@ -80,13 +74,6 @@ export type ActorHandle<State = unknown, M = unknown> = Asks<M> & {
   }): Promise<Wire["ActorTokenAnswer"]>;
 };
 
-interface Send extends Item {
-  /** The time for which its sender waits for the result. */
-  waitMs: number;
-}
-
-type Sent = Wire["SentMessage"];
-
 type Verb = "ask" | "submit" | "tell";
 
 /** Returns the JSON of an item of `send_to_actor`. */
@@ -110,15 +97,16 @@ function conflict(key: string, { id, differs }: Execution): Refused {
 
 /** The actors of one client. */
 export class Actors {
-  readonly #lines = new Lines();
-  readonly #batchers = new WeakMap<Line, Batcher<Send, Sent>>();
+  readonly #sends: Sends;
 
   constructor(
     private readonly link: Link,
     private readonly limits: LimitCheck,
     private readonly namespace?: string,
     private readonly telemetry?: Telemetry,
-  ) {}
+  ) {
+    this.#sends = new Sends(link.connection, namespace);
+  }
 
   handle(to: AnyAddress): ActorHandle {
     const { connection } = this.link;
@@ -191,7 +179,7 @@ export class Actors {
       const create = await connection.forInbox(this.#create(to, verb, made, idempotencyKey));
       return { execution: new Execution(this.link, await createWithin(within, create), task.output) };
     }
-    const sent = await this.#post(to, itemOf(made, verb, method, idempotencyKey), waitMs);
+    const sent = await this.#sends.post(to.actor.name, to.key, itemOf(made, verb, method, idempotencyKey), waitMs);
     await this.limits.check(made.policy);
     // This spelling needs no quotes in a shell.
     const id = sent.execution_id.replace(/^\{fp:(\d+)\}:/, "fp$1-");
@@ -213,32 +201,5 @@ export class Actors {
       idempotency_key,
       policy: { ...made.policy, mailbox: { ...mailbox, on_failure } },
     };
-  }
-
-  /** Sends an item behind this client's earlier ones to the same actor. */
-  #post(to: AnyAddress, body: string, waitMs: number): Promise<Sent> {
-    const key = `${to.actor.name}/${to.key}`;
-    return this.#lines.join(key, (line) => {
-      if (!this.#batchers.has(line)) this.#batchers.set(line, this.#batcher(to));
-      return this.#batchers.get(line)!.add({ key, line, waitMs, body: () => body });
-    });
-  }
-
-  #batcher(to: AnyAddress): Batcher<Send, Sent> {
-    const { connection } = this.link;
-    const many = async (sends: Ready<Send>[]) => {
-      const waitMs = Math.min(WAIT_MS, Math.max(...sends.map(({ item }) => item.waitMs)));
-      const { name, ...place } = this.#place(to);
-      const body = withValue({ ...place, wait_ms: waitMs }, `[${sends.map(({ body }) => body).join()}]`, "items", "");
-      const call = { ...route("send_to_actor", { name }), body, repeatable: true };
-      const { items } = await connection.send(call, jsonOf<Answer<"send_to_actor">>);
-      return items.map((item) => ("error" in item ? refusal(connection.settings.urls.join(), item.error) : item));
-    };
-    const one = async (send: Ready<Send>) => {
-      const [answer] = await many([send]);
-      if (answer instanceof Error) throw answer;
-      return answer!;
-    };
-    return new Batcher<Send, Sent>({ one, many }, ITEMS_MAX);
   }
 }

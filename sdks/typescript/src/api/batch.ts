@@ -54,6 +54,8 @@ export interface Item {
   key?: string;
   /** A request holds at most one such call. */
   isSingle?: boolean;
+  /** The items of a request that it stands for, if that is more than one. */
+  count?: number;
   /** The characters that it sends beside its body. */
   length?: number;
   /** Returns the JSON of the call. It is read when the batch leaves. */
@@ -103,6 +105,7 @@ export class Batcher<T extends Item, Answer> {
   #flush(calls: [T, Deferred<Answer>][]): void {
     let batch: (Ready<T> & Deferred<Answer>)[] = [];
     let length = 0;
+    let count = 0;
     for (const [item, answer] of calls) {
       if (item.line?.error) {
         answer.reject(item.line.error);
@@ -110,16 +113,19 @@ export class Batcher<T extends Item, Answer> {
       }
       const body = item.body();
       const own = body.length + (item.length ?? 0);
+      const ownCount = item.count ?? 1;
       const isSecond = item.isSingle && batch.some((other) => other.item.isSingle);
-      if (isSecond || batch.length === this.itemsMax || (batch.length > 0 && length + own > LENGTH_MAX)) {
+      if (isSecond || count + ownCount > this.itemsMax || (batch.length > 0 && length + own > LENGTH_MAX)) {
         void this.#sendHolding(batch);
         batch = [];
         length = 0;
+        count = 0;
       }
       if (this.#held.get(item.key)?.push([item, answer])) continue;
       const reject = (error: unknown) => (item.line?.note(error), answer.reject(error));
       batch.push({ item, body, promise: answer.promise, resolve: answer.resolve, reject });
       length += own;
+      count += ownCount;
     }
     if (batch.length > 0) void this.#sendHolding(batch);
   }

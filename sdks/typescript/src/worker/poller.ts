@@ -1,7 +1,7 @@
 // Polls for one set of slots: decides when a poll is due, and repeats it through outages.
 import { advisedMs, hasFault, isOutage, isRefused, messageOf } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
-import { backoffMs, nextTurn, pause } from "../core/time.js";
+import { backoffMs, nextTurn, pause, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { ADVICE_MAX_MS, type Assignment } from "./lease.js";
 import type { Outbox, Outgoing } from "./outbox.js";
@@ -12,6 +12,9 @@ import { type Ask, CREDITS_MAX, NO_ASK, type Slots } from "./slots.js";
 export const POLL_WAIT_MS = 2000;
 
 const HELD_PAUSE_MS = 20;
+
+/** The longest time for which a poll waits to travel with a finish. Other free slots are idle meanwhile. */
+const JOIN_MS = 10;
 
 export interface Offer {
   worker_instance_id: string;
@@ -78,8 +81,11 @@ export class Poller {
       host.begin(tasks, performance.now() - sentAt > plan.leaseMs / 3);
       // With a backlog, a poll waits until half of the queue is free.
       if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
+      if (isBusy) continue;
+      // A key's next message is ready only after the finish, so a poll in the same request brings it.
+      if (tasks.some(({ actor }) => actor?.has_next)) isBusy = await within(JOIN_MS, slots.freed());
       // Short handlers end within this turn, and the next poll then counts their slots.
-      if (!isBusy) await nextTurn();
+      else await nextTurn();
     }
   }
 
