@@ -3,7 +3,7 @@ import { segment } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import type { CodedConnection } from "../codec/connection.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
-import { advisedMs, ExecutionFailed, isOutage, Refused, REJECTED, StillRunning } from "../core/errors.js";
+import { advisedMs, ExecutionFailed, isOutage, isRefused, Refused, REJECTED, StillRunning } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
