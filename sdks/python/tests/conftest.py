@@ -40,7 +40,8 @@ def working(worker):
     try:
         yield
     finally:
-        worker._service.stop(at_once=True)
+        if service := worker._service:  # The test may have stopped it.
+            service.stop(at_once=True)
         thread.join(PATIENCE)
 
 

@@ -63,6 +63,8 @@ class Proxy:
 
 
 class Event(Protocol):
+    """A wait also ends after the timeout with which the event was created."""
+
     def set(self) -> None: ...
     async def wait(self) -> object: ...
 
@@ -75,7 +77,7 @@ class Io(Protocol):
     ) -> AbstractAsyncContextManager[Response]: ...
     async def sleep(self, seconds: float) -> None: ...
     async def shield(self, work: Coroutine[Any, Any, None]) -> None: ...
-    def event(self) -> Event: ...
+    def event(self, timeout: float | None = None) -> Event: ...
     async def close(self) -> None: ...
 
 
@@ -99,12 +101,12 @@ def tls(ca_file: str | None) -> ssl.SSLContext:
 
 
 class _BlockingEvent:
-    def __init__(self) -> None:
-        self._event = threading.Event()
+    def __init__(self, timeout: float | None) -> None:
+        self._event, self._timeout = threading.Event(), timeout
         self.set = self._event.set
 
     async def wait(self) -> None:
-        self._event.wait()
+        self._event.wait(self._timeout)
 
 
 class BlockingIo:
@@ -171,8 +173,8 @@ class BlockingIo:
     async def shield(self, work: Coroutine[Any, Any, None]) -> None:
         await work
 
-    def event(self) -> Event:
-        return _BlockingEvent()
+    def event(self, timeout: float | None = None) -> Event:
+        return _BlockingEvent(timeout)
 
     async def close(self) -> None:
         self._forget()
@@ -249,8 +251,11 @@ class AsyncIo:
     async def shield(self, work: Coroutine[Any, Any, None]) -> None:
         await asyncio.shield(work)
 
-    def event(self) -> Event:
-        return asyncio.Event()
+    def event(self, timeout: float | None = None) -> Event:
+        event = asyncio.Event()
+        if timeout is not None:
+            asyncio.get_running_loop().call_later(timeout, event.set)
+        return event
 
     async def close(self) -> None:
         await self._life.aclose()

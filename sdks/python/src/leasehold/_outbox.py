@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from collections import deque
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from itertools import groupby
@@ -34,6 +34,10 @@ class Create:
     mailbox: Hashable = None
     wait_ms: int = 0
     """The time for which the sender of a message waits for its result."""
+    is_apart: bool = False
+    """True for a message that a shared request has not stored. It is sent again with those of its key alone."""
+    is_withdrawn: bool = False
+    """True once its caller has left."""
 
 
 class Outbox:
@@ -69,6 +73,8 @@ class Outbox:
         except BaseException:
             with self._lock:
                 own = set(creates)
+                for create in creates:
+                    create.is_withdrawn = True
                 self._queue = deque(create for create in self._queue if create not in own)
                 self._waiting = {create: turn for create, turn in self._waiting.items() if create not in own}
             self._pass_turn()
@@ -77,14 +83,26 @@ class Outbox:
 
     def _take(self, own: Create) -> list[Create] | Event:
         """Returns the next request, or the event for which `own` has to wait."""
-        batch, size = list[Create](), 0
         with self._lock:
             if self._is_sending:
                 return self._waiting.setdefault(own, self._transport.io().event()) if own.answer is None else []
-            while self._queue and len(batch) < self.creates_max and size < BYTES_MAX:
-                batch.append(self._queue.popleft())
-                size += batch[-1].size
+            batch = [self._queue.popleft() for _ in self._fitting(self._queue)]
             self._is_sending = bool(batch)
+        return batch
+
+    def _fitting(self, creates: Iterable[Create]) -> list[Create]:
+        """Returns as many of the first creates as one request holds."""
+        batch, size = list[Create](), 0
+        for create in creates:
+            if len(batch) == self.creates_max or size >= BYTES_MAX:
+                break
+            batch.append(create)
+            size += create.size
+        return batch
+
+    def _release(self, batch: list[Create]) -> list[Create]:
+        """Notes the end of a request, under the lock. Returns the creates that are not sent again."""
+        self._is_sending = False
         return batch
 
     async def _send(self, batch: list[Create]) -> None:
@@ -97,9 +115,9 @@ class Outbox:
                 await self._answer(list(creates), repeat=repeat)
         finally:
             with self._lock:
-                self._is_sending = False
-                fail(batch, OutcomeUnknown("the submit was interrupted"))
-                for create in batch + self._fail_behind(batch):
+                ended = self._release(batch)
+                fail(ended, OutcomeUnknown("the submit was interrupted"))
+                for create in ended + self._fail_behind(ended):
                     if turn := self._waiting.pop(create, None):
                         turn.set()
             self._pass_turn()

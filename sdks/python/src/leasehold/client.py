@@ -130,9 +130,10 @@ class AsyncClient:
         """Returns the handle of the actor with this key. Every key has one, so nothing is created."""
         return AsyncActorHandle(self, Address(actor, key))
 
-    def _sends_to(self, place: Json) -> Sends:
-        """Returns the queue of an actor. It lasts while a caller holds it."""
-        return self._sends.setdefault((self._transport.io(), *place.values()), Sends(self._transport, place))
+    def _sends_to(self, name: str) -> Sends:
+        """Returns the queue of all keys of an actor. It lasts while a caller holds it."""
+        slot, actor = (self._transport.io(), name), {"name": name, **self._namespace}
+        return self._sends.get(slot) or self._sends.setdefault(slot, Sends(self._transport, actor))
 
     def flow(self, kind: str, *, id: str | UUID | None = None) -> Flow[Coroutine[Any, Any, AsyncFlowRun]]:
         """Begins a flow. A second submit under one `id` creates nothing."""

@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Any
 from .._once import Once
 from .._transport import Transport, advised_pause, is_outage
 from .._values import Json, present
-from ..codec.calls import encode_request
-from ..errors import LeaseholdError, Refused
+from ..errors import LeaseholdError
 from ..steps.cache import Cache
 from ..steps.run import Settings
 from .attempt import Attempts
@@ -27,6 +26,7 @@ from .keeper_process import STALL
 from .lease import ADVICE_MAX, Lease
 from .polls import PollIds, refuses_prefetch
 from .retirement import Retirement
+from .schedules import Schedules
 from .slots import CREDITS_MAX, Credits, Slots, Turn
 from .suspects import Suspects
 
@@ -43,6 +43,9 @@ HELD_FACTOR = 4
 """The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server."""
 
 HELD_PAUSE = 0.02
+
+FINISH_WAIT = 0.01
+"""The seconds for which a poll waits to travel with the finish of a message. A slow method gets no more."""
 
 STUCK_MAX = 60
 """The seconds for which cancelled handlers may hold all slots of a worker without a supervisor."""
@@ -78,8 +81,6 @@ class Service:
         self.has_met_mailboxes = False
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped = asyncio.Event()
-        self._declared: dict[tuple[str, str | None], list[str]] = {}
-        """The last warnings of each set of schedules that the server has accepted."""
         self._error: BaseException | None = None
 
     def _prefetch(self) -> int | Earning:
@@ -126,10 +127,11 @@ class Service:
             chores.append(self._chore(keep_declared(self._transport, worker._handlers.values(), lanes, self._log)))
             for lane in {*lanes} & {*(worker._lanes_of(actors=True) or ())}:
                 self._log.warning("the tasks of the lane %r can take all slots of its actors; give each a lane", lane)
-            pause = await self._declare()
+            schedules = Schedules(worker, self._transport)
+            pause = await schedules.declare()
             polling = [self._chore(self._poll(slots, waits=waits)) for slots in self._slots for waits in (True, False)]
             self._polling = polling
-            chores += [*polling, self._chore(self._stay_listed()), self._chore(self._keep_declared(pause))]
+            chores += [*polling, self._chore(self._stay_listed()), self._chore(schedules.keep_declared(pause))]
             self._log.info("worker %s polls %s", worker.name, ", ".join(worker.lanes))
             on_start()
             try:
@@ -201,7 +203,7 @@ class Service:
 
     async def _poll(self, slots: Slots, *, waits: bool) -> None:
         """Sends one poll after another. The loop that does not wait for work rests without a backlog."""
-        room_min, is_busy, is_full = 1, False, False
+        room_min, is_busy, is_full, joins = 1, False, False, False
         while self._claims:
             if not (waits or is_busy):
                 slots.backlog.clear()
@@ -217,16 +219,19 @@ class Service:
                 await asyncio.sleep(HELD_PAUSE)
                 continue
             credits = Credits()
-            count = await self._claim(slots, credits, waits=waits, is_busy=is_busy)
+            leases = await self._claim(slots, credits, waits=waits, is_busy=is_busy, joins=is_busy or joins)
+            count = len(leases)
             is_busy = credits.show_backlog(count)
             is_full = count == credits.total
             if is_full and slots.is_large:
                 slots.backlog.set()
             # With a backlog, a poll waits until half of the queue is free.
             room_min = min(max(slots.prefetch // 2, 1), CREDITS_MAX) if is_busy or count > 1 else 1
+            followed = [lease for lease in leases if lease.mailbox.get("has_next")] if waits and not is_busy else []
+            joins = bool(followed) and await slots.wait_for_ends(followed, FINISH_WAIT)
 
-    async def _claim(self, slots: Slots, credits: Credits, *, waits: bool, is_busy: bool) -> int:
-        """Repeats one poll until it is answered, and begins its tasks. Returns their number."""
+    async def _claim(self, slots: Slots, credits: Credits, *, waits: bool, is_busy: bool, joins: bool) -> list[Lease]:
+        """Repeats one poll until it is answered, and begins its tasks. If it `joins`, it travels with the reports."""
         lease_ms, batcher = self._worker._lease_ms, self._batcher
         fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
         at_most = self._retirement.tasks_left if self._retirement else CREDITS_MAX
@@ -245,19 +250,19 @@ class Service:
             sent = time.monotonic()
             try:
                 answer = await (
-                    batcher.call("poll_tasks", request) if is_busy else batcher.alone("poll_tasks", request())
+                    batcher.call("poll_tasks", request) if joins else batcher.alone("poll_tasks", request())
                 )
             except LeaseholdError as error:
                 if credits.prefetch and refuses_prefetch(error):
                     self._poll_ids.takes_prefetch = False
                     slots.release(credits)
-                    return 0
+                    return []
                 if not is_outage(error):
                     raise
                 if waits and not outages:
                     self._log.warning("%s. The worker keeps trying", error)
                 outages += 1
-                is_busy = False
+                is_busy = joins = False
                 backoff = min(0.02 * 2 ** min(outages, 10), 1)
                 await asyncio.sleep(max(backoff, min(advised_pause(error), ADVICE_MAX)))
                 id = self._poll_ids.repeat(id)
@@ -266,11 +271,10 @@ class Service:
             if waits and outages:
                 self._log.info("the server answers again")
             # An answer may have lain unread while the loop was blocked.
-            self._begin(slots, answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
-            return len(answer["tasks"])
-        return 0
+            return self._begin(slots, answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
+        return []
 
-    def _begin(self, slots: Slots, tasks: list[Json], *, is_late: bool) -> None:
+    def _begin(self, slots: Slots, tasks: list[Json], *, is_late: bool) -> list[Lease]:
         leases = [Lease(task, self._batcher, self._log, self._warned, self._worker._codec) for task in tasks]
         if leases:
             self._keeper.hold(leases)
@@ -284,6 +288,7 @@ class Service:
             task = asyncio.create_task(self._attempt(slots, lease, turns.get(lease, no_slot), is_late))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
+        return leases
 
     def _admits(self, lease: Lease) -> bool:
         return self._suspects.admits(lease) and (not self._retirement or self._retirement.admits(lease))
@@ -341,47 +346,7 @@ class Service:
                 self._log.debug("the worker is not listed, and works all the same: %s", error)
             await asyncio.sleep(10)
 
-    async def _keep_declared(self, pause: float) -> None:
-        """The repeats let the engine tell a rollback from an old worker."""
-        while self._worker._schedules:
-            await asyncio.sleep(pause)
-            pause = await self._declare()
-
-    async def _declare(self) -> float:
-        """Returns the pause before the next declaration. Raises the refusal of a set that was never accepted."""
-        pause = 60
-        for (owner, namespace), schedules in self._worker._schedules.items():
-            declaration = present(owner=owner, namespace=namespace, schedules=[one._body for one in schedules])
-            try:
-                codec, store_id = self._worker._codec, self._transport.store_id
-                declaration = await encode_request(codec, store_id, "declare_schedules", declaration)
-                answer = await self._transport.call("declare_schedules", declaration, repeat=True, deadline=10)
-                warnings = _schedule_warnings(owner, answer)
-                for warning in warnings:
-                    if warning not in self._declared.get((owner, namespace), ()):
-                        self._log.warning("%s", warning)
-                self._declared[owner, namespace] = warnings
-            except LeaseholdError as error:
-                if isinstance(error, Refused) and not is_outage(error) and (owner, namespace) not in self._declared:
-                    raise
-                self._log.debug("the schedules of %s are not declared yet: %s", owner, error)
-                pause = 10
-        return pause
-
 
 def _is_stuck(lease: Lease) -> bool:
     """Returns true for a cancelled run that does not merely wait for the server to store its steps."""
     return bool(lease.reason) and not lease.open_calls
-
-
-def _schedule_warnings(owner: str, answer: Json) -> list[str]:
-    warnings = list(answer.get("warnings") or ())
-    subject, remedy = f'the schedules of the owner "{owner}"', "give each service its own owner"
-    if retired := ", ".join(answer.get("retired") or ()):
-        warnings.append(
-            f"{subject} no longer include {retired}, which are retired; if another service declares them, {remedy}"
-        )
-    if answer.get("outcome") == "superseded":
-        fault = "are superseded by a newer set, so this worker's are not in force"
-        warnings.append(f"{subject} {fault}; that is normal during a deployment, otherwise {remedy}")
-    return warnings

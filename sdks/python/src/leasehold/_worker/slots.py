@@ -7,6 +7,7 @@ import time
 from bisect import bisect_left, insort
 from collections import OrderedDict
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -174,6 +175,16 @@ class Slots:
         self._claimed -= 1
         self.freed.set()
         self.advance()
+
+    async def wait_for_ends(self, leases: list[Lease], timeout: float) -> bool:
+        """Waits until these tasks have left their slots. Returns true if at least one has."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                for lease in leases:
+                    while lease in self.running:
+                        self.freed.clear()
+                        await self.freed.wait()
+        return not self.running.issuperset(leases)
 
     def wake(self) -> None:
         """Wakes both loops of polls, so that they can end."""

@@ -151,8 +151,8 @@ class AsyncActorHandle(Generic[A]):
             item["idempotency_key"], policy["dedup_window_ms"] = uuid4().hex, REPEAT_WINDOW_MS
         if trace := _tracing.current():
             policy.setdefault("trace_context", trace)
-        create = Create(item, len(request.payload.data), mailbox=self.address, wait_ms=patience_ms)
-        (sent,) = await self._client._sends_to(self._place).send([create])
+        create = Create(item, len(request.payload.data), mailbox=self.address.key, wait_ms=patience_ms)
+        (sent,) = await self._client._sends_to(self.address.name).send([create])
         await self._client._check_limits(request.task, policy)
         id = re.sub(r"^\{fp:(\d+)\}:", r"fp\1-", sent["execution_id"])  # The spelling that needs no quotes.
         is_duplicate = is_keyed and sent.get("duplicate", False)

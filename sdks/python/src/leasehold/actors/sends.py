@@ -1,35 +1,140 @@
-"""Sends one client's messages to one actor. One request is under way, and the next messages gather behind it."""
+"""Sends one client's messages to the keys of one actor.
+
+Each key has at most one request under way, and its next messages gather behind it. Keys share requests, but a key waits
+only briefly for the requests of others.
+"""
 
 from __future__ import annotations
 
+import time
+from collections import deque
+from collections.abc import Hashable
+
+from .._io import Event
 from .._outbox import Create, Outbox, concerns_all, fail
-from .._transport import Transport
+from .._transport import Transport, is_outage
 from .._values import Json
-from ..errors import Refused
+from ..errors import OutcomeUnknown, Refused
 
 WAIT_MS = 100
 """The time for which a request waits for results. A slow ask must not hold later sends back."""
 
+REQUESTS_MAX = 2
+"""The unanswered requests from which the messages of further keys gather."""
+
+GATHER_MAX = 0.02
+"""The seconds for which a request counts as such, so that a slow key holds no other back."""
+
+_SEVERAL_KEYS = "send_to_actor with several keys"
+
 
 class Sends(Outbox):
+    """The `mailbox` of each create is its key."""
+
     creates_max = 128
 
-    def __init__(self, transport: Transport, place: Json) -> None:
+    def __init__(self, transport: Transport, actor: Json) -> None:
         super().__init__(transport)
-        self._place = place
+        self._actor = actor
+        self._busy: set[Hashable] = set()
+        """The keys that have a request under way."""
+        self._sent_at: dict[Create, float] = {}
+        """The start of each such request, by its first message."""
+
+    def _take(self, own: Create) -> list[Create] | Event:
+        with self._lock:
+            self._waiting.pop(own, None)
+            if own.answer is not None:
+                return []
+            if own.mailbox in self._busy:
+                return self._waiting.setdefault(own, self._transport.io().event())
+            may_share = not self._transport.servers().lacks(_SEVERAL_KEYS)
+            if may_share and not own.is_apart and (pause := self._gather_time()):
+                return self._waiting.setdefault(own, self._transport.io().event(pause))
+            creates = [create for create in self._queue if create.mailbox == own.mailbox]
+            if may_share and not creates[0].is_apart:
+                creates += self._companions(creates)
+            batch = self._fitting(creates)
+            taken = set(batch)
+            self._queue = deque(create for create in self._queue if create not in taken)
+            self._busy.update(create.mailbox for create in batch)
+            self._sent_at[batch[0]] = time.monotonic()
+        return batch
+
+    def _gather_time(self) -> float:
+        if len(self._sent_at) < REQUESTS_MAX or len(self._queue) >= self.creates_max:
+            return 0
+        return max(sorted(self._sent_at.values())[-REQUESTS_MAX] + GATHER_MAX - time.monotonic(), 0)
+
+    def _companions(self, creates: list[Create]) -> list[Create]:
+        """Returns the messages of other keys that may go with those of one. No tell waits for another key's ask."""
+        waits = any(create.wait_ms for create in creates)
+        barred, companions = self._busy | {creates[0].mailbox}, []
+        for create in self._queue:
+            if create.is_apart or bool(create.wait_ms) != waits:
+                barred.add(create.mailbox)
+            elif create.mailbox not in barred:
+                companions.append(create)
+        return companions
+
+    def _release(self, batch: list[Create]) -> list[Create]:
+        del self._sent_at[batch[0]]
+        keys = {create.mailbox for create in batch}
+        self._busy -= keys
+        again = [one for one in batch if len(keys) > 1 and one.is_apart and not one.is_withdrawn]
+        self._queue.extendleft(reversed(again))
+        return [create for create in batch if create not in again]
+
+    def _pass_turn(self) -> None:
+        """Wakes one caller of each key that may send."""
+        with self._lock:
+            firsts = {create.mailbox: create for create in reversed(self._waiting) if create.mailbox not in self._busy}
+            for create in reversed(firsts.values()):
+                self._waiting.pop(create).set()
 
     async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
-        body = {"items": [one.body for one in batch], "wait_ms": min(WAIT_MS, max(one.wait_ms for one in batch))}
+        is_shared = any(one.mailbox != batch[0].mailbox for one in batch)
+        await (self._answer_keys if is_shared else self._answer_key)(batch)
+
+    async def _answer_keys(self, batch: list[Create]) -> None:
+        """Sets messages apart that may fare better with their key alone, where an outage also gets its retries."""
         try:
-            items = (await self._transport.call("send_to_actor", self._place | body, repeat=repeat))["items"]
+            answers = await self._call(batch)
+        except OutcomeUnknown as error:
+            fail(batch, error)
+        except Exception as error:
+            if isinstance(error, Refused) and error.cause == "unknown_field" and error.field == "key":
+                self._transport.servers().note_lack(_SEVERAL_KEYS)
+            for one in batch:
+                one.is_apart = True
+        else:
+            for one, answer in zip(batch, answers, strict=True):
+                if isinstance(answer, Refused) and is_outage(answer):
+                    one.is_apart = True
+                else:
+                    one.answer = answer
+
+    async def _answer_key(self, batch: list[Create]) -> None:
+        try:
+            answers = await self._call(batch)
         except Exception as error:
             if len(batch) == 1 or concerns_all(error):
                 return fail(batch, error)
             for one in batch:  # One malformed message spoils the request. Sent alone, it fails alone.
-                await self._answer([one], repeat=repeat)
+                await self._answer_key([one])
                 if isinstance(one.answer, Exception) and concerns_all(one.answer):
                     return fail(batch, one.answer)
         else:
-            for one, item in zip(batch, items, strict=True):
-                one.answer = Refused(item["error"]["status"], item["error"]) if "error" in item else item
+            for one, answer in zip(batch, answers, strict=True):
+                one.answer = answer
         return None
+
+    async def _call(self, batch: list[Create]) -> list[Json | Refused]:
+        key = batch[0].mailbox
+        body = {
+            "key": key,
+            "items": [one.body if one.mailbox == key else one.body | {"key": one.mailbox} for one in batch],
+            "wait_ms": min(WAIT_MS, max(one.wait_ms for one in batch)),
+        }
+        items = (await self._transport.call("send_to_actor", self._actor | body, repeat=True))["items"]
+        return [Refused(item["error"]["status"], item["error"]) if "error" in item else item for item in items]
