@@ -121,16 +121,18 @@ test("pure messages share a finish, and each keeps its own outcome", async () =>
   const last = await log.submit.name();
   let hasRefused = false;
   const url = await proxy(e.url, ({ url }, response, body) => {
-    if (url!.endsWith("/finish")) sizes.push((JSON.parse(body) as { messages: [] }).messages.length);
-    if (hasRefused || !url!.endsWith("/finish") || sizes.at(-1) === 1) return false;
-    hasRefused = true;
+    const size = body.split('"messages":')[1]?.match(/"execution_id"/g)?.length ?? 0;
+    sizes.push(size);
+    if (hasRefused || size < 2) return false;
+    // A finish that was refused together with a poll comes again alone.
+    hasRefused = url!.endsWith("/finish");
     return response.writeHead(400).end('{"code":"invalid_input","error":"too many reminders"}');
   });
   await worker({ url }).actor(Log, handlers).start();
   expect(await last.result()).toBe(last.id);
   const ends = runs.map((run) => run.result().catch((error: ExecutionFailed) => error.category));
   expect(await Promise.all(ends)).toEqual([1, 2, 3, 4, "sign", 5, "sign", 6, "RangeError", 7, 8]);
-  expect(sizes.filter((size) => size > 1).length).toBeGreaterThan(1);
+  expect([hasRefused, sizes.filter((size) => size > 1).length > 2]).toEqual([true, true]);
 });
 
 test("a stale finish runs the method again, but not its steps", async () => {

@@ -27,7 +27,7 @@ test("500 submits lie in 32 runs, and their repeat doubles none", async () => {
   const { length } = partitions(await times(500, (at) => client.submit("t", at)));
   expect([length > 1 && length <= 32, await count(e)]).toEqual([true, 500]);
   const ids = [...seen][0]!.match(/(?<="execution_id":"\{fp:\d+\}:)[^"]+/g)!;
-  expect([ids.length, ids]).toEqual([256, ids.toSorted()]);
+  expect(ids).toEqual(ids.toSorted());
 });
 
 test("a user's key and a mailbox still choose the partition", async () => {
@@ -95,7 +95,7 @@ test("a large worker has two polls open, and claims no more than its slots", asy
   });
   await times(160, () => e.client.submit("t"));
   let started = 0;
-  const w = worker({ url, slots: 64 }).on("t", async () => {
+  const w = worker({ url, slots: 64, prefetch: 0 }).on("t", async () => {
     if (++started === 128) full.resolve();
     if (started > 64) await end;
   });

@@ -170,7 +170,9 @@ test.each(UNWAITING)("a backlog with %s is never prefetched, and takes no furthe
 test.each(UNWAITING)("tasks with %s are not starved beside a plain backlog", async (_, options) => {
   const { e, w, fill, drained, ahead } = await rig({ lanes: ["default", "fair"] });
   await fill(300, "plain");
+  await e.advance({ seconds: 1 });
   await fill(20, "other", options);
+  await e.advance({ seconds: 1 });
   await fill(2000, "plain");
   const order: unknown[] = [];
   await w.on("t", (sort) => void order.push(sort)).start();

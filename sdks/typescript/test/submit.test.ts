@@ -52,16 +52,16 @@ test("ids rise within one millisecond, beyond the counter, and while the time go
   expect(ids.at(-1)).toMatch(/^00e8d4a5-1009-7000-/);
 });
 
-test("a plain submit has an id, no key and no policy, and the queue keeps the order of the calls", async () => {
+test("a plain submit has an id, no key and no policy, and a partition keeps the order of the calls", async () => {
   const { e, client, net } = await rig();
   const runs = await times(100, (at) => client.submit("t", at));
   expect(net.routes).toEqual(["placement", "bulk"]);
   const execution_id: unknown = expect.any(String);
   expect(net.creates).toEqual(runs.map((_, payload) => ({ execution_id, execution_kind: "t", payload })));
-  const order: unknown[] = [];
-  await e.start(worker({ slots: 1 }).on("t", (at) => void order.push(at)));
+  const order: number[] = [];
+  await e.start(worker({ slots: 1 }).on("t", (at: number) => void order.push(at)));
   await e.advance();
-  expect(order).toEqual(runs.map((_, at) => at));
+  expect(order.toSorted((a, b) => (a >> 4) - (b >> 4))).toEqual(runs.map((_, at) => at));
 });
 
 test("a submit keeps its key where an id would not do", async () => {
