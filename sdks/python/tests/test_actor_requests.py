@@ -64,7 +64,7 @@ def test_asks_of_different_keys_share_a_request_and_keep_their_order(mock_server
     assert [[item.get("key") for item in body["items"]] for body in bodies] == [[None, None, "b", "c", "b", "c"]]
 
 
-def test_threads_share_a_request_behind_two_open_ones(mock_server, monkeypatch):
+def test_threads_share_a_request_behind_an_open_one(mock_server, monkeypatch):
     def holding(path, body):
         requests.append(keys_of(path, body))
         assert gate.wait(PATIENCE)
@@ -75,10 +75,10 @@ def test_threads_share_a_request_behind_two_open_ones(mock_server, monkeypatch):
     sends = client._async._sends_to("log")
     with ThreadPoolExecutor(16) as threads:
         ids = threads.map(lambda key: client.actor(Log, key).tell(Log.add, 1), range(16))
-        eventually(lambda: len(requests) == 2 and len(sends._waiting) == 14)
+        eventually(lambda: requests and len(requests[0]) + len(sends._waiting) == 16)
         gate.set()
         assert list(ids) == list(map(str, range(16)))
-    assert len(requests) <= 3
+    assert len(requests) <= 2
 
 
 def test_slow_keys_hold_back_only_their_own_sends(mock_server, run_with):

@@ -19,11 +19,8 @@ from ..errors import OutcomeUnknown, Refused
 WAIT_MS = 100
 """The time for which a request waits for results. A slow ask must not hold later sends back."""
 
-REQUESTS_MAX = 2
-"""The unanswered requests from which the messages of further keys gather."""
-
 GATHER_MAX = 0.02
-"""The seconds for which a request counts as such, so that a slow key holds no other back."""
+"""The seconds for which other keys gather behind an unanswered request. A slow key must not hold them back."""
 
 _SEVERAL_KEYS = "send_to_actor with several keys"
 
@@ -62,9 +59,9 @@ class Sends(Outbox):
         return batch
 
     def _gather_time(self) -> float:
-        if len(self._sent_at) < REQUESTS_MAX or len(self._queue) >= self.creates_max:
+        if not self._sent_at or len(self._queue) >= self.creates_max:
             return 0
-        return max(sorted(self._sent_at.values())[-REQUESTS_MAX] + GATHER_MAX - time.monotonic(), 0)
+        return max(max(self._sent_at.values()) + GATHER_MAX - time.monotonic(), 0)
 
     def _companions(self, creates: list[Create]) -> list[Create]:
         """Returns the messages of other keys that may go with those of one. No tell waits for another key's ask."""
