@@ -86,12 +86,16 @@ def test_quick_handlers_earn_a_prefetch_that_never_waits(leasehold, mock_server,
     assert len(relay.polls) < 900 / SLOTS / 4
 
 
-def test_no_poll_exceeds_the_slots_with_slow_handlers(leasehold, mock_server, clock):
-    async def slow():
+@pytest.mark.parametrize("is_async", [True, False])
+def test_no_poll_exceeds_the_slots_with_slow_handlers(leasehold, mock_server, clock, is_async):
+    def slow():
         clock.now += 0.03
 
+    async def slow_on_loop():
+        slow()
+
     leasehold.client.submit_many("t", [None] * 100)
-    drain(leasehold, relay := Relay(leasehold, mock_server), slow)
+    drain(leasehold, relay := Relay(leasehold, mock_server), slow_on_loop if is_async else slow)
     assert (relay.credits_max(), relay.prefetches()) == (SLOTS, [])
 
 
@@ -104,19 +108,20 @@ def test_a_given_prefetch_and_a_single_slot_earn_nothing(leasehold, mock_server,
 
 def test_the_prefetch_follows_time_size_count_and_running_handlers(clock):
     class Claim:
-        def __init__(self, size=0):
+        def __init__(self, size=0, thread_time=None):
+            self.thread_time = thread_time
             self.task, self.terms = {"payload": bytes(size)}, {"max_reclaim_count": 10}
 
-    def earned(tasks, seconds, size=0):
+    def earned(tasks, seconds, *claimed):
         earning = Earning(SLOTS, lambda: True)
         for _ in range(tasks):
-            earning.begin(claim := Claim(size))
+            earning.begin(claim := Claim(*claimed))
             clock.now += seconds
             earning.end(claim)
         return earning
 
-    cases = [(7, 0), (600, 0), (100, 1 / 128), (100, 1 / 64), (100, 0, 1 << 20)]
-    assert [earned(*case).prefetch for case in cases] == [7, 512, 25, 0, 4]
+    cases = [(7, 0), (600, 0), (100, 1 / 128), (100, 1 / 64), (100, 0, 1 << 20), (100, 1 / 64, 0, 0.001)]
+    assert [earned(*case).prefetch for case in cases] == [7, 512, 25, 0, 4, 12]
     earning = earned(100, 0)
     for _ in range(SLOTS):
         earning.begin(Claim())
@@ -168,18 +173,17 @@ def test_a_stop_gives_the_queue_back(leasehold, mock_server, clock):
 
 @pytest.mark.parametrize("limit", LIMITED)
 def test_limited_tasks_are_never_prefetched(leasehold, mock_server, clock, limit):
-    relay = Relay(leasehold, mock_server, lanes=["default", "limited"])
+    client, relay = leasehold.client, Relay(leasehold, mock_server, lanes=["default", "limited"])
     gate, begun = gated(relay, 40)
-    leasehold.client.submit_many("t", range(40))
+    client.submit_many("t", range(40), priority=9)
+    client.submit_many("t", range(40, 80), lane="limited", **LIMITED[limit])
     with working(relay.worker):
-        await_drain(leasehold)
-        asked = len(relay.prefetches())
-        leasehold.client.submit_many("t", range(40, 80), lane="limited", **LIMITED[limit])
-        eventually(lambda: len(begun) == 40 + SLOTS and len(relay.prefetches()) > asked)
-        assert count(leasehold, "active") == SLOTS
+        eventually(lambda: len(begun) == 40 + SLOTS and count(leasehold, "completed") == 40)
+        assert len(client.call("search_executions", lane="limited", state="active")["items"]) <= SLOTS
         gate.set()
         await_drain(leasehold)
-    assert (sorted(begun), relay.returns) == (list(range(80)), [])
+    assert (sorted(begun), relay.returns, bool(relay.prefetches())) == (list(range(80)), [], True)
+    assert "prefetch" not in relay.polls[-1]
 
 
 @pytest.mark.parametrize("limit", LIMITED)
@@ -214,10 +218,9 @@ def test_a_limited_task_that_finds_no_slot_goes_back_at_once(leasehold, mock_ser
 
     relay = Relay(leasehold, mock_server, change=careless)
     gate, begun = gated(relay, 40)
-    leasehold.client.submit_many("t", range(40))
+    leasehold.client.submit_many("t", range(40), priority=9)
+    leasehold.client.submit_many("t", range(40, 50), timeout=3600)
     with working(relay.worker):
-        await_drain(leasehold)
-        leasehold.client.submit_many("t", range(40, 50), timeout=3600)
         eventually(lambda: len(begun) == 40 + SLOTS and relay.returns)
         gate.set()
         await_drain(leasehold)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from time import monotonic
 
 from .lease import Lease
@@ -11,7 +12,7 @@ AHEAD = 0.05
 """The seconds of work that wait in the worker."""
 
 SLOW_FROM = 0.01
-"""The seconds in a slot beyond which a trip to the server hardly counts."""
+"""The seconds of a handler beyond which a trip to the server hardly counts."""
 
 TASKS_MAX = 512
 
@@ -34,6 +35,15 @@ def may_wait(lease: Lease) -> bool:
     return bool(terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN)
 
 
+@contextmanager
+def timing_thread(lease: Lease) -> Iterator[None]:
+    start = monotonic()
+    try:
+        yield
+    finally:
+        lease.thread_time = monotonic() - start
+
+
 class Earning:
     def __init__(self, slots: int, is_offered: Callable[[], bool]) -> None:
         self._slots = slots
@@ -45,32 +55,36 @@ class Earning:
 
     def reset(self) -> None:
         self._finished = 0
-        self._earned = 0
-        """The finished tasks that may wait. A backlog of others earns nothing."""
         self._mean_time = 0.0
+        self._mean_handover = 0.0
+        """The part of that time between the event loop and a thread. It grows with the slots, for any handler."""
         self._mean_size = 0.0
 
     def begin(self, lease: Lease) -> None:
         self._starts[lease] = monotonic()
 
     def end(self, lease: Lease) -> None:
+        time = monotonic() - self._starts.pop(lease)
+        if not may_wait(lease):
+            return
         self._finished += 1
-        self._earned += may_wait(lease)
         weight = 1 / min(self._finished, MEMORY)
-        self._mean_time += (monotonic() - self._starts.pop(lease) - self._mean_time) * weight
+        handover = 0 if lease.thread_time is None else time - lease.thread_time
+        self._mean_time += (time - self._mean_time) * weight
+        self._mean_handover += (handover - self._mean_handover) * weight
         self._mean_size += (len(lease.task["payload"]) - self._mean_size) * weight
 
     @property
     def prefetch(self) -> int:
-        if self._mean_time > SLOW_FROM or not self.is_offered():
+        if self._mean_time - self._mean_handover > SLOW_FROM or not self.is_offered():
             return 0
         by_time = self._quick_slots() * AHEAD / max(self._mean_time, 1e-6)
         by_size = BYTES_MAX / max(self._mean_size, 1)
-        return int(min(by_time, by_size, self._earned, TASKS_MAX))
+        return int(min(by_time, by_size, self._finished, TASKS_MAX))
 
     def _quick_slots(self) -> int:
         """Counts the slots that no slow handler holds. The mean shows such a handler only after its end."""
-        count, slow_before = self._slots, monotonic() - SLOW_FROM
+        count, slow_before = self._slots, monotonic() - SLOW_FROM - self._mean_handover
         for start in self._starts.values():
             if start >= slow_before:
                 break

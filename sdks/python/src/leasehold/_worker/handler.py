@@ -17,6 +17,7 @@ from ..steps.api import Steps
 from ..steps.blocking import SyncSteps
 from ..steps.run import Run
 from ..task import Task, as_task
+from .earning import timing_thread
 from .lease import Lease
 from .outcome import Report, completed
 from .threads import in_thread
@@ -126,7 +127,7 @@ class Handler:
         managers = [wrap(ctx) for wrap in middleware]
 
         def call() -> Any:
-            with ExitStack() as stack:
+            with timing_thread(ctx._lease), ExitStack() as stack:
                 stack.callback(lambda: drive(ctx._end_run()))
                 for manager in managers:
                     if isinstance(manager, AbstractContextManager):

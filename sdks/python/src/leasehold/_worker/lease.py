@@ -105,6 +105,8 @@ class Lease:
         """The seconds beyond the grace for which it lingers, because a supervisor is going to kill its work."""
         self.is_ending = False
         """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
+        self.thread_time: float | None = None
+        """The seconds that a blocking handler has taken in its thread."""
         self.writes = 0
         self.doubts = 0
         """The times that its runs have given up on a step whose outcome an earlier run had."""

@@ -116,6 +116,8 @@ class Slots:
         """Queues the tasks of one poll. A limited one gets a slot now or never. `leave` must follow for each."""
         turns = [asyncio.get_running_loop().create_future() for _ in leases]
         arrivals = list(zip(leases, turns, strict=True))
+        if self.earning and not all(map(may_wait, leases)):
+            self.earning.reset()  # Further credits without a slot would probably stay unused.
         is_crowded = bool(self.earning) and self._claimed + len(leases) > self.count
         if is_crowded:
             arrivals.sort(key=lambda arrival: may_wait(arrival[0]))
