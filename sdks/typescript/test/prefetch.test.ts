@@ -149,7 +149,7 @@ const UNWAITING: [string, SubmitOptions][] = [
 ];
 
 test.each(UNWAITING)("a backlog with %s is never prefetched, and takes no further request", async (_, options) => {
-  const { e, w, seen, fill, drained } = await rig({ lanes: ["default", "fair"] });
+  const { e, w, seen, fill, drained, ahead } = await rig({ lanes: ["default", "fair"] });
   await fill(320, 0, options);
   const full = signal();
   const end = signal();
@@ -163,7 +163,7 @@ test.each(UNWAITING)("a backlog with %s is never prefetched, and takes no furthe
   expect([await count(e, "active"), seen.requests]).toEqual([16, 11]);
   end.resolve();
   await drained();
-  expect([runs, seen.returns]).toEqual([320, 0]);
+  expect([runs, seen.returns, ahead()]).toEqual([320, 0, 0]);
   await e.stop();
 });
 

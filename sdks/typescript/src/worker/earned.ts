@@ -1,6 +1,6 @@
 // The prefetch that a worker earns with short handlers, where none is configured.
 import { performance } from "../core/timers.js";
-import type { Lease } from "./lease.js";
+import type { Assignment, Lease } from "./lease.js";
 
 /** The work that the queue holds. */
 const AHEAD_MS = 50;
@@ -17,10 +17,15 @@ const WINDOW = 256;
 /** A killed worker costs each waiting task a reclaim, so it must have many left. */
 const RECLAIMS_MIN = 10;
 
+/** Returns true for a rate or a time limit. Both count from the claim. */
+export function countsFromClaim(terms: NonNullable<Assignment["terms"]>): boolean {
+  return !!(terms.quota_policy_id ?? terms.attempt_timeout_at ?? terms.deadline_at ?? terms.start_by);
+}
+
 /** Returns true if a wait in the queue can change neither the task's outcome nor the turns of a fair lane. */
 export function mayBePrefetched({ task: { fair, terms, lease_reclaim_count } }: Lease): boolean {
-  const hasReclaims = lease_reclaim_count === 0 && (terms?.max_reclaim_count ?? 0) >= RECLAIMS_MIN;
-  return hasReclaims && !fair && !terms?.budget_ids?.length;
+  if (!terms || fair || countsFromClaim(terms) || terms.budget_ids?.length) return false;
+  return lease_reclaim_count === 0 && terms.max_reclaim_count >= RECLAIMS_MIN;
 }
 
 export class Earned {
@@ -37,8 +42,10 @@ export class Earned {
     return this.server.takesPrefetch;
   }
 
-  /** Counts a task that leaves its slot. */
-  note({ slotAt, task }: Lease): void {
+  /** Counts a task that leaves its slot. One that may not be prefetched starts the count anew: more may follow. */
+  note(lease: Lease): void {
+    if (!mayBePrefetched(lease)) return this.reset();
+    const { slotAt, task } = lease;
     const weight = 1 / Math.min(++this.#finished, WINDOW);
     this.#meanMs += (performance.now() - slotAt - this.#meanMs) * weight;
     this.#meanBytes += (task.payload.length - this.#meanBytes) * weight;

@@ -9,7 +9,7 @@ import { deferred, optional, within } from "../core/time.js";
 import { clearInterval, performance, setInterval } from "../core/timers.js";
 import { Cache } from "../steps/cache.js";
 import { Catalogue } from "./catalogue.js";
-import { Earned } from "./earned.js";
+import { countsFromClaim, Earned } from "./earned.js";
 import { type Deployment, handle } from "./handle.js";
 import { Keeper } from "./keeper.js";
 import { type Assignment, type Host, Lease } from "./lease.js";
@@ -271,9 +271,9 @@ export class Pool implements Host {
     return done;
   }
 
-  /** Rates and time limits count from the claim. An older server sends no terms, so the declared ones stand in. */
+  /** An older server sends no terms, so the declared ones stand in. */
   #mayWait({ task: { terms, execution_kind } }: Lease): boolean {
-    if (terms) return !(terms.quota_policy_id ?? terms.attempt_timeout_at ?? terms.deadline_at ?? terms.start_by);
+    if (terms) return !countsFromClaim(terms);
     const { quota, timeout, deadline } = this.plan.handlers.get(execution_kind)?.task.policy ?? {};
     return !(quota ?? timeout ?? deadline);
   }

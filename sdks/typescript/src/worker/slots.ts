@@ -140,7 +140,7 @@ export class Slots {
     const turns = leases.map(() => deferred<boolean>());
     const isOver = this.earned && this.running.size + this.#waiting + leases.length > this.limits.slots;
     // Tasks that must not wait take the free slots first, where their priority allows.
-    const urgent = new Set(isOver ? leases.filter((lease) => !(mayWait(lease) && mayBePrefetched(lease))) : []);
+    const urgent = new Set(isOver ? leases.filter((lease) => !mayBePrefetched(lease)) : []);
     leases.forEach((lease, at) => urgent.has(lease) && this.#queue(lease, turns[at]!));
     leases.forEach((lease, at) => urgent.has(lease) || this.#queue(lease, turns[at]!));
     this.#hasHadTask = true;
