@@ -179,6 +179,13 @@ def forward(url, path, body, *, headers=()):
     return (response.status, response.data, kept) if kept else (response.status, response.data)
 
 
+def finishes(path, body):
+    """Returns the finishes of a request. One travels in a batch if a poll goes with it."""
+    if path.endswith("/finish"):
+        return [body]
+    return [item["finish_messages"] for item in (body or {}).get("items", ()) if "finish_messages" in item]
+
+
 @pytest.fixture(scope="session")
 def postgres():
     """The address of a new database, which Django knows too."""

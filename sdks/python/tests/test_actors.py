@@ -6,7 +6,7 @@ from typing import Any
 from uuid import UUID, uuid4
 
 import pytest
-from conftest import PATIENCE, eventually, forward, working
+from conftest import PATIENCE, eventually, finishes, forward, working
 from pydantic import BaseModel, Field, SecretStr, model_validator
 
 from leasehold import Actor, AsyncClient, Child, Client, ExecutionFailed, Permanent, Refused, Task, Wait, Worker, method
@@ -145,8 +145,8 @@ def test_a_state_that_cannot_be_used_parks_until_it_is_mended(leasehold):
 
 def test_pure_messages_share_a_finish_and_each_keeps_its_own_outcome(leasehold, mock_server, monkeypatch):
     def relay(path, body):
-        if path.endswith("/finish"):
-            sizes.append(len(body["messages"]))
+        for finish in finishes(path, body):
+            sizes.append(len(finish["messages"]))
             if sizes == [1, 3]:
                 runs[3].cancel()  # The finish is stale now.
         return forward(leasehold.url, path, body)

@@ -6,7 +6,7 @@ from typing import Any
 from uuid import UUID, uuid4
 
 import pytest
-from conftest import PATIENCE, eventually, forward, working
+from conftest import PATIENCE, eventually, finishes, forward, working
 from pydantic import BaseModel, Field
 
 from leasehold import Actor, Child, Client, Step, Steps, SyncSteps, Worker, method
@@ -184,8 +184,8 @@ class Auction(Actor, name="auction", schema=3):
 
 def test_pure_messages_share_a_finish_whatever_the_number_of_their_tells(leasehold: Engine, mock_server: Any) -> None:
     def relay(path: str, body: Any) -> Any:
-        if path.endswith("/finish"):
-            sizes.append(len(body["messages"]))
+        for finish in finishes(path, body):
+            sizes.append(len(finish["messages"]))
         return forward(leasehold.url, path, body)
 
     sizes: list[int] = []
