@@ -20,7 +20,7 @@ use leasehold_contract::{
 use leasehold_core::command::{EnlistWorker, Minted};
 use leasehold_core::record::Holder;
 use leasehold_core::time::TimestampMs;
-use leasehold_fleet::{Fault, Host, Intake, RunsHandlers};
+use leasehold_fleet::{Ahead, Fault, Host, Intake, RunsHandlers};
 use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::time::Duration;
@@ -161,6 +161,12 @@ impl Intake for StandingCredits {
     fn grant(&self, credits: u32) {
         if let Some(key) = self.key {
             self.dispatcher.credit(key, credits);
+        }
+    }
+
+    fn grant_ahead(&self, credits: u32, ahead: Ahead) {
+        if let Some(key) = self.key {
+            self.dispatcher.credit_ahead(key, credits, ahead.count, ahead.is_wanted);
         }
     }
 

@@ -87,12 +87,18 @@ impl PollInbox {
         Self { router, dispatcher, worker: WorkerKey::NONE, credits: 0, tasks, held: Vec::new(), room }
     }
 
-    /// Puts a worker's credits on the board.
-    pub(crate) fn open(router: Router, dispatcher: DispatcherHandle, spec: WorkerSpec, credits: u32) -> Self {
+    /// Puts a worker's credits on the board. It has no slot for `prefetch` of them.
+    pub(crate) fn open(
+        router: Router,
+        dispatcher: DispatcherHandle,
+        spec: WorkerSpec,
+        credits: u32,
+        prefetch: u32,
+    ) -> Self {
         let (sink, tasks) = mpsc::channel(credits as usize);
         let mut inbox = Self::new(router, dispatcher, tasks);
         inbox.credits = credits;
-        inbox.worker = inbox.dispatcher.open_within(Some(inbox.room.clone()), spec, sink, credits);
+        inbox.worker = inbox.dispatcher.open_within(Some(inbox.room.clone()), spec, sink, credits, prefetch);
         inbox
     }
 

@@ -57,6 +57,8 @@ pub struct ClaimRequest {
     pub group: Option<Arc<ReadyGroup>>,
     /// The last [band](leasehold_core::record::band) that it may take. Other work waits ahead of any later one.
     pub floor: i64,
+    /// True if the worker has no slot for these executions.
+    pub(crate) is_prefetch: bool,
     /// Its place among the claims that may ask a quota.
     pub place: Option<Arc<Place>>,
     /// Its share in the matching that it came from, until it has reached its partition.

@@ -4,7 +4,9 @@ use crate::error::Error;
 use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
+use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
+use leasehold_wire::STATE_HEADER;
 use std::fmt;
 use std::time::Duration;
 
@@ -68,6 +70,8 @@ pub struct Response {
     pub status: StatusCode,
     /// The body.
     pub bytes: Bytes,
+    /// The header with the final state of an execution.
+    pub(crate) state: Option<HeaderValue>,
 }
 
 /// A response whose body is still arriving.
@@ -100,8 +104,9 @@ impl Download {
 
     pub(crate) async fn collect(self) -> Result<Response, Error> {
         let status = self.status();
+        let state = self.0.headers().get(STATE_HEADER).cloned();
         match Limited::new(self.0.into_body(), BODY_BYTES_MAX).collect().await {
-            Ok(body) => Ok(Response { status, bytes: body.to_bytes() }),
+            Ok(body) => Ok(Response { status, bytes: body.to_bytes(), state }),
             Err(error) if error.is::<LengthLimitError>() => Err(Error::TooLarge(BODY_BYTES_MAX)),
             Err(error) => Err(Error::broken(&*error)),
         }

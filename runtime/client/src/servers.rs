@@ -67,8 +67,14 @@ impl Servers {
 
     /// Returns the body of the answer, or `None` if the server has nothing.
     pub async fn send(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Bytes>> {
+        let response = self.respond(call, times, map).await?;
+        Ok(response.filter(|response| response.status != StatusCode::NO_CONTENT).map(|response| response.bytes))
+    }
+
+    /// Returns the whole answer, or `None` for the "not found" of an optional call.
+    pub async fn respond(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Response>> {
         let answer = self.ask(call, times, map, false).await?;
-        Ok(if let Some(Answer::Whole(response)) = answer { Some(response.bytes) } else { None })
+        Ok(if let Some(Answer::Whole(response)) = answer { Some(response) } else { None })
     }
 
     /// Returns the answer as soon as its headers have arrived.
@@ -190,7 +196,7 @@ fn is_of_the_address(error: &EngineError) -> bool {
 }
 
 /// Returns true if a node did nothing because its work is moving to another.
-fn is_a_move(error: &EngineError) -> bool {
+pub(crate) fn is_a_move(error: &EngineError) -> bool {
     matches!(
         error.root(),
         EngineError::PartitionUnavailable { .. } | EngineError::ResourceExhausted { pool: "draining", .. }
@@ -202,10 +208,11 @@ fn is_surplus(error: &EngineError) -> bool {
     matches!(error.root(), EngineError::ResourceExhausted { pool: "read queue", .. })
 }
 
-fn read(call: &Call, Response { status, bytes }: Response, map: &Map) -> EngineResult<Option<Answer>> {
-    if status.is_success() {
-        return Ok((status != StatusCode::NO_CONTENT).then_some(Answer::Whole(Response { status, bytes })));
+fn read(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answer>> {
+    if response.status.is_success() {
+        return Ok(Some(Answer::Whole(response)));
     }
+    let Response { status, bytes, .. } = response;
     // A proxy's own page is not repeated: it may echo the request's headers.
     let foreign =
         || Envelope { error: status.canonical_reason().unwrap_or_default().to_owned(), ..Envelope::default() };

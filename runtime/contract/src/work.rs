@@ -1,11 +1,13 @@
 //! Taking work: claims that wait, and the task they hand out.
 
-use crate::{ActorTask, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
+use crate::{ActorTask, Engine, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
 use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, RequestId, WorkerId, WorkerInstanceId};
+use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
+use leasehold_core::record::Execution;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::trace::TraceContext;
@@ -100,6 +102,17 @@ impl Assignment {
         Self { fair, ..self }
     }
 
+    /// Returns true if a worker may hold it in an earned prefetch. [`may_be_prefetched`] judges it before its claim.
+    #[doc(hidden)]
+    pub fn may_be_prefetched(&self) -> bool {
+        let is_plain = |terms: &TaskTerms| {
+            terms.may_wait()
+                && terms.budget_ids.is_empty()
+                && spares_a_reclaim(self.lease_reclaim_count, terms.max_reclaim_count)
+        };
+        self.terms.as_ref().is_some_and(is_plain) && !self.fair && self.actor.is_none()
+    }
+
     /// Returns the arguments of [`Self::new`].
     pub fn into_parts(self) -> (Task, Option<TaskSteps>) {
         let Self { mut task, steps, trace, .. } = self;
@@ -108,6 +121,26 @@ impl Assignment {
         }
         (task, steps)
     }
+}
+
+/// Returns true if a ready execution has the same outcome when it waits in a worker for a slot.
+///
+/// Limits and timeouts count from the claim, fair turns end there, and a message keeps its mailbox waiting.
+#[doc(hidden)]
+pub fn may_be_prefetched(execution: &Execution) -> bool {
+    let timeouts = execution.spec.policy.as_ref().and_then(|policy| policy.timeout_policy.as_ref());
+    let has_timeout = timeouts.is_some_and(|timeouts| timeouts.attempt_timeout_ms.is_some_and(|ms| ms > 0));
+    let has_time_limit = has_timeout || execution.attempt_timeout.is_some() || execution.expires_at().is_some();
+    !has_time_limit
+        && execution.limits().next().is_none()
+        && !execution.is_fair()
+        && !execution.is_message()
+        && spares_a_reclaim(execution.lease_reclaim_count, execution.reclaim_cap(None))
+}
+
+/// The kill of a worker costs each of its waiting tasks a reclaim. That must happen once at most, and never fail one.
+const fn spares_a_reclaim(used: u32, most: u32) -> bool {
+    used == 0 && most >= DEFAULT_MAX_RECLAIM_COUNT
 }
 
 impl From<Assignment> for Task {
@@ -147,6 +180,13 @@ pub struct PollTasks {
 }
 
 impl PollTasks {
+    /// Returns the poll without so many of its credits, unless none is left.
+    #[doc(hidden)]
+    pub fn without(self, prefetch: u32) -> Option<Self> {
+        // A poll without any credit stays, so that it is refused.
+        (self.credits > prefetch || prefetch == 0).then(|| Self { credits: self.credits - prefetch, ..self })
+    }
+
     /// Checks the limits of the arguments.
     pub fn validate(&self) -> EngineResult<()> {
         if self.lanes.is_empty() || self.lanes.len() > LANES_MAX {
@@ -177,6 +217,21 @@ impl PollTasks {
     }
 }
 
+/// The final state of an execution, and its result.
+#[doc(hidden)]
+pub type Ending = (PublicState, Option<Bytes>);
+
+/// Waits for an end with its result. An engine without [`Work::wait_result`] gets two calls.
+#[doc(hidden)]
+pub async fn wait_for_result(engine: &dyn Engine, id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Ending>> {
+    match engine.wait_result(id, max_wait).await {
+        Err(EngineError::Unavailable { .. }) => {}
+        answer => return answer,
+    }
+    let Some(state) = engine.wait_terminal(id, max_wait).await? else { return Ok(None) };
+    Ok(Some((state, engine.get_execution_result(id).await?)))
+}
+
 /// Taking work and waiting for its end.
 #[async_trait]
 pub trait Work: Send + Sync {
@@ -190,6 +245,23 @@ pub trait Work: Send + Sync {
     /// The default body calls that method, so its tasks have no steps.
     async fn poll_assignments(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
         Ok(self.poll_tasks(args).await?.into_iter().map(|task| Assignment::new(task, None)).collect())
+    }
+
+    /// Polls as [`Self::poll_assignments`] does, for a worker that has no slot for `prefetch` of the credits.
+    ///
+    /// Those are filled only from a backlog, and only while its next executions [may wait](may_be_prefetched).
+    #[doc(hidden)]
+    async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
+        match args.without(prefetch) {
+            Some(args) => self.poll_assignments(args).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Waits as [`Self::wait_terminal`] does, and also returns the result. The default body answers `unavailable`.
+    #[doc(hidden)]
+    async fn wait_result(&self, _execution_id: ExecutionId, _max_wait: Duration) -> EngineResult<Option<Ending>> {
+        Err(EngineError::Unavailable { op: "wait_result" })
     }
 
     /// Waits until an execution has ended; none when `max_wait` passes first.

@@ -43,7 +43,7 @@ impl Drop for Running {
     }
 }
 
-/// Runs the two loops until the fleet or its host stops.
+/// Runs the loops until the fleet or its host stops.
 async fn supervise(running: Running) {
     let pool = &running.0;
     let mut loops = JoinSet::new();
@@ -52,6 +52,9 @@ async fn supervise(running: Running) {
         pool.closed();
     }));
     loops.spawn(restarting(pool.clone(), "renewals", renewals::run, |_| {}));
+    if pool.profile.earns_prefetch {
+        loops.spawn(restarting(pool.clone(), "prefetch", run::bound_waits, |_| {}));
+    }
     loops.spawn(catalogue::run(pool.clone()));
     tokio::spawn(presence::run(pool.clone()));
     pool.over.run_until_cancelled(pool.host.stopped()).await;

@@ -9,6 +9,7 @@ use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// Renewals that may fail in a row before a lease counts as unhealthy.
@@ -59,6 +60,12 @@ pub(crate) struct Lease {
     pub(crate) actor: Option<Box<ActorTask>>,
     /// Its lane takes fair turns.
     pub(crate) is_fair: bool,
+    /// It may wait in an earned prefetch.
+    pub(crate) may_be_prefetched: bool,
+    /// The size of its payload.
+    pub(crate) bytes: usize,
+    /// The monotonic time at which it got its slot.
+    pub(crate) started_at: OnceLock<Duration>,
     /// The steady time at which the task reached the fleet.
     pub(crate) arrived_at: TimestampMs,
     /// It has used half its reclaims.
@@ -94,6 +101,9 @@ impl Lease {
         let ttl_ms = claimed.lease_ttl_ms;
         let begun = host.steady(expires_at.minus(ttl_ms)).unwrap_or_else(|| host.steady_now());
         Self {
+            may_be_prefetched: assignment.may_be_prefetched(),
+            bytes: assignment.payload.len(),
+            started_at: OnceLock::new(),
             token: CancellationToken::new(),
             pausing: Pausing::default(),
             has_slot: AtomicBool::new(false),

@@ -46,6 +46,7 @@
 
 mod catalogue;
 mod context;
+mod earned;
 mod handle;
 mod intake;
 mod intensity;
@@ -69,6 +70,7 @@ mod steps;
 mod suspects;
 
 pub use context::{HandlerContext, RunsHandlers};
+pub use earned::Ahead;
 pub use handle::{DrainReport, FleetHandle};
 pub use options::{FleetOptions, FleetProfile, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
@@ -160,6 +162,12 @@ pub trait Host: Send + Sync + 'static {
 pub trait Intake: Send + Sync {
     /// Adds credits. The fleet calls this before it reports an outcome, so both can share a commit.
     fn grant(&self, credits: u32);
+
+    /// Adds credits of a fleet that earns its prefetch. Only a host that implements this may get such a fleet.
+    #[doc(hidden)]
+    fn grant_ahead(&self, credits: u32, _ahead: Ahead) {
+        self.grant(credits);
+    }
 
     /// Voids all credits.
     fn close(&self);

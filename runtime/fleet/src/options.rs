@@ -109,6 +109,9 @@ pub struct FleetProfile {
     pub is_single: bool,
     /// The number of tasks that it claims beyond its slots, at most [`SLOTS_MAX`].
     pub prefetch: u32,
+    /// True if its finished tasks set that number instead. Its host must implement `Intake::grant_ahead`.
+    #[doc(hidden)]
+    pub earns_prefetch: bool,
     /// Its entries in the catalogue of tasks.
     pub tasks: Vec<TaskDeclaration>,
     /// True if it claims nothing, as a worker that only declares schedules.

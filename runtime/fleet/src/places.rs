@@ -1,6 +1,7 @@
 //! Counts the places of a fleet, and grants the intake a credit for each free one.
 
 use crate::Intake;
+use crate::earned::{Ahead, Earned};
 use crate::intensity::Intensity;
 use crate::lease::Lease;
 use crate::prefetch::{Held, Prefetched};
@@ -9,6 +10,7 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// The time without prefetch after a task that must not wait. More of its sort would only be claimed and given back.
 const PREFETCH_PAUSE_MS: u64 = 60_000;
@@ -42,6 +44,10 @@ pub(crate) struct State {
     pub slots: u32,
     /// The prefetch that is in force.
     pub prefetch: u32,
+    /// Sets the prefetch of a fleet that was given none.
+    pub earned: Option<Earned>,
+    /// The credits without a slot that the intake of such a fleet knows of.
+    pub ahead: Ahead,
     /// The steady time until which it is 0.
     pub prefetch_from: TimestampMs,
     /// The steady time until which it is at most the slots, because a longer one would undo a lane's fair turns.
@@ -90,12 +96,34 @@ impl State {
         self.prefetch = if now < self.prefetch_from { 0 } else { most };
     }
 
+    /// Begins to earn the prefetch anew.
+    pub fn forfeit(&mut self) {
+        if let Some(earned) = &mut self.earned {
+            *earned = Earned::default();
+            self.prefetch = 0;
+        }
+    }
+
+    /// Counts a task that leaves its slot at this monotonic time.
+    fn earn(&mut self, lease: &Lease, now: Duration) {
+        let (Some(earned), Some(started_at)) = (&mut self.earned, lease.started_at.get()) else { return };
+        if lease.may_be_prefetched {
+            earned.add(now.saturating_sub(*started_at), lease.bytes);
+            self.prefetch = earned.prefetch(self.slots);
+        } else {
+            self.forfeit();
+        }
+    }
+
     /// Removes the waiting tasks that have a limit, and the surplus of fair lanes.
     pub fn take_unfit(&mut self) -> Vec<Arc<Lease>> {
         let has_limited = std::mem::take(&mut self.has_limited);
         let has_surplus = self.fair_until.is_some() && count(self.waiting.len()) > self.prefetch;
         if !has_limited && !has_surplus {
             return Vec::new();
+        }
+        if self.earned.is_some() {
+            return self.waiting.remove(|lease| !lease.may_be_prefetched);
         }
         let mut fair = 0;
         self.waiting.remove(|lease| {
@@ -115,24 +143,39 @@ impl State {
 
     /// Counts the places without a task.
     pub fn free(&self) -> u32 {
-        let places = if self.isolates { 0 } else { self.slots + self.prefetch };
-        places.saturating_sub(taken(count(self.leases.len()), self.settling, places))
+        self.places().saturating_sub(self.taken())
     }
 
-    /// Frees the slot of a lease, if it still has one.
-    pub fn vacate(&mut self, lease: &Lease) {
-        self.handlers -= u32::from(lease.has_slot.swap(false, Ordering::Relaxed));
+    const fn places(&self) -> u32 {
+        if self.isolates { 0 } else { self.slots + self.prefetch }
+    }
+
+    fn taken(&self) -> u32 {
+        taken(count(self.leases.len()), self.settling, self.places())
+    }
+
+    /// Frees the slot of a lease at this monotonic time, if it still has one.
+    pub fn vacate(&mut self, lease: &Lease, now: Duration) {
+        if lease.has_slot.swap(false, Ordering::Relaxed) {
+            self.handlers -= 1;
+            self.earn(lease, now);
+        }
         self.offer();
     }
 
     /// Gives the intake a credit for every place that is free.
     pub fn offer(&mut self) {
         let room = self.free().saturating_sub(self.offered);
-        if room > 0
-            && let Some(intake) = &self.intake
-        {
+        let Some(intake) = &self.intake else { return };
+        self.offered += room;
+        if self.earned.is_some() {
+            let count = (self.taken() + self.offered).saturating_sub(self.slots);
+            let ahead = Ahead { count, is_wanted: self.prefetch > 0 };
+            if std::mem::replace(&mut self.ahead, ahead) != ahead || room > 0 {
+                intake.grant_ahead(room, ahead);
+            }
+        } else if room > 0 {
             intake.grant(room);
-            self.offered += room;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 
+use crate::earned::{Ahead, Earned, WAIT_MAX_MS};
 use crate::intensity::Intensity;
 use crate::lease::Lease;
 use crate::options::{FleetOptions, FleetProfile};
@@ -65,6 +66,8 @@ pub(crate) struct Pool {
     pub(crate) abandon: CancellationToken,
     /// There is a lease to renew.
     pub(crate) busy: Notify,
+    /// A task waits for a slot.
+    pub(crate) queued: Notify,
     /// The last handler has ended.
     idle: Notify,
     wanted: watch::Sender<Wanted>,
@@ -83,6 +86,8 @@ impl Pool {
             slots: options.slots,
             // Only the first task shows whether its lane is fair.
             prefetch: profile.prefetch.min(options.slots),
+            earned: profile.earns_prefetch.then(Earned::default),
+            ahead: Ahead::default(),
             prefetch_from: TimestampMs(0),
             fair_until: None,
             has_limited: false,
@@ -110,6 +115,7 @@ impl Pool {
             left: CancellationToken::new(),
             abandon: CancellationToken::new(),
             busy: Notify::new(),
+            queued: Notify::new(),
             idle: Notify::new(),
             wanted,
             state: Mutex::new(state),
@@ -155,6 +161,9 @@ impl Pool {
     /// Opens an intake with a credit for every free place.
     pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
         let mut state = self.lock();
+        // The first credits are all for slots.
+        state.forfeit();
+        state.ahead = Ahead::default();
         state.offered = state.free();
         let intake = self.host.open(&self.options, state.offered, sink);
         state.intake = Some(intake.clone());
@@ -191,6 +200,7 @@ impl Pool {
             state.limit_prefetch(&tasks, self.profile.prefetch, self.host.steady_now());
             self.fit_credits(&mut state);
         }
+        state.has_limited |= state.ahead.count > 0 && tasks.iter().any(|held| !held.lease.may_be_prefetched);
         let mut surplus = tasks.split_off(tasks.len().min(wanted));
         for held in tasks {
             if !held.lease.is_suspect || self.suspects.admit(&held.lease) {
@@ -211,19 +221,38 @@ impl Pool {
         while (state.handlers < state.slots || !state.claims())
             && let Some(held) = state.waiting.pop()
         {
-            // After a pause of this process, other workers may have all prefetched tasks.
-            let is_stale =
-                held.lease.is_lost() || self.profile.prefetch > 0 && self.host.steady_now() >= held.lease.lapses_at();
-            if is_stale || !state.claims() {
+            if self.is_stale(&held.lease) || !state.claims() {
                 unwanted.push(held.lease);
             } else {
+                held.lease.started_at.get_or_init(|| self.host.clock().monotonic());
                 held.lease.has_slot.store(true, Ordering::Relaxed);
                 state.handlers += 1;
                 started.push(held);
             }
         }
         unwanted.extend(state.take_unfit());
+        if state.waiting.len() > 0 {
+            self.queued.notify_one();
+        }
         (started, unwanted)
+    }
+
+    /// Returns true if a waiting task must not start. After a pause of this process, another worker may have it.
+    fn is_stale(&self, lease: &Lease) -> bool {
+        let stale_at = if self.profile.earns_prefetch {
+            Some(lease.arrived_at.plus(WAIT_MAX_MS))
+        } else {
+            (self.profile.prefetch > 0).then(|| lease.lapses_at())
+        };
+        lease.is_lost() || stale_at.is_some_and(|at| self.host.steady_now() >= at)
+    }
+
+    /// Removes all waiting tasks, and earns the prefetch anew.
+    pub(crate) fn take_waiting(&self) -> Vec<Arc<Lease>> {
+        let mut state = self.lock();
+        state.forfeit();
+        state.offer();
+        state.waiting.remove(|_| true)
     }
 
     /// Claims again once no suspect keeps others out.
@@ -245,7 +274,7 @@ impl Pool {
     pub(crate) fn ended(&self, lease: &Lease) {
         let mut state = self.lock();
         state.settling += u32::from(!lease.settling.swap(true, Ordering::Relaxed));
-        state.vacate(lease);
+        state.vacate(lease, self.host.clock().monotonic());
     }
 
     /// Everything about an execution has ended.
@@ -253,7 +282,7 @@ impl Pool {
         let mut state = self.lock();
         state.leases.remove(&lease.claimed.lease_id);
         state.settling -= u32::from(lease.settling.load(Ordering::Relaxed));
-        state.vacate(lease);
+        state.vacate(lease, self.host.clock().monotonic());
         let idle = state.leases.is_empty();
         drop(state);
         if idle {
@@ -265,6 +294,7 @@ impl Pool {
     pub(crate) fn resize(&self, slots: u32) {
         let mut state = self.lock();
         state.slots = slots;
+        state.forfeit();
         self.resized.notify_one();
         self.fit_credits(&mut state);
     }

@@ -2,6 +2,7 @@
 
 use crate::lease::Lease;
 use leasehold_contract::Task;
+use leasehold_core::time::TimestampMs;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +33,11 @@ impl Prefetched {
     /// Removes the tasks whose lease meets a condition. It sees them in their order.
     pub fn remove(&mut self, mut meets: impl FnMut(&Lease) -> bool) -> Vec<Arc<Lease>> {
         self.tasks.extract_if(.., |_, held| meets(&held.lease)).map(|(_, held)| held.lease).collect()
+    }
+
+    /// Returns the steady time at which the longest wait began.
+    pub fn since(&self) -> Option<TimestampMs> {
+        self.tasks.values().map(|held| held.lease.arrived_at).min()
     }
 
     pub fn len(&self) -> usize {

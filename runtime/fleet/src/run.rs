@@ -2,6 +2,7 @@
 //!
 //! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 
+use crate::earned::WAIT_MAX_MS;
 use crate::lease::{Lease, Returned};
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
@@ -18,6 +19,7 @@ use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tracing::{Instrument, Span};
 
 /// The wait after which a prefetched task is renewed before it starts.
@@ -57,6 +59,18 @@ pub(crate) fn advance(pool: &Arc<Pool>) {
         pool.runtime.spawn(run(pool.clone(), lease, task));
     }
     give_back(pool, unwanted);
+}
+
+/// Gives an earned prefetch back whenever its tasks have waited too long behind slow handlers. It never returns.
+pub(crate) async fn bound_waits(pool: Arc<Pool>) {
+    loop {
+        let since = pool.lock().waiting.since();
+        match since.map(|since| since.plus(WAIT_MAX_MS).since(pool.host.steady_now())) {
+            None => pool.queued.notified().await,
+            Some(0) => give_back(&pool, pool.take_waiting()),
+            Some(left_ms) => pool.sleep(Duration::from_millis(left_ms)).await,
+        }
+    }
 }
 
 /// Runs the handler and settles what it says; again on the same lease, when

@@ -52,11 +52,13 @@ mod tests {
         }}});
         let batch = async |items| api.send(Method::POST, "/v1/batch", Some(json!({"items": items}))).await.body;
         let task = &batch(json!([poll])).await["items"][0]["answer"]["tasks"][0];
+        assert_eq!(task["actor"]["has_next"], true);
         let finish = json!({"handle": task["handle"], "state": {"n": 1}, "messages": [{"execution_id": task["id"]}]});
         let items = &batch(json!([{"finish_messages": finish}, poll, {"renew": {}}])).await["items"];
         assert_eq!(items[0], json!({"outcome": "finished", "answer": {"outcome": "finished"}}));
         let next = &items[1]["answer"]["tasks"][0];
         assert_eq!([&next["execution_kind"], &next["actor"]["key"]], ["cart.pay", "a/b"]);
+        assert_eq!(next["actor"].get("has_next"), None);
         assert_eq!(
             (&next["actor"]["stored"]["state"], &next["trace_context"]["traceparent"]),
             (&json!({"n": 1}), &json!(parent))

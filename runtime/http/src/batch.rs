@@ -18,8 +18,8 @@ use axum::extract::State;
 use leasehold_contract::{Completed, EngineError, FinishMessages, MessagesFinished, Renewed, StepsWritten, WriteSteps};
 use leasehold_operations::{Operation, named};
 use leasehold_wire::{
-    AssignmentsAnswer, BATCH_MAX, BatchPoll, CompleteRequest, FailAnswer, FailRequest, ItemError, PollTasksRequest,
-    RenewRequest,
+    AssignmentsAnswer, BATCH_MAX, CompleteRequest, FailAnswer, FailRequest, ItemError, PollTasksRequest,
+    PrefetchingPoll, RenewRequest,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ pub(crate) enum BatchCall {
     /// Renews a lease.
     Renew(RenewRequest),
     /// Takes work that is ready.
-    PollTasks(BatchPoll),
+    PollTasks(PrefetchingPoll),
     /// Appends to the journal of an execution.
     #[schema(value_type = WriteSteps)]
     WriteSteps(RawFields),
@@ -180,9 +180,9 @@ pub(crate) async fn run(api: &Api, call: BatchCall) -> Result<BatchOutcome, Refu
             let target = target(request.execution_id.take())?;
             BatchOutcome::Renewed(renew::handle(state, target, Body(request)).await?.0.into())
         }
-        BatchCall::PollTasks(BatchPoll { worker_id, mut request }) => {
+        BatchCall::PollTasks(PrefetchingPoll { worker_id, mut request, prefetch, .. }) => {
             forbid_wait(&mut request)?;
-            BatchOutcome::Polled(poll_tasks::answer(api, &worker_id, request, None).await?)
+            BatchOutcome::Polled(poll_tasks::answer(api, &worker_id, request, prefetch, None).await?)
         }
         BatchCall::WriteSteps(fields) => {
             let write = arguments(const { named("write_steps") }, fields, api)?;
@@ -250,6 +250,37 @@ mod tests {
         let outcomes: Vec<_> = answer["items"].as_array().unwrap().iter().map(|item| &item["outcome"]).collect();
         assert_eq!(outcomes, ["refused", "completed", "failed", "renewed", "polled"], "{answer}");
         assert_eq!(answer["items"][4]["answer"]["tasks"][0]["execution_id"], ready);
+    }
+
+    #[tokio::test]
+    async fn the_prefetch_of_a_poll_gets_only_tasks_that_may_wait() {
+        let late = 4_000_000_000_000_i64;
+        for (more, count) in [
+            (json!({}), 2),
+            (json!({"policy": {"retry_policy": {"max_retries": 3}}}), 2),
+            (json!({"policy": {"timeout_policy": {"attempt_timeout_ms": 1000}}}), 1),
+            (json!({"policy": {"max_reclaim_count": 9}}), 1),
+            (json!({"policy": {"start_within_ms": 1000}}), 1),
+            (json!({"policy": {"budget_ids": ["00000000-0000-4000-8000-000000000001"]}}), 1),
+            (json!({"execution_deadline_at": late}), 1),
+        ] {
+            let api = Harness::new().await;
+            for _ in 0..2 {
+                api.create_with("mail", more.clone()).await;
+            }
+            let mut poll = poll(None);
+            poll["poll_tasks"]["prefetch"] = json!(1);
+            let answer = api.send(Method::POST, "/v1/batch", Some(json!({"items": [poll]}))).await.body;
+            assert_eq!(answer["items"][0]["answer"]["tasks"].as_array().map(Vec::len), Some(count), "{more}: {answer}");
+        }
+    }
+
+    #[tokio::test]
+    async fn more_prefetch_than_credits_is_refused() {
+        let mut poll = poll(None);
+        poll["poll_tasks"]["prefetch"] = json!(3);
+        let answer = Harness::new().await.send(Method::POST, "/v1/batch", Some(json!({"items": [poll]}))).await.body;
+        assert_eq!(answer["items"][0]["answer"]["error"], "invalid_input: prefetch: 3, at most the credits");
     }
 
     #[tokio::test]

@@ -18,7 +18,7 @@ use futures::future::{join, join_all};
 use leasehold_contract::{CompleteExecution, EngineError, EngineResult};
 use leasehold_operations::{Operation, row};
 use leasehold_wire::exchange::{self, Completion, Row};
-use leasehold_wire::{BatchPoll, CompleteRequest};
+use leasehold_wire::{CompleteRequest, PrefetchingPoll};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
@@ -149,13 +149,13 @@ async fn run(
     is_alone: bool,
     closing: Option<&Extension<Closing>>,
 ) -> Result<Answer, Refusal> {
-    let BatchCall::PollTasks(BatchPoll { worker_id, mut request }) = call else {
+    let BatchCall::PollTasks(PrefetchingPoll { worker_id, mut request, prefetch, .. }) = call else {
         return batch::run(api, call).await.map(Answer::Other);
     };
     if !is_alone {
         batch::forbid_wait(&mut request)?;
     }
-    let tasks = poll_tasks::claim(api, &worker_id, request, closing.filter(|_| is_alone).cloned()).await?;
+    let tasks = poll_tasks::claim(api, &worker_id, request, prefetch, closing.filter(|_| is_alone).cloned()).await?;
     let (answer, payloads) = exchange::pack(tasks, api.tag(), api.engine.reads_short_handles());
     Ok(Answer::Polled { outcome: "polled", answer, payloads })
 }

@@ -1,8 +1,10 @@
-//! `GET /v1/placement`: the partitions for a client that gives its creates a `partition_id`.
+//! `GET /v1/placement`: the partitions for a client that gives its creates a `partition_id` or an id.
 
 use crate::api::Api;
+use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
+use leasehold_contract::{EngineError, Keep};
 use leasehold_operations::{Operation, row};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -14,11 +16,30 @@ pub(crate) static ROW: Operation = row!(maintenance placement: GET "/v1/placemen
 pub(crate) struct PlacementAnswer {
     /// In a cluster, those that the node owns now. Any node accepts any of them as `partition_id`.
     partitions: Vec<u16>,
+    /// The server's time, from which a client makes ordered ids.
+    now_ms: i64,
+    /// True if every rule of retention keeps an ended execution for ten minutes. Its id then makes a repeat safe.
+    keeps_ended: bool,
 }
 
-pub(crate) async fn handle(State(api): State<Api>) -> Json<PlacementAnswer> {
+/// The time within which the SDKs repeat a create.
+const REPEAT_WINDOW_MS: u64 = 600_000;
+
+/// A limit by count can remove an execution at once.
+fn outlasts_repeats(keep: &Keep) -> bool {
+    keep.max_count.is_none() && keep.max_age_ms.is_none_or(|ms| ms >= REPEAT_WINDOW_MS)
+}
+
+pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswer>, Refusal> {
+    let keeps_ended = match api.retention_rules().await {
+        Ok(rules) => rules.iter().all(outlasts_repeats),
+        Err(EngineError::Unavailable { .. }) => false,
+        Err(error) => return Err(error.into()),
+    };
+    let now_ms = api.engine.server_time_ms().await?.0;
     let own = api.extras.homes.as_ref().map(|homes| homes.get()).filter(|own| !own.is_empty());
-    Json(PlacementAnswer { partitions: own.unwrap_or_else(|| (0..api.partitions.num_flow_partitions).collect()) })
+    let partitions = own.unwrap_or_else(|| (0..api.partitions.num_flow_partitions).collect());
+    Ok(Json(PlacementAnswer { partitions, now_ms, keeps_ended }))
 }
 
 #[cfg(test)]
@@ -27,6 +48,21 @@ mod tests {
     use axum::http::Method;
     use leasehold_core::ids::Homes;
     use std::sync::Arc;
+
+    #[tokio::test]
+    async fn any_rule_that_can_remove_an_execution_before_a_repeat_asks_for_keys() {
+        let api = Harness::new().await;
+        for (rule, keeps_ended) in [
+            (json!({"max_age_ms": 600_000}), true),
+            (json!({"max_age_ms": 599_999}), false),
+            (json!({"forever": true}), true),
+            (json!({"lane_id": "ping", "max_count": 1_000_000}), false),
+        ] {
+            assert!(api.send(Method::PUT, "/v1/retention", Some(rule.clone())).await.status.is_success(), "{rule}");
+            let answer = api.send(Method::GET, "/v1/placement", None).await.body;
+            assert_eq!((&answer["keeps_ended"], &answer["now_ms"]), (&json!(keeps_ended), &json!(api.now())), "{rule}");
+        }
+    }
 
     #[tokio::test]
     async fn a_node_names_its_own_partitions_or_else_all() {

@@ -23,6 +23,11 @@ impl Base64 {
         self.decoded_or(field, "")
     }
 
+    /// Returns the number of its bytes.
+    pub fn size(&self) -> usize {
+        self.0.as_ref().map_or(0, Bytes::len)
+    }
+
     /// Decodes like [`Self::decoded`], and appends a remedy to the refusal.
     pub fn decoded_or(self, field: &str, remedy: &str) -> Result<Bytes, EngineError> {
         let refuse = |reason: String| format!("{field}: not base64: {}{remedy}", reason.trim_end_matches('.'));

@@ -43,6 +43,28 @@ pub struct BatchPoll {
     pub request: PollTasksRequest,
 }
 
+/// A poll that does not wait for work: `max_wait_ms` is absent or 0.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = BatchPoll)]
+#[non_exhaustive]
+pub struct PrefetchingPoll {
+    /// The logical worker.
+    pub worker_id: String,
+    /// The body of `poll_tasks`.
+    pub request: PollTasksRequest,
+    /// The number of its credits for which the worker has no free slot. They get only tasks that may wait for one.
+    /// A server before 0.4.0 refuses the whole batch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefetch: Option<u32>,
+}
+
+impl PrefetchingPoll {
+    /// Returns a poll that any server reads if `prefetch` is 0.
+    pub fn new(worker_id: String, request: PollTasksRequest, prefetch: u32) -> Self {
+        Self { worker_id, request, prefetch: (prefetch > 0).then_some(prefetch) }
+    }
+}
+
 /// The answers of a batch, in the order of its calls.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct BatchAnswer {

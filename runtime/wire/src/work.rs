@@ -218,6 +218,18 @@ pub struct WaitTerminalQuery {
     pub timeout_ms: Option<u64>,
 }
 
+/// The header with the final state, in the answer of a `get_execution_result` that has waited.
+pub const STATE_HEADER: &str = "leasehold-state";
+
+/// The query of `get_execution_result`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ResultQuery {
+    /// The longest wait for the end, at most 60,000. The answer then names the final state in the header
+    /// `Leasehold-State`. It is 204 if there is no result, and also lacks that header if the execution has not ended.
+    pub wait_ms: Option<u64>,
+}
+
 /// The answer of `wait_terminal`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct WaitTerminalAnswer {

@@ -4,6 +4,7 @@ use super::order::create_in_order;
 use crate::engine::EngineHandle;
 use crate::services::executions::reads::in_record;
 use futures::future::join_all;
+use leasehold_backend::Clock;
 use leasehold_contract::{
     ActorMessage, Binary, ChildRequest, CreateExecution, CreateOutcome, EngineError, EngineResult, JsonText,
     MailboxAddress, MailboxPolicy, OnFailure, Operator, Reads, SEND_ITEMS_MAX, SEND_WAIT_MS_MAX, SendToActor,
@@ -16,6 +17,7 @@ use leasehold_core::record::Execution;
 use leasehold_core::state::PublicState;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 const OP: &str = "send_to_actor";
 
@@ -26,6 +28,9 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
         let detail = format!("items: {}, at most {SEND_ITEMS_MAX}; send the others after the answer", args.items.len());
         return Err(EngineError::invalid_input(detail));
     }
+    let began = engine.env.clock.monotonic();
+    let mut keys = args.items.iter().map(|item| item.key.as_ref().unwrap_or(&args.key));
+    let has_several_keys = keys.next().is_some_and(|first| keys.any(|key| key != first));
     let asks: Vec<_> = args.items.iter().map(|item| item.ask).collect();
     let creates: Vec<_> = args.items.into_iter().map(|item| Ok((create(engine, &address, item)?, true))).collect();
     let requests: Vec<_> =
@@ -38,10 +43,34 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
     {
         return Err(error.clone());
     }
-    let wait = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
+    let most = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
+    let wait = &Wait { most, began, has_several_keys, first_end: CancellationToken::new() };
     let answers = outcomes.into_iter().zip(requests).zip(asks);
     let answers = answers.map(|((outcome, request), is_ask)| answer(engine, outcome, request, is_ask.then_some(wait)));
     Ok(join_all(answers).await.into_iter().collect())
+}
+
+/// The wait of the asks of one call.
+struct Wait {
+    most: Duration,
+    began: Duration,
+    has_several_keys: bool,
+    first_end: CancellationToken,
+}
+
+impl Wait {
+    /// Returns when open asks are answered without their outcome. A slow actor must not hold back the results of others.
+    async fn over(&self, clock: &dyn Clock) {
+        let after_first = async {
+            self.first_end.cancelled().await;
+            clock.sleep(clock.monotonic().saturating_sub(self.began)).await;
+        };
+        tokio::select! {
+            biased;
+            () = clock.sleep(self.most) => {}
+            () = after_first, if self.has_several_keys => {}
+        }
+    }
 }
 
 fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -> EngineResult<CreateExecution> {
@@ -51,7 +80,7 @@ fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -
     let invalid = |detail: String| EngineError::validation(ValidationKind::InvalidPolicyJson, detail);
     let policy = item.policy.map(|policy| serde_json::from_slice::<Map<_, _>>(policy.bytes())).transpose();
     let mut policy = policy.map_err(|error| invalid(format!("policy: {error}")))?.unwrap_or_default();
-    let mut mailbox = MailboxPolicy::actor(&address.name, &address.key);
+    let mut mailbox = MailboxPolicy::actor(&address.name, item.key.as_ref().unwrap_or(&address.key));
     mailbox.on_failure = item.on_failure;
     if policy.insert("mailbox".to_owned(), json!(mailbox)).is_some_and(|given| !given.is_null()) {
         return Err(invalid(
@@ -73,7 +102,7 @@ async fn answer(
     engine: &EngineHandle,
     outcome: EngineResult<CreateOutcome>,
     request: Option<CreateExecution>,
-    wait: Option<Duration>,
+    wait: Option<&Wait>,
 ) -> EngineResult<SentMessage> {
     let mut sent = match outcome? {
         CreateOutcome::Created { execution_id, public_state } => SentMessage::new(execution_id, Some(public_state)),
@@ -96,13 +125,16 @@ async fn answer(
     Ok(sent)
 }
 
-async fn add_state(engine: &EngineHandle, sent: &mut SentMessage, wait: Option<Duration>) -> EngineResult<()> {
+async fn add_state(engine: &EngineHandle, sent: &mut SentMessage, wait: Option<&Wait>) -> EngineResult<()> {
     let mut found = None;
-    if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
+    if let Some(wait) = wait.filter(|wait| !wait.most.is_zero()) {
         tokio::select! {
             biased;
-            ended = engine.router.watch(sent.execution_id) => found = Some(ended?),
-            () = engine.env.clock.sleep(wait) => {}
+            ended = engine.router.watch(sent.execution_id) => {
+                found = Some(ended?);
+                wait.first_end.cancel();
+            }
+            () = wait.over(engine.env.clock.as_ref()) => {}
         }
     }
     if found.is_none() && sent.duplicate {

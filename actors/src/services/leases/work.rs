@@ -15,7 +15,9 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use leasehold_backend::urgency;
-use leasehold_contract::{Assignment, EngineResult, Leases, PollTasks, Reads, RenewLease, Task, TaskTerms, Work};
+use leasehold_contract::{
+    Assignment, Ending, EngineResult, Leases, PollTasks, Reads, RenewLease, Task, TaskTerms, Work,
+};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, PollId, RequestId, WorkerInstanceId};
@@ -44,17 +46,28 @@ impl Work for EngineHandle {
     }
 
     async fn poll_assignments(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
+        self.poll_with_prefetch(args, 0).await
+    }
+
+    async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
         args.validate()?;
+        if prefetch > args.credits {
+            return Err(EngineError::invalid_input(format!("prefetch: {prefetch}, at most the credits")));
+        }
         self.router.admit_claims()?;
         self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
         let unserved = &self.env.workers.unserved;
         let lanes = args.lanes.clone();
         unserved.polled(&lanes, &args.capabilities, self.env.clock.monotonic());
-        let tasks = urgency::needed(self.claim_for_poll(args)).await?;
+        let tasks = urgency::needed(self.claim_for_poll(args, prefetch)).await?;
         if !tasks.is_empty() {
             unserved.served(&lanes);
         }
         Ok(tasks)
+    }
+
+    async fn wait_result(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Ending>> {
+        self.wait_outcome(execution_id, max_wait).await
     }
 
     async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
@@ -64,7 +77,7 @@ impl Work for EngineHandle {
 }
 
 impl EngineHandle {
-    async fn claim_for_poll(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
+    async fn claim_for_poll(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
         let PollTasks { credits, max_wait, lease_ttl_ms, .. } = args;
         let spec = worker_spec(args, Holder::Remote);
         let clock = self.env.clock.as_ref();
@@ -78,11 +91,11 @@ impl EngineHandle {
         }
         reads.ordered(clock).await;
         let dispatcher = self.node.dispatcher.get();
-        let guest = self.env.cluster.as_ref().map(|_| spec.clone());
+        let guest = self.env.cluster.as_ref().filter(|_| credits > prefetch).map(|_| spec.clone());
         let offered = max_wait.is_zero().then(|| spec.capabilities.clone());
         // Leaving in any way closes the inbox; what was claimed for it and not
         // taken is given back.
-        let mut inbox = PollInbox::open(self.router.clone(), dispatcher.clone(), spec, credits);
+        let mut inbox = PollInbox::open(self.router.clone(), dispatcher.clone(), spec, credits, prefetch);
         let given_up = async {
             clock.sleep_until(until).await;
             if let Some(offered) = &offered {
@@ -102,8 +115,8 @@ impl EngineHandle {
         match (inbox.take(), guest) {
             // The news of work that was answered before this poll may still be on its way.
             (tasks, Some(worker)) if tasks.is_empty() && has_time => {
-                Ok(Box::pin(demand::claim_elsewhere(self, Claim { worker, credits, searches: false, floors: None }))
-                    .await)
+                let claim = Claim { worker, credits: credits - prefetch, searches: false, floors: None };
+                Ok(Box::pin(demand::claim_elsewhere(self, claim)).await)
             }
             (tasks, _) => Ok(tasks),
         }

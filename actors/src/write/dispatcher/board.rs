@@ -32,11 +32,26 @@ struct Worker {
     spec: Box<WorkerSpec>,
     sink: mpsc::Sender<Vec<Assignment>>,
     credits: u32,
+    /// The number of its last credits for which it has no slot.
+    prefetch: u32,
+    /// True while those may be spent. That ends with the backlog that it had when it last offered credits.
+    prefetches: bool,
     room: Option<PollRoom>,
-    /// The most credits that it has had.
+    /// The most free slots that it has had.
     size: u32,
     /// True if its last claim went to another node.
     was_away: bool,
+}
+
+impl Worker {
+    const fn free_slots(&self) -> u32 {
+        self.credits.saturating_sub(self.prefetch)
+    }
+
+    /// Returns the credits that its next claim may take. A claim is either for slots or for the prefetch.
+    const fn spendable(&self) -> u32 {
+        if self.free_slots() > 0 { self.free_slots() } else { self.credits }
+    }
 }
 
 /// A partition is to claim for a worker.
@@ -141,13 +156,13 @@ impl Board {
         let mut slots = BTreeMap::new();
         for worker in self.workers.values() {
             for lane in &worker.spec.lanes {
-                *slots.entry(lane.clone()).or_default() += u64::from(worker.credits);
+                *slots.entry(lane.clone()).or_default() += u64::from(worker.free_slots());
             }
         }
         slots
     }
 
-    /// Returns the most credits that a worker has had.
+    /// Returns the most free slots that a worker has had.
     pub(super) fn size(&self, key: WorkerKey) -> Option<u32> {
         self.workers.get(&key).map(|worker| worker.size)
     }
@@ -188,7 +203,10 @@ impl Board {
             // Whoever waits finds the sink closed.
             return;
         }
-        self.workers.insert(key, Worker { spec, sink, room, credits: 0, size: 0, was_away: false });
+        self.workers.insert(
+            key,
+            Worker { spec, sink, room, credits: 0, prefetch: 0, prefetches: false, size: 0, was_away: false },
+        );
         self.credit(key, credits);
     }
 
@@ -198,10 +216,19 @@ impl Board {
         }
     }
 
+    /// Adds credits, and sets for how many of all its credits the worker has no slot.
+    pub(super) fn credit_ahead(&mut self, key: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
+        let Some(worker) = self.workers.get_mut(&key) else { return };
+        worker.prefetch = prefetch;
+        worker.prefetches =
+            is_wanted && prefetch > 0 && self.heads.may_prefetch(&worker.spec.lanes, &worker.spec.capabilities);
+        self.credit(key, credits);
+    }
+
     fn set_credits(&mut self, key: WorkerKey, credits: u32) {
         let Some(worker) = self.workers.get_mut(&key) else { return };
-        worker.size = worker.size.max(credits);
         let before = std::mem::replace(&mut worker.credits, credits);
+        worker.size = worker.size.max(worker.free_slots());
         self.credits = self.credits - u64::from(before) + u64::from(credits);
         if (before == 0) == (credits == 0) {
             return;
@@ -237,11 +264,14 @@ impl Board {
         }
         let order: Vec<_> =
             self.workers.range(self.turn..).chain(self.workers.range(..self.turn)).map(|(key, _)| *key).collect();
-        for key in order {
+        for &key in &order {
             let mut fetches = Vec::new();
             while let Some(worker) = self.workers.get(&key).filter(|worker| worker.credits > 0 && self.has_room()) {
                 if worker.sink.is_closed() || worker.room.as_ref().is_some_and(PollRoom::is_closed) {
                     self.close(key);
+                    break;
+                }
+                if worker.free_slots() == 0 {
                     break;
                 }
                 match self.choose(key) {
@@ -255,7 +285,25 @@ impl Board {
             }
             self.send(fetches);
         }
+        for key in order {
+            while let Some(found) = self.prefetch(key, claim_batch) {
+                matches.extend(found);
+            }
+        }
         matches
+    }
+
+    /// Spends credits for which a worker has no slot, if the work that is next for it may wait.
+    fn prefetch(&mut self, key: WorkerKey, claim_batch: u32) -> Option<Vec<Match>> {
+        let has_room = self.has_room();
+        let worker = self.workers.get_mut(&key).filter(|worker| worker.prefetches && worker.credits > 0 && has_room)?;
+        worker.prefetches = self.heads.may_prefetch(&worker.spec.lanes, &worker.spec.capabilities);
+        if !worker.prefetches || worker.free_slots() > 0 {
+            return None;
+        }
+        // Other nodes do not say whether their work may wait.
+        let Choice::Home(turn, floor) = self.choose(key)? else { return None };
+        self.claim(key, &turn, floor, claim_batch)
     }
 
     /// Spends the credits of another node's worker on the heads of this node, down to the floors of its lanes.
@@ -290,21 +338,21 @@ impl Board {
         let was_away = worker.was_away || lanes.iter().any(|lane| self.were_away.contains(lane));
         match self.heads.best(lanes, offered) {
             _ if band(rank) > self.heads.read_until(&lane, offered) => {}
-            None => return Some(Choice::Away(lane, worker.credits)),
+            None => return Some(Choice::Away(lane, worker.free_slots())),
             Some((home, _)) if band(rank) < band(home) => {
                 if self.heads.miss_turn(lanes, offered) {
-                    return Some(Choice::Away(lane, worker.credits));
+                    return Some(Choice::Away(lane, worker.free_slots()));
                 }
             }
             Some((home, _)) if is_ahead(home) && !was_away => {
-                return Some(Choice::Away(lane, worker.credits.div_ceil(2)));
+                return Some(Choice::Away(lane, worker.free_slots().div_ceil(2)));
             }
             Some(_) => {}
         }
         let turn = self.heads.turn(lanes, offered)?;
         let lane = &turn.group.lane_id;
         Some(match self.away.as_ref()?.rank(std::slice::from_ref(lane), offered, None) {
-            Some(rank) if band(rank) < band(turn.rank) => Choice::Away(lane.clone(), worker.credits),
+            Some(rank) if band(rank) < band(turn.rank) => Choice::Away(lane.clone(), worker.free_slots()),
             _ => Choice::Home(turn, band(rank)),
         })
     }
@@ -328,7 +376,9 @@ impl Board {
         let worker = self.workers.get_mut(&key)?;
         let (spec, head) = (&worker.spec, self.heads.head(turn)?);
         let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(elsewhere).max(band(turn.rank));
-        let most = worker.credits.min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
+        // A prefetched task could arrive first, and take the slot that this claim is for.
+        worker.prefetches &= !head.needs_slot;
+        let most = worker.spendable().min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
         let portions = if head.interleaves() {
             self.heads.take_lowest(turn, &spec.capabilities, most)
         } else {
@@ -342,6 +392,7 @@ impl Board {
             worker: key,
             request: Box::new(ClaimRequest {
                 floor,
+                is_prefetch: worker.free_slots() == 0,
                 place: portion.has_limit.then(|| Arc::new(self.line.enter(portion.rank))),
                 round: self.round.clone(),
                 room: worker.room.clone(),

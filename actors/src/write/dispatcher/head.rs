@@ -18,6 +18,8 @@ pub struct Head {
     pub(crate) unread: Option<i64>,
     /// True if an execution may have a budget or a quota.
     pub(crate) has_limit: bool,
+    /// True if an execution may have to start at its claim, and so must not be prefetched.
+    pub(crate) needs_slot: bool,
     /// True in a fair lane, where a claim ends as soon as another partition has a lower rank.
     pub(crate) is_fair: bool,
     /// The first executions as ascending runs, each a rank and a count. The head's rank rises when a run ends.

@@ -166,6 +166,16 @@ impl Heads {
             .filter(|(rank, ..)| band(*rank) <= self.read_until(lane, offered))
     }
 
+    /// Returns true if a worker can get work, and the next of each of its lanes may be prefetched.
+    ///
+    /// One lane that needs a slot stops all, because the others would never leave a slot free for it.
+    pub fn may_prefetch(&self, lanes: &[LaneId], offered: &CapabilitySet) -> bool {
+        let mut entrants = lanes.iter().filter_map(|lane| self.entrant(lane, offered)).peekable();
+        let may_wait =
+            |(_, partition, slot): Entrant<'_>| slot.by_partition.get(&partition).is_some_and(|head| !head.needs_slot);
+        entrants.peek().is_some() && entrants.all(may_wait)
+    }
+
     /// Gives one of a worker's lanes its turn.
     ///
     /// Lanes with the highest priority at their heads alternate. Another joins once it has missed [`URGENT_TURNS`].

@@ -8,6 +8,9 @@
 //!
 //! A head counts its executions by priority. A claim has a *floor*: it takes no priority below that of other known work.
 //!
+//! A worker may have no slot for its last credits, its *prefetch*. Those are spent after the slots of all workers, only
+//! on a backlog at this node, and only while the next head of each of its lanes may wait. They pass no other work.
+//!
 //! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
 //! A committer waits for the claims of a small worker. One commit can thus end an execution and claim the next.
 //!
@@ -90,6 +93,7 @@ impl WorkerSpec {
             max,
             group,
             floor: i64::MAX,
+            is_prefetch: false,
             place: None,
             round: None,
             in_flight: None,
@@ -249,7 +253,7 @@ impl DispatcherHandle {
 
     /// A worker comes; tasks arrive on `sink`.
     pub fn open(&self, spec: WorkerSpec, sink: mpsc::Sender<Vec<Assignment>>, credits: u32) -> WorkerKey {
-        self.open_within(None, spec, sink, credits)
+        self.open_within(None, spec, sink, credits, 0)
     }
 
     /// The same for a poll, which leaves the board when its room is closed.
@@ -259,18 +263,27 @@ impl DispatcherHandle {
         spec: WorkerSpec,
         sink: mpsc::Sender<Vec<Assignment>>,
         credits: u32,
+        prefetch: u32,
     ) -> WorkerKey {
         if let Some(router) = self.inner.router.get() {
             router.read_lanes(&spec.lanes);
         }
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
-        self.change_for(key, |board| board.open(key, Box::new(spec), sink, credits, room));
+        self.change_for(key, |board| {
+            board.open(key, Box::new(spec), sink, 0, room);
+            board.credit_ahead(key, credits, prefetch, true);
+        });
         key
     }
 
     /// A worker can take more.
     pub fn credit(&self, worker: WorkerKey, credits: u32) {
         self.change_for(worker, |board| board.credit(worker, credits));
+    }
+
+    /// The same for a worker that has no slot for its last `prefetch` credits. They rest unless they are wanted.
+    pub(crate) fn credit_ahead(&self, worker: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
+        self.change_for(worker, |board| board.credit_ahead(worker, credits, prefetch, is_wanted));
     }
 
     /// A worker leaves; tasks already claimed for it are given back when its

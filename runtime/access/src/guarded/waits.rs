@@ -5,9 +5,9 @@ use crate::watch::Watch;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use leasehold_contract::{
-    CancelFlow, CancelFlowOutcome, CancelWait, EngineError, EngineResult, EventFeed, Feed, FollowExecution, FollowFeed,
-    LaneDescription, StreamFrames, Subscribe, SubscribeCompletion, SubscribeInstanceTags, SubscribeLeaseHistory,
-    SubscribeSignalDelivery, TailStream, WatchLane,
+    CancelFlow, CancelFlowOutcome, CancelWait, Ending, EngineError, EngineResult, EventFeed, Feed, FollowExecution,
+    FollowFeed, LaneDescription, StreamFrames, Subscribe, SubscribeCompletion, SubscribeInstanceTags,
+    SubscribeLeaseHistory, SubscribeSignalDelivery, TailStream, WatchLane,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
@@ -80,6 +80,11 @@ impl Checked {
 
     pub(super) async fn wait_terminal(&self, id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
         self.watched(self.engine().wait_terminal(id, max_wait)).await
+    }
+
+    pub(super) async fn wait_result(&self, id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Ending>> {
+        let ending = self.watched(self.engine().wait_result(id, max_wait)).await?;
+        self.check_still_own(id).await.map(|()| ending)
     }
 
     pub(super) async fn watch_lane(&self, args: WatchLane) -> EngineResult<LaneDescription> {

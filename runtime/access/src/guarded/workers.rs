@@ -44,9 +44,13 @@ impl Checked {
         Ok(tasks)
     }
 
-    pub(super) async fn poll_assignments(&self, mut args: PollTasks) -> EngineResult<Vec<Assignment>> {
+    pub(super) async fn poll_assignments(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
+        self.poll_with_prefetch(args, 0).await
+    }
+
+    pub(super) async fn poll_with_prefetch(&self, mut args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
         args.request_id = self.own_request(args.request_id);
-        let tasks = self.watched(self.engine().poll_assignments(args)).await?;
+        let tasks = self.watched(self.engine().poll_with_prefetch(args, prefetch)).await?;
         for task in &tasks {
             self.remember(task);
         }

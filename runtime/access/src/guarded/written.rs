@@ -242,6 +242,9 @@ guard! { c::Operator {
 guard! { c::Work {
     poll_tasks(args: c::PollTasks) -> Vec<c::Task> = args.lanes.iter().cloned().map(Lane).collect();
     poll_assignments(args: c::PollTasks) -> Vec<c::Assignment> = args.lanes.iter().cloned().map(Lane).collect();
+    poll_with_prefetch as poll_assignments(args: c::PollTasks, prefetch: u32) -> Vec<c::Assignment>
+        = args.lanes.iter().cloned().map(Lane).collect();
+    wait_result as get_execution_result(id: ExecutionId, max_wait: Duration) -> Option<c::Ending> = execution!(id);
     wait_terminal(id: ExecutionId, max_wait: Duration) -> Option<PublicState> = execution!(id);
 } }
 

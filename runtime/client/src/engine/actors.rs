@@ -35,10 +35,13 @@ impl HttpEngine {
     }
 
     pub(super) async fn post_to_actor(&self, args: SendToActor) -> EngineResult<SentToActor> {
-        let has_keys = args.items.iter().all(|item| is_key(item.idempotency_key.as_deref()));
+        if has_keys(&args) { self.send_merged(&args).await } else { self.post_alone(&args).await }
+    }
+
+    pub(super) async fn post_alone(&self, args: &SendToActor) -> EngineResult<SentToActor> {
         let wait = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
-        let call = call!(send_to_actor, args.name).repeatable(has_keys).waiting(wait);
-        let answer: SendToActorAnswer = self.call(call.json(&args)).await?;
+        let call = call!(send_to_actor, args.name).repeatable(has_keys(args)).waiting(wait);
+        let answer: SendToActorAnswer = self.call(call.json(args)).await?;
         if answer.items.len() != args.items.len() {
             return Err(unreadable("not one answer for each message"));
         }
@@ -51,6 +54,11 @@ impl HttpEngine {
         let alone = async { self.call(call!(finish_messages, args.execution_id).json(&*args)).await };
         self.batched("finish_messages", Some(bytes), || Item::Finish { finish_messages: args.clone() }, alone).await
     }
+}
+
+/// Returns true if a repeat stores no message twice.
+fn has_keys(args: &SendToActor) -> bool {
+    args.items.iter().all(|item| is_key(item.idempotency_key.as_deref()))
 }
 
 /// Returns about the bytes of an outcome in a request.

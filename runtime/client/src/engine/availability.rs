@@ -1,4 +1,4 @@
-//! Remembers whether the server has the route of the exchange.
+//! Remembers for a while that the server lacks a route or a field.
 
 use leasehold_contract::EngineError;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,14 +6,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time without batches or exchanges after one was refused.
+/// The time for which a client does without what was refused.
 pub(super) const REFUSED_PAUSE: Duration = Duration::from_mins(1);
 
 /// Stands for a request that has not reached the route.
 pub(super) const NO_ROUTE: EngineError = EngineError::Unavailable { op: "exchange" };
 
-/// The knowledge of one client about the route.
-#[derive(Default)]
+/// The knowledge of one client about one route or field.
+#[derive(Debug, Default)]
 pub(super) struct Availability {
     has_answered: AtomicBool,
     paused_until: Mutex<Option<Instant>>,
@@ -28,12 +28,16 @@ impl Availability {
         self.paused_until().is_none_or(|until| Instant::now() >= until)
     }
 
-    /// A proxy may also answer an unknown route with 5xx, or hang up.
+    pub fn pause(&self) {
+        *self.paused_until() = Some(Instant::now() + REFUSED_PAUSE);
+    }
+
+    /// Notes the outcome of an exchange. A proxy may also answer an unknown route with 5xx, or hang up.
     pub fn note(&self, error: Option<&EngineError>) {
         let is_new = !self.has_answered.fetch_or(error.is_none(), Ordering::Relaxed);
         if error == Some(&NO_ROUTE) || is_new && matches!(error, Some(EngineError::OutcomeUnknown { .. })) {
             tracing::debug!("the exchange is not served; calls use the older routes for a while");
-            *self.paused_until() = Some(Instant::now() + REFUSED_PAUSE);
+            self.pause();
         }
     }
 }

@@ -6,33 +6,30 @@
 
 use super::HttpEngine;
 use super::availability::{Availability, REFUSED_PAUSE};
+use super::gather::gather;
 use crate::call::Call;
 use hyper::Method;
 use leasehold_contract::{Assignment, CompleteExecution, EngineError, EngineResult, FinishMessages, WriteSteps};
 use leasehold_core::ids::RequestId;
-use leasehold_wire::{BATCH_MAX, BATCH_PATH, BatchCall, CompleteRequest, ItemError, PollTasksRequest, unreadable};
+use leasehold_wire::{
+    BATCH_MAX, BATCH_PATH, BatchCall, CompleteRequest, ItemError, PollTasksRequest, PrefetchingPoll, unreadable,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// The most bytes of results, reasons and steps in a batch. Its body stays below the 1 MiB that many proxies allow.
-const BYTES_MAX: usize = 256 << 10;
+pub(super) const BYTES_MAX: usize = 256 << 10;
 
 /// The number of unanswered requests from which further calls gather.
 const REQUESTS_MAX: usize = 4;
 
-/// The longest that calls wait for a free request, so that silent connections do not block renewals.
-const GATHER_MAX: Duration = Duration::from_millis(20);
-
 /// The time that a server gives the claims of a poll. Giving up earlier would lose its tasks.
 const POLL_TIME: Duration = Duration::from_secs(1);
-
-/// Rounds of the scheduler without a new call, after which a batch leaves. A fleet's poll follows two rounds late.
-const QUIET_ROUNDS: usize = 3;
 
 /// The request or the answer of a batch.
 #[derive(Serialize, Deserialize)]
@@ -49,6 +46,9 @@ pub(super) enum Item {
         #[serde(serialize_with = "as_request")]
         complete: CompleteExecution,
     },
+    Poll {
+        poll_tasks: PrefetchingPoll,
+    },
     Steps {
         write_steps: Arc<WriteSteps>,
     },
@@ -59,7 +59,7 @@ pub(super) enum Item {
 
 impl Item {
     pub const fn poll(&self) -> Option<&PollTasksRequest> {
-        if let Self::Call(BatchCall::PollTasks(poll)) = self { Some(&poll.request) } else { None }
+        if let Self::Poll { poll_tasks } = self { Some(&poll_tasks.request) } else { None }
     }
 }
 
@@ -105,6 +105,7 @@ pub(super) struct Batcher {
     queue: Mutex<Queue>,
     requests: Arc<Semaphore>,
     pub exchange: Availability,
+    pub prefetch: Availability,
 }
 
 #[derive(Default)]
@@ -134,13 +135,7 @@ impl Batcher {
 
     /// Waits for the calls that are about to come, and sends all.
     async fn flush(self: Arc<Self>, engine: HttpEngine) {
-        let mut permit = timeout(GATHER_MAX, self.requests.clone().acquire_owned()).await.ok().and_then(Result::ok);
-        let (mut seen, mut quiet) = (0, 0);
-        while quiet < QUIET_ROUNDS && seen < BATCH_MAX {
-            tokio::task::yield_now().await;
-            let count = self.queue().calls.len();
-            (seen, quiet) = (count, if count == seen { quiet + 1 } else { 0 });
-        }
+        let mut permit = gather(&self.requests, BATCH_MAX, &|| self.queue().calls.len()).await;
         let mut calls = std::mem::take(&mut self.queue().calls);
         calls.retain(|pending| !pending.port.is_closed());
         while !calls.is_empty() {
@@ -202,6 +197,7 @@ impl HttpEngine {
             queue: Mutex::default(),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
             exchange: Availability::default(),
+            prefetch: Availability::default(),
         };
         Self { batcher: Some(Arc::new(batcher)), ..self }
     }

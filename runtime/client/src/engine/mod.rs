@@ -16,8 +16,10 @@ mod exchange;
 mod executions;
 mod feed;
 mod flows;
+mod gather;
 mod leases;
 mod maintenance;
+mod merge;
 mod operator;
 mod reads;
 mod routes;
@@ -75,6 +77,9 @@ pub struct HttpEngine {
     waits: waits::Waits,
     error_map: ErrorMap,
     batcher: Option<Arc<batch::Batcher>>,
+    merger: Option<Arc<merge::Merger>>,
+    /// A server before 0.4.0 cannot wait in a read of a result.
+    waiting_result: Arc<availability::Availability>,
     /// Serves the two methods of the contract that cannot wait for an answer.
     known: Arc<Mutex<Capabilities>>,
     filter: Option<Arc<dyn Filter>>,
@@ -92,6 +97,8 @@ impl HttpEngine {
             waits: waits::Waits::default(),
             error_map: ErrorMap(Arc::new(|_, _, error| error)),
             batcher: None,
+            merger: None,
+            waiting_result: Arc::default(),
             known,
             filter: None,
         }

@@ -84,6 +84,11 @@ impl<'a> Routes<'a> {
         Box::pin(self.0.call(call!(create_execution).json(request).repeatable(is_identified(request))))
     }
 
+    /// Creates an execution as [`Self::create_execution`] does. A merging engine may send it together with others.
+    pub fn submit(self, request: &'a wire::CreateExecutionRequest) -> Pending<'a, wire::CreateExecutionAnswer> {
+        Box::pin(self.0.create_merged(request, Box::pin(async move { self.create_execution(request).await })))
+    }
+
     /// Creates executions. The call is repeated only if each has an id or a key.
     pub fn create_executions(
         self,
@@ -113,7 +118,7 @@ impl<'a> Routes<'a> {
 }
 
 /// Returns true if a repeat finds the first execution. Under singleton, replace and debounce, that needs an id or a token.
-fn is_identified(request: &wire::CreateExecutionRequest) -> bool {
+pub(super) fn is_identified(request: &wire::CreateExecutionRequest) -> bool {
     let policy = request.policy.as_deref().map_or("", |policy| policy.get());
     // A singleton frees its key at its end, which may come before the repeat.
     let is_singleton = || serde_json::from_str::<Value>(policy).is_ok_and(|policy| policy["dedup_window_ms"] == 1);

@@ -3,15 +3,22 @@
 use super::HttpEngine;
 use super::batch::{Answered, Item, Sent, is_repeatable};
 use crate::call::Call;
-use hyper::Method;
-use leasehold_contract::{Assignment, EngineResult, PollTasks, Task, Work};
+use hyper::{Method, StatusCode};
+use leasehold_contract::{Assignment, Ending, EngineError, EngineResult, PollTasks, Task, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
 use leasehold_wire::{
-    AssignmentsAnswer, BatchCall, BatchPoll, PollTasksRequest, WaitTerminalAnswer, WaitTerminalQuery, millis,
+    AssignmentsAnswer, PollTasksRequest, PrefetchingPoll, ResultQuery, WaitTerminalAnswer, WaitTerminalQuery, millis,
+    unreadable,
 };
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Makes the caller wait and read in two calls.
+const NO_WAITING_RESULT: EngineError = EngineError::Unavailable { op: "wait_result" };
+
+type Permit = Option<OwnedSemaphorePermit>;
 
 #[async_impl]
 impl Work for HttpEngine {
@@ -29,6 +36,34 @@ impl Work for HttpEngine {
         Ok(Vec::new())
     }
 
+    async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
+        if let Some(tasks) = self.poll_ahead(&args, prefetch).await? {
+            return Ok(tasks);
+        }
+        match args.without(prefetch) {
+            Some(args) => self.poll_assignments(args).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn wait_result(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Ending>> {
+        if !self.waiting_result.is_open() {
+            return Err(NO_WAITING_RESULT);
+        }
+        for wait_ms in self.waits.filling(max_wait) {
+            match self.wait_result_once(execution_id, wait_ms).await {
+                Ok(None) => {}
+                // An older server refuses the parameter. A key without `payloads` may still wait.
+                Err(error) if error.root().code() == "invalid_input" => {
+                    self.waiting_result.pause();
+                    return Err(NO_WAITING_RESULT);
+                }
+                ending => return ending,
+            }
+        }
+        Ok(None)
+    }
+
     async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
         for wait_ms in self.waits.filling(max_wait) {
             let call = call!(wait_terminal, execution_id).query(&WaitTerminalQuery { timeout_ms: Some(wait_ms) });
@@ -42,21 +77,61 @@ impl Work for HttpEngine {
 }
 
 impl HttpEngine {
-    async fn poll_once(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
-        let (worker, wait) = (args.worker_id.clone(), args.max_wait);
-        let request = PollTasksRequest::from(args);
-        let alone = async {
-            // Older servers, and proxies that were set up for them, know only this alias.
-            let call = Call::route("poll_tasks", Method::POST, "/v1/workers/{worker_id}/claim", &[&worker]);
-            self.call(call.json(&request).repeatable(is_repeatable(&request)).waiting(wait)).await
+    async fn wait_result_once(&self, id: ExecutionId, wait_ms: u64) -> EngineResult<Option<Ending>> {
+        let mut query = ResultQuery::default();
+        query.wait_ms = Some(wait_ms);
+        let call = call!(get_execution_result, id).query(&query).waiting(Duration::from_millis(wait_ms));
+        let response = self.servers.respond(&call.optional(), self.times, &self.error_map).await?;
+        // A server that ignores the parameter also says "not found" of a running execution.
+        let response = response.ok_or(NO_WAITING_RESULT)?;
+        let result = (response.status != StatusCode::NO_CONTENT).then_some(response.bytes);
+        let Some(state) = response.state else {
+            return if result.is_some() { Err(NO_WAITING_RESULT) } else { Ok(None) };
         };
-        let call =
-            || Item::Call(BatchCall::PollTasks(BatchPoll { worker_id: worker.to_string(), request: request.clone() }));
-        match self.offer_compact("poll_tasks", wait.is_zero().then_some(0), call).await {
-            Sent::Together(Ok(Answered::Polled(tasks))) => Ok(tasks),
-            Sent::Together(answered) => self.tasks(answered?.read("poll_tasks")?),
-            Sent::Alone(_permit) => self.tasks(alone.await?),
+        let state = state.to_str().ok().and_then(PublicState::parse).ok_or_else(|| unreadable("not a state"))?;
+        match result {
+            Some(bytes) => Ok(Some((state, Some(self.filter_response("get_execution_result", bytes).await?)))),
+            None => Ok(Some((state, None))),
         }
+    }
+
+    /// Returns `None` if the poll must go without its prefetch. Only a batch or an exchange can name one.
+    async fn poll_ahead(&self, args: &PollTasks, prefetch: u32) -> EngineResult<Option<Vec<Assignment>>> {
+        let is_wanted = prefetch > 0 && args.max_wait.is_zero();
+        let Some(batcher) = self.batcher.as_ref().filter(|batcher| is_wanted && batcher.prefetch.is_open()) else {
+            return Ok(None);
+        };
+        match self.poll_together(args, prefetch).await {
+            Err(error) if error.code() == "invalid_input" => {
+                tracing::debug!(%error, "a prefetch was refused; polls go without one for a while");
+                batcher.prefetch.pause();
+                Ok(None)
+            }
+            answer => answer.map(Result::ok),
+        }
+    }
+
+    /// Returns the tasks, or the permit with which the poll must take its own route.
+    async fn poll_together(&self, args: &PollTasks, prefetch: u32) -> EngineResult<Result<Vec<Assignment>, Permit>> {
+        let poll = || PrefetchingPoll::new(args.worker_id.to_string(), args.clone().into(), prefetch);
+        let call = || Item::Poll { poll_tasks: poll() };
+        match self.offer_compact("poll_tasks", args.max_wait.is_zero().then_some(0), call).await {
+            Sent::Together(Ok(Answered::Polled(tasks))) => Ok(Ok(tasks)),
+            Sent::Together(answered) => self.tasks(answered?.read("poll_tasks")?).map(Ok),
+            Sent::Alone(permit) => Ok(Err(permit)),
+        }
+    }
+
+    async fn poll_once(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
+        let _permit = match self.poll_together(&args, 0).await? {
+            Ok(tasks) => return Ok(tasks),
+            Err(permit) => permit,
+        };
+        // Older servers, and proxies that were set up for them, know only this alias.
+        let call = Call::route("poll_tasks", Method::POST, "/v1/workers/{worker_id}/claim", &[&args.worker_id]);
+        let call = call.waiting(args.max_wait);
+        let request = PollTasksRequest::from(args);
+        self.tasks(self.call(call.json(&request).repeatable(is_repeatable(&request))).await?)
     }
 
     /// Returns the tasks of an answer, and notes the store that their handles name.

@@ -55,6 +55,9 @@ pub struct ActorTask {
     /// The next messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub followers: Vec<Follower>,
+    /// True if a further message waits behind these. A poll that travels with the finish then gets it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_next: bool,
 }
 
 impl ActorTask {
@@ -70,6 +73,7 @@ impl ActorTask {
             sent_at: Some(execution.spec.created_at),
             stored,
             followers: Vec::new(),
+            has_next: false,
         }))
     }
 
@@ -126,10 +130,13 @@ pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option
     };
     let state = view.named::<ActorState>(&message.address.record_key(KeptKind::ActorState));
     let mailbox = view.named::<Mailbox>(&message.address.record_key(KeptKind::Mailbox));
+    let count = mailbox.as_ref().map_or(0, |mailbox| mailbox.count);
     // A follower may have killed the worker of an earlier lease.
     let mailbox = mailbox.filter(|_| front.total_attempt_count == 1);
     let followers = mailbox.map(|mailbox| followers(view, &mailbox, front)).unwrap_or_default();
-    Ok(ActorTask::alone(front, ActorSnapshot::of(state.as_deref()))?.map(|task| ActorTask { followers, ..task }))
+    let has_next = count > 1 + followers.len() as u64;
+    let task = ActorTask::alone(front, ActorSnapshot::of(state.as_deref()))?;
+    Ok(task.map(|task| ActorTask { followers, has_next, ..task }))
 }
 
 fn followers(view: &mut View<'_>, mailbox: &Mailbox, front: &Execution) -> Vec<Follower> {

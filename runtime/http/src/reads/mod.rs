@@ -1,12 +1,11 @@
 //! Reads of executions, attempts and lanes.
 
+pub(crate) mod get_execution_result;
 pub(crate) mod list_executions;
 
 // An operation that shares the route of another.
 pub(crate) use read_execution_status as read_execution_info;
 
-use crate::answer::Octets;
-use crate::error::Refusal;
 use crate::handlers::handlers;
 use crate::ids;
 use crate::path::Target;
@@ -41,8 +40,6 @@ handlers! {
 
     get_execution_namespace(Target(id)) calls(id)
         -> Json<GetExecutionNamespaceAnswer> = |name| Json(GetExecutionNamespaceAnswer { namespace: found(name)? });
-
-    get_execution_result(Target(id)) calls(id) -> Octets = |result| Octets(result.ok_or_else(no_result)?);
 
     list_attempts(Target(id), Query<PageQuery>(query))
         calls(
@@ -91,10 +88,6 @@ handlers! {
 
 fn found<T>(read: Option<T>) -> Result<T, EngineError> {
     read.ok_or_else(EngineError::execution_not_found)
-}
-
-fn no_result() -> Refusal {
-    Refusal::not_found("result_not_found", "no such execution, or it has not completed with a result")
 }
 
 fn names(list: &str) -> Vec<String> {

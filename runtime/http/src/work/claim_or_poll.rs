@@ -53,7 +53,7 @@ pub(crate) async fn handle(
                 request_id,
                 payload_json,
             };
-            Ok(Maybe(Some(ClaimOrPollAnswer::Tasks(poll_tasks::answer(&api, &worker_id, poll, closing).await?))))
+            Ok(Maybe(Some(ClaimOrPollAnswer::Tasks(poll_tasks::answer(&api, &worker_id, poll, None, closing).await?))))
         }
         (None, Some(grant_ttl_ms)) => {
             let lane_id = request.lane_id.ok_or_else(|| Refusal::missing("lane_id"))?;

@@ -33,17 +33,18 @@ pub(crate) async fn handle(
     closing: Option<Extension<Closing>>,
     Body(request): Body<PollTasksRequest>,
 ) -> Result<Json<AssignmentsAnswer>, Refusal> {
-    answer(&api, &worker_id, request, closing).await.map(Json)
+    answer(&api, &worker_id, request, None, closing).await.map(Json)
 }
 
 pub(crate) async fn answer(
     api: &Api,
     worker_id: &str,
     request: PollTasksRequest,
+    prefetch: Option<u32>,
     closing: Option<Extension<Closing>>,
 ) -> Result<AssignmentsAnswer, Refusal> {
     let with_json = request.payload_json.unwrap_or(true);
-    let tasks = claim(api, worker_id, request, closing).await?.into_iter();
+    let tasks = claim(api, worker_id, request, prefetch, closing).await?.into_iter();
     Ok(tasks.map(|(task, is_unread)| view(api, task, is_unread, with_json)).collect::<Vec<_>>().into())
 }
 
@@ -52,6 +53,7 @@ pub(crate) async fn claim(
     api: &Api,
     worker_id: &str,
     request: PollTasksRequest,
+    prefetch: Option<u32>,
     closing: Option<Extension<Closing>>,
 ) -> Result<Vec<(Assignment, bool)>, Refusal> {
     let wait_most = millis(POLL_WAIT_MAX);
@@ -68,7 +70,7 @@ pub(crate) async fn claim(
     };
     let tasks = tokio::select! {
         biased;
-        tasks = api.engine.poll_assignments(poll) => tasks?,
+        tasks = api.engine.poll_with_prefetch(poll, prefetch.unwrap_or(0)) => tasks?,
         () = Closing::closed(closing) => Vec::new(),
     };
     let mut tasks: Vec<_> = tasks.into_iter().map(|task| (task, false)).collect();

@@ -17,7 +17,9 @@ use leasehold_client::wire::{
     CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreateFlowAnswer, CreateFlowRequest,
     CreatedItem, ReadTokenAnswer, unreadable,
 };
-use leasehold_contract::{DeliverSignal, Engine, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work};
+use leasehold_contract::{
+    DeliverSignal, Engine, EngineResult, Maintenance, SignalOutcome, Suspension, wait_for_result,
+};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
@@ -36,7 +38,8 @@ const WITHOUT_TOKENS_S: u64 = 60;
 
 /// Submits executions to a server and reads them, with the builders of the local `Client`.
 ///
-/// Clones are cheap and share their connections. [`HttpEngine`] lists the errors that the network adds.
+/// Clones are cheap and share their connections. Concurrent submissions share requests.
+/// [`HttpEngine`] lists the errors that the network adds.
 ///
 /// A request without an answer is sent again only if that cannot create a second execution.
 /// A submission without an idempotency key or an id returns `outcome_unknown` instead.
@@ -112,7 +115,7 @@ impl RemoteClient {
     }
 
     fn of(addresses: Addresses, codec: Codec) -> Self {
-        let (engine, clock, entropy) = (addresses.engine(), SystemClock::default(), SystemEntropy::default());
+        let (engine, clock, entropy) = (addresses.engine().merging(), SystemClock::default(), SystemEntropy::default());
         let (seen_limits, order, outboxes, tokens_from_s) = Default::default();
         Self {
             target: Arc::new(Remote {
@@ -166,7 +169,7 @@ impl Remote {
     async fn send_one(&self, submission: Draft) -> EngineResult<Created> {
         let now = self.now(submission.needs_now()).await?;
         let (request, _) = request(submission, now)?;
-        self.engine.routes().create_execution(&request).await.map(compared)
+        self.engine.routes().submit(&request).await.map(compared)
     }
 
     async fn send_many(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
@@ -299,12 +302,11 @@ impl Target for Remote {
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>> {
         let ended = tokio::select! {
             biased;
-            ended = self.engine.wait_terminal(id, max) => ended?,
+            ended = wait_for_result(&self.engine, id, max) => ended?,
             // A silent server must not stretch the wait by the deadline of a request.
             () = self.clock.sleep(max + ANSWER_GRACE) => None,
         };
-        let Some(public_state) = ended else { return Ok(None) };
-        Ok(Some(Outcome { public_state, result: self.engine.get_execution_result(id).await? }))
+        Ok(ended.map(|(public_state, result)| Outcome { public_state, result }))
     }
 }
 

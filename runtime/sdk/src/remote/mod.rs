@@ -25,6 +25,7 @@
 
 mod addresses;
 mod error;
+mod polls;
 mod server;
 
 pub(crate) use addresses::Addresses;
@@ -50,7 +51,7 @@ pub struct RemoteWorker {
     lanes: Vec<String>,
     capabilities: Vec<String>,
     slots: u32,
-    prefetch: u32,
+    prefetch: Option<u32>,
     schedules: Declarations,
     lease_ttl: Duration,
     cancel_grace: Duration,
@@ -75,7 +76,7 @@ impl RemoteWorker {
             lanes: vec![crate::DEFAULT_LANE.to_owned()],
             capabilities: Vec::new(),
             slots: 64,
-            prefetch: 0,
+            prefetch: None,
             schedules: Declarations::default(),
             lease_ttl: Duration::from_secs(30),
             cancel_grace: Duration::from_secs(5),

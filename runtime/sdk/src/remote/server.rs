@@ -9,12 +9,12 @@
 //! A poll that fails is repeated with its credits under its [`PollId`], which recovers the tasks of a lost answer.
 
 use super::error::RemoteError;
+use super::polls::{Asked, Expected, Polls};
 use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
 use leasehold_contract::{
-    Assignment, CREDITS_MAX, ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks,
-    Task, Work,
+    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks, Task, Work,
 };
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
@@ -23,10 +23,10 @@ use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers, is_breakdown};
 use leasehold_macros::async_impl;
 use std::convert::Infallible;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Notify, SetOnce, mpsc};
+use tokio::sync::{SetOnce, mpsc};
 use tokio_util::sync::CancellationToken;
 
 /// The time that one poll waits for work. It is short, so that slots freed meanwhile are offered soon.
@@ -34,9 +34,6 @@ const POLL_WAIT: Duration = Duration::from_secs(2);
 
 /// The time that a closed intake waits for the answer to its last poll.
 const LAST_POLL_WAIT: Duration = Duration::from_secs(3);
-
-/// The credits from which a worker splits them between two polls.
-const SPLIT_FROM: u32 = 64;
 
 /// The pause after a poll that was not answered.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -65,6 +62,8 @@ pub(super) struct Shared {
     proven: AtomicBool,
     /// The server is before 0.4.0, and would look up each poll that has an id.
     is_older: AtomicBool,
+    /// The server is known to keep an earned prefetch to tasks that may wait.
+    fills_prefetch: AtomicBool,
     /// The cause of the current poll's failure, in the terms of HTTP.
     poll_failure: Mutex<Option<RemoteError>>,
     /// Set when polls are refused for good.
@@ -104,15 +103,17 @@ impl Server {
         loop {
             if self.engine.connect().await.is_ok() {
                 let version = self.engine.capabilities().identity.version;
-                self.shared.is_older.store((version.major, version.minor) < (0, 4), Ordering::Relaxed);
+                let is_older = (version.major, version.minor) < (0, 4);
+                self.shared.is_older.store(is_older, Ordering::Relaxed);
+                self.shared.fills_prefetch.store(!is_older, Ordering::Relaxed);
             }
             self.clock().sleep(VERSION_PAUSE).await;
         }
     }
 
     /// Returns the tasks, or the failure with the pause before a repeat.
-    async fn poll(&self, poll: PollTasks) -> Result<Vec<Assignment>, (RemoteError, Duration)> {
-        let answer = self.engine.poll_assignments(poll).await;
+    async fn poll(&self, poll: PollTasks, prefetch: u32) -> Result<Vec<Assignment>, (RemoteError, Duration)> {
+        let answer = self.engine.poll_with_prefetch(poll, prefetch).await;
         self.shared.proven.fetch_or(answer.is_ok(), Ordering::Relaxed);
         let failure = self.shared.poll_failure.lock().unwrap_or_else(PoisonError::into_inner).take();
         let advice = answer.as_ref().err().and_then(EngineError::retry_after_ms).unwrap_or(0);
@@ -128,12 +129,17 @@ impl Server {
     }
 
     /// Repeats a poll during an outage, until the intake is closed.
-    async fn poll_until_answered(&self, polls: &Polls, mut poll: PollTasks) -> Result<Vec<Assignment>, RemoteError> {
+    async fn poll_until_answered(
+        &self,
+        polls: &Polls,
+        mut poll: PollTasks,
+        prefetch: u32,
+    ) -> Result<Vec<Assignment>, RemoteError> {
         let id = PollId(self.entropy().next_u64());
         let mut request_id = id.first();
         loop {
             poll.request_id = (!self.shared.is_older.load(Ordering::Relaxed)).then_some(request_id);
-            let pause = match self.poll(poll.clone()).await {
+            let pause = match self.poll(poll.clone(), prefetch).await {
                 Err((error, pause)) if error.is_retryable() => {
                     tracing::warn!(%error, "a claim was not answered");
                     pause
@@ -144,7 +150,8 @@ impl Server {
                 return Ok(Vec::new());
             }
             request_id = id.repeat();
-            poll.max_wait = POLL_WAIT;
+            // Only a poll that does not wait names its prefetch, and a repeat needs all its credits to recover its tasks.
+            poll.max_wait = if prefetch > 0 { Duration::ZERO } else { POLL_WAIT };
         }
     }
 
@@ -156,14 +163,18 @@ impl Server {
 
     /// Sends one poll after another. The loop that does not wait for work rests without a backlog.
     async fn poll_on(&self, polls: &Polls, options: &FleetOptions, sink: &mpsc::Sender<Vec<Assignment>>, waits: bool) {
-        let mut has_backlog = false;
+        let mut expected = Expected::Nothing;
         loop {
-            if !waits && !has_backlog && polls.closed.run_until_cancelled(polls.backlog.notified()).await.is_none() {
-                return;
+            if !waits && expected != Expected::Backlog {
+                let Some(()) = polls.closed.run_until_cancelled(polls.backlog.notified()).await else { return };
+                expected = Expected::Backlog;
             }
-            let is_busy = has_backlog || !waits;
-            let Some(asked) = polls.closed.run_until_cancelled(polls.take(is_busy)).await else { return };
-            let poll = options.poll(asked, if is_busy { Duration::ZERO } else { POLL_WAIT });
+            if expected != Expected::Nothing && !self.shared.fills_prefetch.load(Ordering::Relaxed) {
+                expected = Expected::ForSlots;
+            }
+            let Some(asked) = polls.closed.run_until_cancelled(polls.take(expected)).await else { return };
+            let Asked { credits, prefetch } = asked;
+            let poll = options.poll(credits, if expected == Expected::Nothing { POLL_WAIT } else { Duration::ZERO });
             let hang_up = async {
                 polls.closed.cancelled().await;
                 // A proxy or a batch hides a hang-up from the server. So the poll ends, and the fleet gives its tasks back.
@@ -175,14 +186,18 @@ impl Server {
             };
             let answer = tokio::select! {
                 biased;
-                answer = self.poll_until_answered(polls, poll) => answer,
+                answer = self.poll_until_answered(polls, poll, prefetch) => answer,
                 () = hang_up => return,
             };
-            let count = answer.as_ref().map_or(0, |tasks| asked.min(tasks.len() as u32));
-            polls.grant(asked - count);
-            has_backlog = count == asked;
-            if has_backlog && waits && polls.half().is_some() {
+            let tasks = answer.as_deref().unwrap_or_default();
+            let count = credits.min(tasks.len() as u32);
+            polls.grant(credits - count);
+            expected = asked.then(count);
+            if expected == Expected::Backlog && waits && polls.splits() {
                 polls.backlog.notify_one();
+            }
+            if expected == Expected::Nothing && tasks.iter().any(has_next_message) {
+                expected = Expected::ForSlots;
             }
             match answer {
                 Ok(tasks) => {
@@ -195,6 +210,11 @@ impl Server {
             }
         }
     }
+}
+
+/// Returns true if the finish of this task frees another message of its actor. The next poll then travels with it.
+fn has_next_message(task: &Assignment) -> bool {
+    task.actor.as_ref().is_some_and(|actor| actor.has_next)
 }
 
 impl RunsHandlers for Server {
@@ -255,70 +275,13 @@ impl Host for Server {
     }
 
     fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
-        let polls = Arc::new(Polls { credits: credits.into(), size: credits.into(), ..Polls::default() });
+        let polls = Arc::new(Polls::default());
+        polls.grant(credits);
         tokio::spawn(self.clone().take_in(polls.clone(), options.clone(), sink));
         polls
     }
 
     async fn stopped(&self) {
         self.shared.dropped.cancelled().await;
-    }
-}
-
-/// The credits of one intake.
-#[derive(Default)]
-struct Polls {
-    /// Those that no open poll carries.
-    credits: AtomicU32,
-    /// The most that there have been.
-    size: AtomicU32,
-    granted: Notify,
-    /// Wakes the second loop of polls.
-    backlog: Notify,
-    closed: CancellationToken,
-    ended: CancellationToken,
-}
-
-impl Polls {
-    /// Returns the most credits of each of two polls, or `None` for a small worker.
-    fn half(&self) -> Option<u32> {
-        Some(self.size.load(Ordering::Relaxed)).filter(|size| *size >= SPLIT_FROM).map(|size| size.div_ceil(2))
-    }
-
-    /// Waits for a credit, and for those of all handlers that can end without waiting. Takes them for one poll.
-    async fn take(&self, is_busy: bool) -> u32 {
-        let mut seen = 0;
-        loop {
-            let granted = self.granted.notified();
-            match self.credits.load(Ordering::Relaxed) {
-                0 => granted.await,
-                credits if credits == seen => {
-                    let taken = credits.min(self.half().filter(|_| is_busy).unwrap_or(credits)).min(CREDITS_MAX);
-                    // Both loops run in one task, so only a grant can come between.
-                    self.credits.fetch_sub(taken, Ordering::Relaxed);
-                    return taken;
-                }
-                credits => {
-                    seen = credits;
-                    tokio::task::yield_now().await;
-                }
-            }
-        }
-    }
-}
-
-#[async_impl]
-impl Intake for Polls {
-    fn grant(&self, credits: u32) {
-        self.size.fetch_max(self.credits.fetch_add(credits, Ordering::Relaxed) + credits, Ordering::Relaxed);
-        self.granted.notify_waiters();
-    }
-
-    fn close(&self) {
-        self.closed.cancel();
-    }
-
-    async fn flushed(&self) {
-        self.ended.cancelled().await;
     }
 }

@@ -19,13 +19,14 @@ macro_rules! builder_methods {
         }
 
         /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit.
-        /// The default is 0.
+        ///
+        /// By default a worker with handlers of at most 10 ms holds up to 50 ms of a backlog. 0 turns that off.
         ///
         /// A waiting task is renewed, and goes back when the worker stops or pauses.
         /// One with a quota or a time limit never waits. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
         #[must_use]
         pub fn prefetch(mut self, count: u32) -> Self {
-            self.prefetch = count;
+            self.prefetch = Some(count);
             self
         }
 

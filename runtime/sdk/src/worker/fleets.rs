@@ -13,7 +13,12 @@ type Fleet = (FleetOptions, FleetProfile);
 
 impl Handlers {
     /// Returns one fleet or two. That of the tasks comes first.
-    pub fn fleets(&self, options: &FleetOptions, version: Option<&str>, prefetch: u32) -> EngineResult<Vec<Fleet>> {
+    pub fn fleets(
+        &self,
+        options: &FleetOptions,
+        version: Option<&str>,
+        prefetch: Option<u32>,
+    ) -> EngineResult<Vec<Fleet>> {
         let mut fleets = Vec::new();
         if self.methods.is_empty() || !self.by_kind.is_empty() {
             fleets.push(self.of_tasks(options.clone(), version, prefetch)?);
@@ -24,12 +29,13 @@ impl Handlers {
         Ok(fleets)
     }
 
-    fn of_tasks(&self, mut options: FleetOptions, version: Option<&str>, prefetch: u32) -> EngineResult<Fleet> {
+    fn of_tasks(&self, mut options: FleetOptions, version: Option<&str>, prefetch: Option<u32>) -> EngineResult<Fleet> {
         if self.by_kind.values().any(|(handler, _)| handler.takes_steps()) {
             options.offer_steps()?;
         }
         let mut profile = FleetProfile::new(self.by_kind.keys(), version);
-        profile.prefetch = prefetch;
+        profile.prefetch = prefetch.unwrap_or(0);
+        profile.earns_prefetch = prefetch.is_none();
         for kind in &profile.kinds {
             let (_, task) = &self.by_kind[kind.as_str()];
             profile.tasks.extend(options.lanes.iter().map(|lane| declaration(kind, lane.clone(), task)));

@@ -35,7 +35,7 @@ impl WorkerRuntime {
             schedules: Declarations::default(),
             version: None,
             is_single: false,
-            prefetch: 0,
+            prefetch: None,
             refused: None,
         }
     }
@@ -48,7 +48,7 @@ pub struct WorkerBuilder {
     handlers: Handlers,
     version: Option<String>,
     is_single: bool,
-    prefetch: u32,
+    prefetch: Option<u32>,
     schedules: Declarations,
     /// The first refused argument; told by [`Self::start`].
     refused: Option<EngineError>,

@@ -81,8 +81,8 @@ impl Load {
         for (number, (_, urls)) in routes.iter().cycle().take(routes.len().max(2)).enumerate() {
             // Every second worker has few slots, so that its tasks wait.
             let places = rate.get().max(64);
-            let slots = if number % 2 == 0 { places } else { 2 };
-            let worker = work::worker(urls, lease, waitpoints.clone())?.slots(slots).prefetch(places - slots);
+            let worker = work::worker(urls, lease, waitpoints.clone())?;
+            let worker = if number % 2 == 0 { worker.slots(places) } else { worker.slots(2).prefetch(places - 2) };
             let (clients, running) = (clients.clone(), worker.run(workers.stop.clone()));
             workers.tasks.spawn(async move { clients.note("worker", running.await.map_err(Into::into)) });
         }

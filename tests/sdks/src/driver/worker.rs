@@ -34,10 +34,12 @@ impl Workers {
         let mut worker = addresses(call, |url| RemoteWorker::new(url, None), RemoteWorker::or)?
             .worker_id(&name)
             .slots(member(call, "slots"))
-            .prefetch(member::<Option<u32>>(call, "prefetch").unwrap_or_default())
             .lease_ttl(time("lease_ms"))
             .cancel_grace(time("grace_ms"))
             .data(Deployment { world, worker: name.clone(), version: member(call, "version") });
+        if let Some(count) = member(call, "prefetch") {
+            worker = worker.prefetch(count);
+        }
         if let Some(lanes) = member::<Option<Vec<String>>>(call, "lanes") {
             worker = worker.lanes(lanes);
         }

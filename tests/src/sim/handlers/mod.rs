@@ -86,14 +86,15 @@ struct Act {
 }
 
 impl Act {
-    /// Starts a worker on each node that has none. Every second one prefetches.
+    /// Starts a worker on each node that has none. Every second one has a fixed prefetch, and the others earn theirs.
     fn staff(&mut self) {
         let engines = self.world.cluster().map_or_else(|| Vec::from_iter(self.world.engine()), |all| all.engines());
         for engine in engines {
             if self.workers.iter().all(|(staffed, _)| !Arc::ptr_eq(staffed.env(), engine.env())) {
                 self.drop_calls();
-                let (slots, prefetch) = [(4, 0), (2, 4)][(self.seed as usize / 2 + self.workers.len()) % 2];
-                let worker = WorkerRuntime::builder(engine.clone()).slots(slots).prefetch(prefetch);
+                let worker = WorkerRuntime::builder(engine.clone());
+                let is_even = (self.seed as usize / 2 + self.workers.len()).is_multiple_of(2);
+                let worker = if is_even { worker.slots(4) } else { worker.slots(2).prefetch(4) };
                 let worker = worker.lease_ttl(Duration::from_secs(4));
                 let worker =
                     self.handlers.iter().fold(worker.data(self.ledger.clone()), |worker, handle| handle(worker));

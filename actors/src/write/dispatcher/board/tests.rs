@@ -131,3 +131,66 @@ fn a_board_that_is_over_lets_everybody_go_and_takes_nobody() {
     let gone = mpsc::error::TryRecvError::Disconnected;
     assert_eq!([before.try_recv().unwrap_err(), after.try_recv().unwrap_err()], [gone, gone]);
 }
+
+/// Opens a worker with so many free slots, and a prefetch of 100.
+fn open_ahead(board: &mut Board, key: u64, slots: u32) -> Sink {
+    let sink = open(board, key, 0);
+    board.credit_ahead(WorkerKey(key), slots + 100, 100, true);
+    sink
+}
+
+#[test]
+fn the_slots_of_all_workers_come_before_any_prefetch() {
+    let mut board = Board::default();
+    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
+    let _sinks = [open_ahead(&mut board, 1, 2), open(&mut board, 2, 3)];
+    assert_eq!(board.free_slots()[&LaneId::new("lane")], 5);
+    let claims: Vec<_> =
+        board.match_all(16).iter().map(|one| (one.worker.0, one.request.max, one.request.is_prefetch)).collect();
+    assert_eq!(claims, [(1, 2, false), (2, 3, false), (1, 5, true)]);
+}
+
+#[test]
+fn a_prefetch_stops_at_a_head_that_needs_a_slot_and_passes_none() {
+    let mut board = Board::default();
+    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 4)));
+    board.set_head(Partition::flow(1), group(), Some(Head { needs_slot: true, ..Head::of(1, 1) }));
+    board.set_head(Partition::flow(2), group(), Some(Head::of(2, 4)));
+    let _sink = open_ahead(&mut board, 1, 1);
+    assert_eq!(matched(&mut board, 16), [(1, 0, 1), (1, 0, 3)]);
+    board.credit_ahead(WorkerKey(1), 1, 97, true);
+    assert_eq!(matched(&mut board, 16), [(1, 1, 1)], "nothing else may take that slot");
+    board.credit_ahead(WorkerKey(1), 0, 97, true);
+    assert_eq!(matched(&mut board, 16), [(1, 2, 4)]);
+}
+
+#[test]
+fn a_prefetch_rests_without_a_backlog_or_a_wish() {
+    let mut board = Board::default();
+    let _sink = open_ahead(&mut board, 1, 1);
+    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
+    assert_eq!(matched(&mut board, 16), [(1, 0, 1)]);
+    board.credit_ahead(WorkerKey(1), 0, 99, false);
+    assert_eq!(matched(&mut board, 16), [(1, 0, 1)]);
+    board.credit_ahead(WorkerKey(1), 0, 99, true);
+    assert_eq!(matched(&mut board, 16), [(1, 0, 8)]);
+}
+
+#[test]
+fn another_node_gets_only_the_credits_of_free_slots() {
+    let need = Need {
+        lane_id: LaneId::new("lane"),
+        requirements: CapabilitySet::EMPTY,
+        rank: -RANK_PER_PRIORITY,
+        count: 50,
+        has_limit: false,
+    };
+    let (fetches, mut sent) = mpsc::unbounded_channel();
+    let mut away = Away { needs: BTreeMap::new(), serial: 0, fetches, news: Changes::default() };
+    away.set(NodeId::from_uuid(Uuid::from_u128(1)), Needs { serial: 1, groups: vec![need] }, false);
+    let mut board = Board { away: Some(away), ..Board::default() };
+    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
+    let _sink = open_ahead(&mut board, 1, 2);
+    assert_eq!(matched(&mut board, 16), [], "the work at home is less urgent");
+    assert_eq!(std::iter::from_fn(|| sent.try_recv().ok()).map(|fetch| fetch.credits).sum::<u32>(), 2);
+}

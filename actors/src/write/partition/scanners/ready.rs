@@ -10,6 +10,7 @@ use crate::write::dispatcher::Head;
 use crate::write::messages::ClaimRequest;
 use crate::write::partition::commit::hot::Hot;
 use leasehold_backend::ReadyGroup;
+use leasehold_contract::may_be_prefetched;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use leasehold_core::record::{Execution, band};
@@ -34,6 +35,8 @@ pub(crate) struct Ready {
     reserved: HashSet<Uuid>,
     /// Groups in which an execution has had a limit since they were last empty.
     with_limit: BTreeSet<ReadyGroup>,
+    /// Groups in which an execution that must not be prefetched has been ready since they were last empty.
+    needing_slots: BTreeSet<ReadyGroup>,
     /// Lanes that are known to hand out nothing.
     closed_lanes: BTreeSet<LaneId>,
     /// Lanes with settings for fair turns, and true while those are on.
@@ -99,7 +102,7 @@ impl Ready {
     pub fn follow(&mut self, old: Option<&Execution>, new: Option<&Execution>, commit: u64) {
         let (before, after) = (old.and_then(place_of), new.and_then(place_of));
         if let Some(execution) = new.filter(|_| after.is_some()) {
-            self.note_limit(execution);
+            self.note_terms(execution);
         }
         if before != after {
             if let Some((group, key)) = before {
@@ -123,10 +126,20 @@ impl Ready {
         }
     }
 
-    fn note_limit(&mut self, execution: &Execution) {
+    fn note_terms(&mut self, execution: &Execution) {
         if execution.limits().next().is_some() {
             self.with_limit.insert(group_of(execution));
         }
+        if !may_be_prefetched(execution) {
+            self.needing_slots.insert(group_of(execution));
+        }
+    }
+
+    /// Returns true if a group may have an execution that must start at its claim. A reclaim must.
+    fn needs_slot(&self, group: &ReadyGroup) -> bool {
+        self.needing_slots.contains(group)
+            || self.reclaimable.contains_key(group)
+            || self.is_fair(&group.lane_id) == Some(true)
     }
 
     fn follow_reclaimable(&mut self, execution: &Execution, present: bool) {
@@ -134,7 +147,7 @@ impl Ready {
         if !self.offers_reclaims || !free || execution.gate().waits_for.is_some() {
             return;
         }
-        self.note_limit(execution);
+        self.note_terms(execution);
         let group = group_of(execution);
         let keys = self.reclaimable.entry(group.clone()).or_default();
         if present {
@@ -268,7 +281,7 @@ impl Ready {
             }
             None => window.abandon_scan(),
         }
-        found.into_iter().flatten().for_each(|execution| self.note_limit(execution));
+        found.into_iter().flatten().for_each(|execution| self.note_terms(execution));
         self.dirty.insert(group.clone());
         is_first
     }
@@ -283,6 +296,8 @@ impl Ready {
                 && request.lanes.contains(&group.lane_id)
                 && !self.closed_lanes.contains(&group.lane_id)
                 && group.requirements.is_subset_of(&request.capabilities)
+                // The dispatcher has checked an older head.
+                && !(request.is_prefetch && self.needs_slot(group))
         };
         let max = request.max as usize;
         let mut keys: Vec<(i64, Uuid)> = Vec::new();

@@ -7,6 +7,7 @@ mod client;
 mod codec;
 mod current;
 pub mod durable;
+mod earned;
 mod flows;
 mod groups;
 mod handlers;

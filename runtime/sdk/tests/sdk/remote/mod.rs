@@ -7,6 +7,7 @@ mod exchange;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod isolation;
 mod proxy;
+mod requests;
 mod schedules;
 mod subject;
 mod traces;

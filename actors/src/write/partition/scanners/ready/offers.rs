@@ -29,6 +29,7 @@ impl Ready {
             let is_empty = self.windows.get(&group).is_none_or(|window| window.holds_all() && window.len() == 0);
             if is_empty && !self.reclaimable.contains_key(&group) {
                 self.with_limit.remove(&group);
+                self.needing_slots.remove(&group);
             }
             let told = self.told.get(&group);
             if told == head.as_ref() {
@@ -72,7 +73,8 @@ impl Ready {
             return None;
         }
         let (window, lost) = (self.windows.get(group), self.reclaimable.get(group));
-        let mut head = Head { has_limit: self.with_limit.contains(group), ..Head::default() };
+        let mut head =
+            Head { has_limit: self.with_limit.contains(group), needs_slot: self.needs_slot(group), ..Head::default() };
         for keys in window.map(Window::keys).into_iter().chain(lost) {
             let ranks = || keys.iter().filter(|(_, id)| !self.reserved.contains(id)).map(|(rank, _)| *rank);
             if self.is_fair(&group.lane_id) == Some(true) {

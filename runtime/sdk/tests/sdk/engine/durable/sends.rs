@@ -5,6 +5,7 @@ use crate::engine::log::Log;
 use crate::engine::races::World;
 use crate::engine::rig::Rig;
 use crate::engine::steps::Ended;
+use leasehold_contract::{ActorMessage, JsonText, SendToActor, Streams};
 use leasehold_sdk::{Child, Data, DurableActor, HandlerError, Json, Me, Payload, Remind, Steps, TaskInfo};
 use std::time::Duration;
 
@@ -126,4 +127,29 @@ async fn the_warning_of_a_finish_is_logged_once() {
         rig.settle().await;
         log.has(warnings, &["or more reminders"]);
     }
+}
+
+#[tokio::test]
+async fn a_slow_key_does_not_hold_back_the_results_of_the_others_in_its_call() {
+    let rig = Rig::start().await;
+    let method = async |me: &mut Me<List>, is_slow: i32| -> Done {
+        me.items.push(is_slow);
+        if is_slow == 1 { std::future::pending().await } else { Ok(()) }
+    };
+    let _worker = rig.worker().method(ACT, method).start().await.unwrap();
+    let mut args = SendToActor::new("list", "quick");
+    args.wait_ms = Some(20_000);
+    for (key, is_slow) in [(None, "0"), (Some("slow"), "1"), (Some(""), "0")] {
+        let mut message = ActorMessage::new("act");
+        message.ask = true;
+        message.key = key.map(str::to_owned);
+        message.payload = JsonText::new(is_slow);
+        args.items.push(message);
+    }
+    let items = rig.at_once(rig.engine.send_to_actor(args)).await.unwrap().items;
+    let states: Vec<_> =
+        items.iter().map(|item| item.as_ref().map(|sent| sent.public_state.unwrap().as_str())).collect();
+    assert_eq!(states[..2], [Ok("completed"), Ok("waiting")]);
+    assert_eq!(states[2].unwrap_err().code(), "invalid_input");
+    assert_eq!((rig.items("quick").await, rig.mailbox("slow").await.messages.len()), (vec![0], 1));
 }

@@ -1,0 +1,145 @@
+//! Holds the credits of a remote fleet, and shares them among its polls.
+
+use leasehold_contract::CREDITS_MAX;
+use leasehold_fleet::{Ahead, Intake};
+use leasehold_macros::async_impl;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+/// The credits from which a worker splits them between two polls.
+const SPLIT_FROM: u32 = 64;
+
+/// The work that a poll expects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Expected {
+    /// It waits for work. An earned prefetch would keep it open with credits that nothing fills.
+    Nothing,
+    /// A backlog that may get no earned prefetch.
+    ForSlots,
+    /// A backlog whose next task has needed a slot. The poll waits for one, and then also asks for a prefetch.
+    SlotFirst,
+    Backlog,
+}
+
+/// The credits of one poll.
+#[derive(Clone, Copy)]
+pub(super) struct Asked {
+    pub credits: u32,
+    /// Those without a slot.
+    pub prefetch: u32,
+}
+
+impl Asked {
+    /// Returns what the next poll expects after this one has got so many tasks.
+    pub const fn then(self, count: u32) -> Expected {
+        if count == self.credits {
+            Expected::Backlog
+        } else if count >= self.credits - self.prefetch {
+            Expected::SlotFirst
+        } else {
+            Expected::Nothing
+        }
+    }
+}
+
+/// The credits that no open poll carries.
+#[derive(Default)]
+struct Credits {
+    count: u32,
+    ahead: Ahead,
+    /// The most that there have been, without an earned prefetch.
+    size: u32,
+}
+
+impl Credits {
+    const fn for_slots(&self) -> u32 {
+        self.count.saturating_sub(self.ahead.count)
+    }
+
+    const fn usable(&self, expected: Expected) -> u32 {
+        match expected {
+            Expected::Backlog if self.ahead.is_wanted => self.count,
+            Expected::SlotFirst if self.ahead.is_wanted && self.for_slots() > 0 => self.count,
+            _ => self.for_slots(),
+        }
+    }
+
+    /// Returns the most credits of each of two polls, or `None` for a small worker.
+    fn half(&self) -> Option<u32> {
+        let size = self.size + if self.ahead.is_wanted { self.ahead.count } else { 0 };
+        (size >= SPLIT_FROM).then(|| size.div_ceil(2))
+    }
+}
+
+/// The credits of one intake.
+#[derive(Default)]
+pub(super) struct Polls {
+    credits: Mutex<Credits>,
+    granted: Notify,
+    /// Wakes the second loop of polls.
+    pub backlog: Notify,
+    pub closed: CancellationToken,
+    pub ended: CancellationToken,
+}
+
+impl Polls {
+    fn credits(&self) -> MutexGuard<'_, Credits> {
+        self.credits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns true if the worker is large enough for two polls.
+    pub fn splits(&self) -> bool {
+        self.credits().half().is_some()
+    }
+
+    /// Waits for a credit, and for those of all handlers that can end without waiting. Takes them for one poll.
+    pub async fn take(&self, expected: Expected) -> Asked {
+        let mut seen = 0;
+        loop {
+            let granted = self.granted.notified();
+            let usable = {
+                let mut credits = self.credits();
+                let usable = credits.usable(expected);
+                if usable > 0 && usable == seen {
+                    let share = credits.half().filter(|_| expected != Expected::Nothing).unwrap_or(usable);
+                    let taken = usable.min(share).min(CREDITS_MAX);
+                    let prefetch = taken.saturating_sub(credits.for_slots());
+                    credits.count -= taken;
+                    return Asked { credits: taken, prefetch };
+                }
+                usable
+            };
+            seen = usable;
+            if usable == 0 { granted.await } else { tokio::task::yield_now().await }
+        }
+    }
+
+    fn add(&self, count: u32, ahead: Option<Ahead>) {
+        let mut credits = self.credits();
+        credits.count += count;
+        credits.ahead = ahead.unwrap_or(credits.ahead);
+        credits.size = credits.size.max(credits.for_slots());
+        drop(credits);
+        self.granted.notify_waiters();
+    }
+}
+
+#[async_impl]
+impl Intake for Polls {
+    fn grant(&self, credits: u32) {
+        self.add(credits, None);
+    }
+
+    fn grant_ahead(&self, credits: u32, ahead: Ahead) {
+        self.add(credits, Some(ahead));
+    }
+
+    fn close(&self) {
+        self.closed.cancel();
+    }
+
+    async fn flushed(&self) {
+        self.ended.cancelled().await;
+    }
+}
