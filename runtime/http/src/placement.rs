@@ -4,6 +4,7 @@ use crate::api::Api;
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
+use leasehold_backend::urgency;
 use leasehold_contract::{EngineError, Keep};
 use leasehold_operations::{Operation, row};
 use serde::Serialize;
@@ -31,7 +32,8 @@ fn outlasts_repeats(keep: &Keep) -> bool {
 }
 
 pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswer>, Refusal> {
-    let keeps_ended = match api.retention_rules().await {
+    // The repeat of a create waits for this read, so it is no surplus.
+    let keeps_ended = match urgency::needed(api.retention_rules()).await {
         Ok(rules) => rules.iter().all(outlasts_repeats),
         Err(EngineError::Unavailable { .. }) => false,
         Err(error) => return Err(error.into()),
