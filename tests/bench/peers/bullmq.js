@@ -1,12 +1,29 @@
-// Measures BullMQ: a bulk submission, and the drain of its jobs.
+// Measures BullMQ: submissions, the drain of their jobs, and jobs at a fixed rate.
 
 import assert from "node:assert/strict";
 import { Queue, Worker } from "bullmq";
-import { address, bulk, count, drain, fastest, finish, warmCalls, warmUp } from "./measure.js";
+import {
+  RETRIES,
+  TIMEOUT_S,
+  address,
+  bulk,
+  count,
+  drain,
+  fastest,
+  figures,
+  finish,
+  paced,
+  slowly,
+  wants,
+  warmBulk,
+  warmCalls,
+  warmUp,
+} from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
 
 const FASTEST = { concurrency: 100, removeOnComplete: { count: 0 } };
+const GUARDS = { attempts: RETRIES + 1, backoff: { type: "exponential", delay: 1000 } };
 
 const { hostname, port } = new URL(address);
 const connection = { host: hostname, port: Number(port) };
@@ -45,8 +62,19 @@ async function measure(name, jobs) {
   return { bulk: submitted, drain: drained };
 }
 
-await measure("warm", warmUp);
-const figures = await measure("jobs", count);
-if (fastest) finish(figures);
-const single = new Queue("single", { connection }).on("error", fail);
-finish({ ...figures, submit: await warmCalls((data) => single.add("job", data)) });
+const other = new Queue("other", { connection }).on("error", fail);
+if (wants("p99")) {
+  /** @param {{ data: Payload }} job */
+  const handler = (job) => slowly(job.data, AbortSignal.timeout(TIMEOUT_S * 1000));
+  new Worker("other", handler, { connection, ...FASTEST }).on("error", fail);
+  figures.p99 = await paced((data) => other.add("job", data, GUARDS));
+}
+if (wants("bulk", "drain")) {
+  await measure("warm", warmUp);
+  Object.assign(figures, await measure("jobs", count));
+}
+if (wants("retries")) {
+  figures.retries = await warmBulk((all) => other.addBulk(all.map((data) => ({ name: "job", data, opts: GUARDS }))));
+}
+if (wants("submit")) figures.submit = await warmCalls((data) => other.add("job", data));
+finish();

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { DBOS } from "@dbos-inc/dbos-sdk";
-import { STEPS, address, calls, check, count, fastest, finish, warmUp } from "./measure.js";
+import { STEPS, address, calls, check, count, fastest, figures, finish, warmUp } from "./measure.js";
 
 /** @param {import("./measure.js").Payload} data */
 async function ten(data) {
@@ -21,7 +21,7 @@ DBOS.setConfig({
 await DBOS.launch();
 
 const warm = await calls(warmUp, workflow, 1000);
-const steps = await calls(count, workflow);
+figures.steps = await calls(count, workflow);
 const stored = await DBOS.listWorkflows({ status: "SUCCESS", loadInput: false, loadOutput: false });
-assert.equal(stored.length, warm.finished + steps.finished);
-finish({ steps });
+assert.equal(stored.length, warm.finished + figures.steps.finished);
+finish();

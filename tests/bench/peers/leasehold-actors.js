@@ -11,9 +11,8 @@ worker.actor(Counter, { add: (me) => ++me.state.count, hold: () => held.promise 
 await worker.start();
 
 const client = new Client({ url: address });
-finish(
-  await counters(
-    (key) => client.actor(Counter, key).add(undefined, { timeout: { minutes: 5 } }),
-    (key, name) => client.actor(Counter, key).tell[name](),
-  ),
+await counters(
+  (key) => client.actor(Counter, key).add(undefined, { timeout: { minutes: 5 } }),
+  (key, name) => client.actor(Counter, key).tell[name](),
 );
+finish();

@@ -1,13 +1,32 @@
 // Measures the TypeScript SDK. This process is caller and worker of the server that its last argument names.
 
 import { Client, Worker, task } from "../../../sdks/typescript/dist/index.js";
-import { STEPS, address, bulk, check, count, drain, fastest, finish, warmCalls, warmUp } from "./measure.js";
+import {
+  RETRIES,
+  STEPS,
+  TIMEOUT_S,
+  address,
+  bulk,
+  check,
+  count,
+  drain,
+  fastest,
+  figures,
+  finish,
+  paced,
+  slowly,
+  wants,
+  warmBulk,
+  warmCalls,
+  warmUp,
+} from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
 
 const declare = /** @type {typeof task<Payload, void>} */ (task);
 const job = declare("job");
 const ten = declare("ten");
+const guarded = declare("guarded", { retries: RETRIES, timeout: { seconds: TIMEOUT_S } });
 const client = new Client({ url: address });
 const options = { url: address, ...(fastest ? { slots: 100, prefetch: 500 } : {}) };
 let submitted = 0;
@@ -37,20 +56,31 @@ async function measure(jobs) {
   return { bulk: await bulk(jobs, (all) => Promise.all(all.map((data) => submit(data)))), drain: await work(jobs) };
 }
 
-async function singly() {
-  const before = submitted;
-  const submits = await warmCalls(submit);
-  await work(submitted - before);
+if (wants("p99")) {
+  const worker = new Worker("bench", options);
+  worker.on(guarded, (data) => slowly(data), { steps: false });
+  await worker.start();
+  figures.p99 = await paced((data) => submit(data, guarded));
+  await worker.stop();
+}
+if (wants("bulk", "drain")) {
+  await measure(warmUp);
+  Object.assign(figures, await measure(count));
+}
+if (wants("steps")) {
   const worker = new Worker("bench", options);
   worker.on(ten, async (data, steps) => {
     check(data);
     for (let step = 0; step < STEPS; step += 1) await steps.run(["step", step], () => step);
   });
   await worker.start();
-  return { submit: submits, steps: await warmCalls(async (data) => (await submit(data, ten)).result()) };
+  figures.steps = await warmCalls(async (data) => (await submit(data, ten)).result());
+  await worker.stop();
 }
 
-await measure(warmUp);
-const figures = { ...(await measure(count)), ...(fastest ? {} : await singly()) };
-console.log(`submitted ${submitted}`);
-finish(figures);
+// No worker runs from here on.
+const ended = submitted;
+if (wants("retries")) figures.retries = await warmBulk((all) => Promise.all(all.map((data) => submit(data, guarded))));
+if (wants("submit")) figures.submit = await warmCalls(submit);
+console.log(`stored ${ended} ${submitted - ended}`);
+finish();

@@ -1,7 +1,8 @@
 // The measurements that the scripts of all peers share.
 //
-// A script takes `default|fastest COUNT ADDRESS`. It prints `figure NAME FINISHED SECONDS whole|cut` for each figure,
-// after it has checked the store. Ours take `plain` for their defaults, because their drains are never cut off.
+// A script takes `default|fastest COUNT FIGURES ADDRESS`, with the names of the figures joined by commas. It prints
+// `figure NAME FINISHED SECONDS whole|cut` for each of them, after it has checked the store.
+// Ours take `plain` for their defaults, because their drains are never cut off.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -13,15 +14,28 @@ const BULK_CALLERS = 4;
 const CALLERS = 16;
 const CALLS_MS = 1500;
 const CUT_OFF_MS = 3000;
+const PACE_PER_S = 100;
+const PACED_TASKS = 400;
+const WORK_MS = 20;
+const HOT_MESSAGES = 500;
 
 export const STEPS = 10;
+export const RETRIES = 5;
+export const TIMEOUT_S = 30;
 
 export const fastest = process.argv[2] === "fastest";
 export const count = Number(process.argv[3]);
-export const address = String(process.argv[4]);
+export const address = String(process.argv[5]);
+
+/** @param {string[]} names Returns true if one of these figures is asked for. */
+export function wants(...names) {
+  return String(process.argv[4])
+    .split(",")
+    .some((name) => names.includes(name));
+}
 
 /** The jobs that run before the clock starts, so that Node has compiled the hot code. */
-export const warmUp = Math.min(count, 10_000);
+export const warmUp = Math.min(count, 5000);
 
 /** @typedef {{ text: string }} Payload */
 /** @typedef {{ finished: number, seconds: number, cut?: boolean }} Figure */
@@ -42,10 +56,25 @@ export function secondsSince(began) {
 }
 
 /**
- * Prints the figures and ends the process with all its connections.
- * @param {Record<string, Figure>} figures
+ * Repeats an attempt until it succeeds, and throws its last error after 30 seconds.
+ * @template T
+ * @param {() => Promise<T>} attempt
  */
-export function finish(figures) {
+export async function eventually(attempt) {
+  for (const began = performance.now(); ; await sleep(100)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (secondsSince(began) > 30) throw error;
+    }
+  }
+}
+
+/** @type {Record<string, Figure>} The figures that `finish` prints. */
+export const figures = {};
+
+/** Prints the figures and ends the process with all its connections. */
+export function finish() {
   for (const [name, { finished, seconds, cut }] of Object.entries(figures)) {
     console.log(`figure ${name} ${finished} ${seconds} ${cut ? "cut" : "whole"}`);
   }
@@ -66,6 +95,15 @@ export async function bulk(jobs, submit) {
   };
   await Promise.all(Array.from({ length: BULK_CALLERS }, caller));
   return { finished: jobs, seconds: secondsSince(began) };
+}
+
+/**
+ * Measures a bulk submission after a smaller one.
+ * @param {(payloads: Payload[]) => Promise<unknown>} submit
+ */
+export async function warmBulk(submit) {
+  await bulk(warmUp, submit);
+  return bulk(count, submit);
 }
 
 /**
@@ -120,6 +158,50 @@ export async function drain(jobs, start, recorded) {
   return { finished, seconds: secondsSince(began), cut };
 }
 
+/** @type {Map<string, (time: number) => void>} Receives the end of each paced task, by its text. */
+const awaited = new Map();
+
+/**
+ * Handles a paced task.
+ * @param {Payload} data
+ * @param {AbortSignal} [signal] The timeout of a peer that has none of its own.
+ */
+export async function slowly(data, signal) {
+  await sleep(WORK_MS, undefined, { signal });
+  const ended = awaited.get(data.text);
+  assert.ok(ended && awaited.delete(data.text), "a task is damaged, or has run twice");
+  ended(performance.now());
+}
+
+/**
+ * Submits tasks for `slowly` at a fixed rate. The figure's seconds are the p99 from a task's due time to its end.
+ * The bench reads the processor time of all processes when it sees the two marks.
+ * @param {(data: Payload) => Promise<unknown>} submit
+ * @returns {Promise<Figure>}
+ */
+export async function paced(submit) {
+  /** @type {(data: Payload) => Promise<number>} */
+  const run = async (data) => {
+    const ended = new Promise((resolve) => awaited.set(data.text, resolve));
+    await submit(data);
+    return ended;
+  };
+  await calls(warmUp, () => run(payload()), 1000);
+  const tasks = Array.from({ length: Math.min(count, PACED_TASKS) }, payload);
+  console.log("paced begins");
+  const began = performance.now();
+  const running = [];
+  for (const [place, data] of tasks.entries()) {
+    const due = began + (place * 1000) / PACE_PER_S;
+    await sleep(Math.max(0, due - performance.now()));
+    running.push(run(data).then((ended) => ended - due));
+  }
+  const times = (await Promise.all(running)).sort((one, other) => one - other);
+  console.log("paced ends");
+  await sleep(200);
+  return { finished: times.length, seconds: Number(times[Math.ceil(times.length * 0.99) - 1]) / 1000 };
+}
+
 /** The method `hold` of a counter waits for it, so that a backlog forms. */
 export const held = Promise.withResolvers();
 
@@ -127,19 +209,22 @@ export const held = Promise.withResolvers();
  * Measures durable counters, whose method `add` returns the new count.
  * @param {(key: string) => Promise<number>} add Calls `add` and waits for its result.
  * @param {(key: string, method: "add" | "hold") => Promise<unknown>} send Stores a message.
- * @returns {Promise<Record<string, Figure>>}
  */
 export async function counters(add, send) {
   let used = 0;
   let asked = 0;
   const newKey = async () => assert.equal(await add(`key-${used++}`), 1);
-  const keys = await warmCalls(newKey);
-  const ask = await calls(count, async () => assert.equal(await add("warm"), ++asked), CALLS_MS, 1);
+  const sameKey = async () => assert.equal(await add("warm"), ++asked);
+  await calls(warmUp, newKey, 1000);
+  if (wants("keys")) figures.keys = await calls(count, newKey);
+  if (wants("ask")) figures.ask = await calls(count, sameKey, CALLS_MS, 1);
+  if (!wants("hot")) return;
 
+  const messages = Math.min(count, HOT_MESSAGES);
   await send("hot", "hold");
-  await calls(count - 1, () => send("hot", "add"), Infinity);
+  await calls(messages - 1, () => send("hot", "add"), Infinity);
   const began = performance.now();
   held.resolve(undefined);
-  assert.equal(await add("hot"), count);
-  return { keys, ask, hot: { finished: count, seconds: secondsSince(began) } };
+  assert.equal(await add("hot"), messages);
+  figures.hot = { finished: messages, seconds: secondsSince(began) };
 }

@@ -1,11 +1,25 @@
-// Measures pg-boss: a bulk submission, and the drain of its jobs.
+// Measures pg-boss: bulk submissions, and the drain of their jobs.
 
 import { PgBoss } from "pg-boss";
-import { address, bulk, count, drain, fastest, finish, warmUp } from "./measure.js";
+import {
+  RETRIES,
+  TIMEOUT_S,
+  address,
+  bulk,
+  count,
+  drain,
+  fastest,
+  figures,
+  finish,
+  wants,
+  warmBulk,
+  warmUp,
+} from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
 
 const FASTEST = { localConcurrency: 4, batchSize: 250, burstWhenBatchFull: true };
+const GUARDS = { retryLimit: RETRIES, retryDelay: 1, retryBackoff: true, expireInSeconds: TIMEOUT_S };
 const COMPLETED = "SELECT count(*)::int AS jobs FROM pgboss.job WHERE name = $1 AND state = 'completed'";
 
 // An `error` event has no listener, so it ends the process.
@@ -36,6 +50,18 @@ async function measure(queue, jobs) {
   return { bulk: submitted, drain: drained };
 }
 
-// By default the worker pauses for two seconds after each job, so it needs no warm code and no long queue.
-if (fastest) await measure("warm", warmUp);
-finish(await measure("jobs", fastest ? count : Math.min(count, 100)));
+if (wants("bulk", "drain")) {
+  // By default the worker pauses for two seconds after each job, so it needs no warm code and no long queue.
+  if (fastest) await measure("warm", warmUp);
+  Object.assign(figures, await measure("jobs", fastest ? count : Math.min(count, 100)));
+}
+if (wants("retries")) {
+  await boss.createQueue("guarded", GUARDS);
+  figures.retries = await warmBulk((all) =>
+    boss.insert(
+      "guarded",
+      all.map((data) => ({ data })),
+    ),
+  );
+}
+finish();

@@ -1,52 +1,33 @@
 // Measures Restate: submissions, the drain of their backlog, handlers of ten steps, and virtual objects.
 //
-// This process is caller and service, and starts the server in the folder that its last argument names.
-// It must be the first process of namespaces of its own: every port is then free, and the server ends with it.
+// This process is caller and service. `offline.sh` starts the server.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { Agent, request } from "node:http";
 import { createServer } from "node:http2";
 import { text } from "node:stream/consumers";
-import { setTimeout as sleep } from "node:timers/promises";
 import { createEndpointHandler, object, service } from "@restatedev/restate-sdk";
 import {
   STEPS,
-  address,
   calls,
   check,
   count,
   counters,
+  eventually,
   fastest,
+  figures,
   finish,
   held,
-  secondsSince,
+  wants,
   warmCalls,
+  warmUp,
 } from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
 
-/** The limit of concurrent invocations in the fastest setting. */
+/** The limit of concurrent invocations that `offline.sh` gives the fastest setting. */
 const SLOTS = 256;
-
-const FASTEST = {
-  RESTATE_DEFAULT_NUM_PARTITIONS: "1",
-  RESTATE_DEFAULT_JOURNAL_RETENTION: "0s",
-  RESTATE_WORKER__INVOKER__CONCURRENT_INVOCATIONS_LIMIT: String(SLOTS),
-};
-
-assert.equal(process.pid, 1, "start this script with `bench peers`");
-const program = `${import.meta.dirname}/node_modules/@restatedev/restate-server-linux-${process.arch}/bin/restate-server`;
-spawn(program, ["--no-logo", "--listen-mode=tcp", "--bind-ip=127.0.0.1", `--base-dir=${address}`], {
-  env: {
-    RESTATE_DISABLE_TELEMETRY: "true",
-    RESTATE_ADVERTISED_HOST: "127.0.0.1",
-    RESTATE_LOG_FILTER: "error",
-    ...(fastest ? FASTEST : {}),
-  },
-  stdio: "inherit",
-}).on("exit", (code, signal) => assert.fail(`the server has ended with ${signal ?? code}`));
 
 const ingress = "http://127.0.0.1:8080";
 const admin = "http://127.0.0.1:9070";
@@ -63,20 +44,6 @@ async function post(url, body) {
   const answer = await text(response);
   assert.ok(response.statusCode < 300, `${url}: ${response.statusCode} ${answer}`);
   return answer;
-}
-
-/**
- * Repeats an attempt until it succeeds, and throws its last error after 30 seconds.
- * @param {() => Promise<unknown>} attempt
- */
-async function eventually(attempt) {
-  for (const began = performance.now(); ; await sleep(100)) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (secondsSince(began) > 30) throw error;
-    }
-  }
 }
 
 const OPEN = "SELECT count(*) AS open FROM sys_invocation_status WHERE status <> 'completed'";
@@ -133,32 +100,38 @@ await eventually(() => post(`${admin}/deployments`, { uri: `http://127.0.0.1:${p
 // The query succeeds once every partition serves.
 await settled(0);
 
-const steps = await warmCalls(ten);
+/** By default Restate starts each invocation at once, so there is no backlog to drain. */
+async function submitOnly() {
+  const warm = await calls(warmUp, send, 1000);
+  figures.submit = await calls(count, send);
+  await settled(warm.finished + figures.submit.finished);
+}
 
-const objects = () =>
-  counters(
+/** Jobs that wait at the gate fill all slots. They are not counted, and the submissions behind them form the backlog. */
+async function submitAndDrain() {
+  const warm = await calls(warmUp, send, 1000);
+  await settled(warm.finished);
+  entered = 0;
+  let open = () => {};
+  gate = new Promise((resolve) => (open = resolve));
+  await calls(SLOTS, send, Infinity);
+  await eventually(async () => assert.equal(entered, SLOTS));
+  figures.submit = await calls(count, send);
+  assert.equal(entered, SLOTS);
+
+  // Only a slow query shows the completions, so the clock stops at the last handler.
+  const began = performance.now();
+  open();
+  await settled(SLOTS + figures.submit.finished);
+  figures.drain = { finished: figures.submit.finished, seconds: (lastEntry - began) / 1000 };
+}
+
+if (wants("steps")) figures.steps = await warmCalls(ten);
+if (wants("submit", "drain")) await (fastest ? submitAndDrain() : submitOnly());
+if (wants("ask", "hot", "keys")) {
+  await counters(
     async (key) => Number(await post(`${ingress}/counter/${key}/add`, null)),
     (key, method) => post(`${ingress}/counter/${key}/${method}/send`, null),
   );
-
-if (!fastest) {
-  // By default Restate starts each invocation at once, so there is no backlog to drain.
-  const submit = await calls(count, send);
-  await settled(submit.finished);
-  finish({ steps, submit, ...(await objects()) });
 }
-
-// Jobs that wait at the gate fill all slots. They are not counted, and the submissions behind them form the backlog.
-let open = () => {};
-gate = new Promise((resolve) => (open = resolve));
-await calls(SLOTS, send, Infinity);
-await eventually(async () => assert.equal(entered, SLOTS));
-const submit = await calls(count, send);
-assert.equal(entered, SLOTS);
-
-// Only a slow query shows the completions, so the clock stops at the last handler.
-const began = performance.now();
-open();
-await settled(SLOTS + submit.finished);
-const drain = { finished: submit.finished, seconds: (lastEntry - began) / 1000 };
-finish({ steps, submit, drain, ...(await objects()) });
+finish();

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from dbos import DBOS
 
-from measure import CALLERS, STEPS, address, calls, check, fastest, figure, warm_calls
+from measure import CALLERS, STEPS, address, calls, check, fastest, report, warm_calls
 
 DBOS(config={"name": "bench", "system_database_url": address, "enable_otlp": False, "log_level": "ERROR"})
 starts: list[float] = []
@@ -29,7 +29,7 @@ def ten(text: str) -> None:
 @DBOS.workflow()
 def job(text: str) -> None:
     check(text)
-    starts.append(time.perf_counter())
+    starts.append(time.monotonic())
     ran.release()
 
 
@@ -37,30 +37,34 @@ def completed() -> int:
     return len(DBOS.list_workflows(status="SUCCESS", load_input=False, load_output=False))
 
 
-def queue(runner: asyncio.Runner, name: str) -> str:
-    """A queue is not polled before it is registered. DBOS notices that late, so the clock starts at the first job."""
+def queue(runner: asyncio.Runner, name: str, seconds: float) -> tuple[int, float, float]:
+    """A queue is not polled before it is registered. DBOS notices that late, so the clock starts at the first job.
+
+    Returns the number of jobs, and the seconds of their submission and of their drain.
+    """
     starts.clear()
     before = completed()
-    jobs, submit = runner.run(calls("submit", lambda text: asyncio.to_thread(DBOS.enqueue_workflow, name, job, text)))
+    jobs, submit_s = runner.run(calls(lambda text: asyncio.to_thread(DBOS.enqueue_workflow, name, job, text), seconds))
     assert not starts
     DBOS.register_queue(name, polling_interval_sec=0.01)
     for _ in range(jobs):
         ran.acquire()
     while completed() < before + jobs:
         time.sleep(0.01)
-    drain = figure("drain", jobs, starts[0])
+    drain_s = time.monotonic() - starts[0]
     DBOS.delete_queue(name)
-    return f"{submit}\n{drain}"
+    return jobs, submit_s, drain_s
 
 
 DBOS.launch()
 with asyncio.Runner() as runner:
     runner.get_loop().set_default_executor(ThreadPoolExecutor(CALLERS))
     if fastest:
-        queue(runner, "warm")
-        print(queue(runner, "jobs"))
+        queue(runner, "warm", 0.5)
+        jobs, submit_s, drain_s = queue(runner, "jobs", 1.5)
+        report("submit", jobs, submit_s)
+        report("drain", jobs, drain_s)
     else:
-        total, steps = runner.run(warm_calls("steps", lambda text: asyncio.to_thread(ten, text)))
+        total = runner.run(warm_calls("steps", lambda text: asyncio.to_thread(ten, text)))
         assert completed() == total
-        print(steps)
 DBOS.destroy()

@@ -5,69 +5,105 @@ import time
 
 from leasehold import AsyncClient, Steps, Task, Worker
 
-from measure import STEPS, address, check, count, fastest, figure, payload, warm_calls
+from measure import (
+    BULK,
+    RETRIES,
+    STEPS,
+    TIMEOUT_S,
+    WORK_S,
+    address,
+    bulk,
+    check,
+    count,
+    end,
+    fastest,
+    paced,
+    report,
+    wanted,
+    warm_calls,
+)
 
-JOB, TEN = Task("job", str, type(None)), Task("ten", str, type(None))
+JOB = Task("job", str, type(None))
+TEN = Task("ten", str, type(None))
+GUARDED = Task("guarded", str, type(None), retries=RETRIES, timeout=TIMEOUT_S)
 client = AsyncClient(address)
+worker = Worker("bench", url=address, slots=256, prefetch=500) if fastest else Worker("bench", url=address)
+left = count
+all_ran = asyncio.Event()
 
 
-async def bulk(jobs: int) -> str:
-    left = [[payload() for _ in range(min(500, jobs - first))] for first in range(0, jobs, 500)]
-    began = time.perf_counter()
-
-    async def caller() -> None:
-        while left:
-            await client.submit_many(JOB, left.pop())
-
-    await asyncio.gather(*[caller() for _ in range(4)])
-    return figure("bulk", jobs, began)
+@worker.on(JOB)
+async def job(text: str) -> None:
+    global left
+    check(text)
+    left -= 1
+    if not left:
+        all_ran.set()
 
 
-async def drain(jobs: int) -> str:
-    worker = Worker("bench", url=address, slots=256, prefetch=500) if fastest else Worker("bench", url=address)
-    left, all_ran = jobs, asyncio.Event()
+@worker.on(GUARDED)
+async def slow(text: str) -> None:
+    await asyncio.sleep(WORK_S)
+    end(text)
 
-    @worker.on(JOB)
-    async def job(text: str) -> None:
-        nonlocal left
-        check(text)
-        if not (left := left - 1):
-            all_ran.set()
 
-    began = time.perf_counter()
+@worker.on(TEN)
+async def ten(text: str, steps: Steps) -> None:
+    check(text)
+    for step in range(STEPS):
+        await steps.run(("step", step), body)
+
+
+async def body(_: object) -> int:
+    return 1
+
+
+async def call_ten(text: str) -> None:
+    await (await client.submit(TEN, text)).result()
+
+
+async def warm_bulk(name: str, task: Task[str, None]) -> None:
+    """Submits `count` jobs, and reports all but the first call."""
+    warm = min(count // 2, BULK)
+    await bulk(warm, lambda texts: client.submit_many(task, texts))
+    report(name, count - warm, await bulk(count - warm, lambda texts: client.submit_many(task, texts)))
+
+
+async def with_worker() -> int:
+    """Returns the number of executions. One worker runs them all, because a stop waits up to two seconds for a poll."""
+    ended = 0
+    drains = "drain" in wanted or "bulk" in wanted
+    if drains:
+        await warm_bulk("bulk", JOB)
+    began = time.monotonic()
     async with worker.lifespan():
-        await all_ran.wait()
-        # The stop is no part of the drain: it waits up to two seconds for the open poll.
-        while (await client.call("search_executions", state="active", limit=1))["items"]:
-            pass
-        return figure("drain", jobs, began)
+        if drains:
+            await all_ran.wait()
+            while (await client.call("search_executions", state="active", limit=1))["items"]:
+                pass
+            report("drain", count, time.monotonic() - began)
+            ended += count
+        if "steps" in wanted:
+            ended += await warm_calls("steps", call_ten)
+        if "p99" in wanted:
+            ended += await paced(lambda text: client.submit(GUARDED, text))
+    return ended
 
 
-async def workflows() -> tuple[int, str]:
-    worker = Worker("bench", url=address)
-
-    @worker.on(TEN)
-    async def ten(text: str, steps: Steps) -> None:
-        check(text)
-        for step in range(STEPS):
-            await steps.run(("step", step), body)
-
-    async def body(_: object) -> int:
-        return 1
-
-    async def call(text: str) -> None:
-        await (await client.submit(TEN, text)).result()
-
-    async with worker.lifespan():
-        return await warm_calls("steps", call)
+async def without_worker() -> int:
+    """Returns the number of executions."""
+    waiting = 0
+    if "retries" in wanted:
+        await warm_bulk("retries", GUARDED)
+        waiting += count
+    if "submit" in wanted:
+        waiting += await warm_calls("submit", lambda text: client.submit(JOB, text))
+    return waiting
 
 
 async def main() -> None:
-    singles, submit = await warm_calls("submit", lambda text: client.submit(JOB, text))
-    await drain(singles)
-    lines = [submit, await bulk(count), await drain(count)]
-    tens, steps = (0, "") if fastest else await workflows()
-    print(*lines, steps, f"submitted {singles + count + tens}", sep="\n")
+    ended = await with_worker() if {"drain", "bulk", "steps", "p99"}.intersection(wanted) else 0
+    print(f"stored {ended} {await without_worker()}")
 
 
 asyncio.run(main())

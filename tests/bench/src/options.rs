@@ -21,7 +21,7 @@ pub(super) enum Command {
     Remote(Remote),
     /// Bulk submit over HTTP with retries and a timeout, beside one without a policy.
     Policies(Policies),
-    /// Leasehold beside graphile_worker, pg-boss, DBOS, BullMQ and Restate, which it installs.
+    /// Leasehold beside other queues and workflow engines, which it installs.
     Peers(super::peers::Args),
     /// The requests, commits and rows that the SDKs of Node, Python and Rust cause with their defaults.
     Requests(super::requests::Args),

@@ -1,6 +1,8 @@
 //! Copies the peers' programs into a folder outside the workspace, and installs their packages there.
 
+use super::figure::Language;
 use crate::BenchResult;
+use crate::options::BackendName;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -11,12 +13,17 @@ const PACKAGES: &str = include_str!("../../peers/package.json");
 const MANIFEST: &str = include_str!("../../peers/graphile/Cargo.toml");
 const MAIN: &str = include_str!("../../peers/graphile/src/main.rs");
 const REQUIREMENTS: &str = include_str!("../../peers/requirements.txt");
+const TEMPORAL: &str = "temporalio-cli=1.7.0";
 const SDK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sdks/python");
 
-pub(super) const NODE: &str = "node_modules/.bin/node";
-pub(super) const PYTHON: &str = "venv/bin/python";
+const NODE: &str = "node_modules/.bin/node";
+const PYTHON: &str = "venv/bin/python";
+const OFFLINE: &str = "offline.sh";
 
-const FILES: [(&str, &str); 11] = [
+/// Starts a script as the first process of new namespaces. All processes in them end with it.
+const UNSHARE: &str = "/usr/bin/unshare --map-root-user --net --pid --kill-child -- /bin/sh";
+
+const FILES: [(&str, &str); 20] = [
     ("package.json", PACKAGES),
     ("graphile/Cargo.toml", MANIFEST),
     ("graphile/src/main.rs", MAIN),
@@ -28,19 +35,32 @@ const FILES: [(&str, &str); 11] = [
     ("dbos.js", include_str!("../../peers/dbos.js")),
     ("pg-boss.js", include_str!("../../peers/pg-boss.js")),
     ("restate.js", include_str!("../../peers/restate.js")),
+    ("temporal.js", include_str!("../../peers/temporal.js")),
+    ("temporal-workflows.js", include_str!("../../peers/temporal-workflows.js")),
+    ("queues.py", include_str!("../../peers/queues.py")),
+    ("with_celery.py", include_str!("../../peers/with_celery.py")),
+    ("with_saq.py", include_str!("../../peers/with_saq.py")),
+    ("with_procrastinate.py", include_str!("../../peers/with_procrastinate.py")),
+    ("with_restate.py", include_str!("../../peers/with_restate.py")),
+    ("with_temporal.py", include_str!("../../peers/with_temporal.py")),
+    (OFFLINE, include_str!("../../peers/offline.sh")),
 ];
 
 /// Install scripts stay off, because one of Restate's packages reports its installation.
 const NPM: &str = "npm install --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error";
 const PIP: &str = "env venv/bin/pip install --quiet --disable-pip-version-check --requirement requirements.txt";
+const CONDA: &str = "micromamba create --quiet --yes --override-channels --channel conda-forge \
+                     --root-prefix conda/cache --prefix ./conda/temporal";
 const CARGO: &str = "cargo build --release --manifest-path graphile/Cargo.toml --target-dir graphile/target";
 
 /// The folder with the peers.
 pub(super) struct Installed(PathBuf);
 
 impl Installed {
-    /// Installs what is missing or outdated. The Rust peer is built only on demand, because that takes minutes.
-    pub async fn prepare(folder: &Path, with_rust: bool) -> BenchResult<Self> {
+    /// Installs what is missing or outdated.
+    ///
+    /// The Rust peer takes minutes to build, and Temporal needs `micromamba`. So each comes only with its store.
+    pub async fn prepare(folder: &Path, stores: &[BackendName]) -> BenchResult<Self> {
         let refused = |cause: String| format!("{}: {cause}; choose another --peers-dir", folder.display());
         fs::create_dir_all(folder).map_err(|error| refused(error.to_string()))?;
         // Anybody can create the default folder, and the bench runs the programs in it.
@@ -60,14 +80,37 @@ impl Installed {
         fs::write(installed.path("requirements.txt"), &requirements)?;
         installed.once("venv/.created", "", "python3 -m venv venv").await?;
         installed.once("venv/.installed", &requirements, PIP).await?;
-        if with_rust {
+        if stores.contains(&BackendName::Sqlite) {
+            installed.once("conda/.installed", TEMPORAL, &format!("{CONDA} {TEMPORAL}")).await?;
+        }
+        if stores.contains(&BackendName::Postgres) {
             installed.once("graphile/target/.installed", &[MANIFEST, MAIN].concat(), CARGO).await?;
         }
         Ok(installed)
     }
 
+    /// Returns the program that runs a script.
+    pub fn interpreter(&self, language: Language) -> String {
+        self.path(if language == Language::Python { PYTHON } else { NODE })
+    }
+
+    /// Returns the command of a peer's script.
+    pub fn script(&self, language: Language, script: &str) -> Vec<String> {
+        vec![self.interpreter(language), self.path(script)]
+    }
+
+    /// Returns the words that run a command beside a server, with the loopback interface as their only network.
+    pub fn offline(&self, server: &str) -> Vec<String> {
+        UNSHARE.split(' ').map(str::to_owned).chain([self.path(OFFLINE), server.to_owned()]).collect()
+    }
+
+    /// Returns the command of the peer in Rust.
+    pub fn built(&self) -> Vec<String> {
+        vec![self.path("graphile/target/release/graphile")]
+    }
+
     /// Returns the absolute path of a file in the folder.
-    pub fn path(&self, name: &str) -> String {
+    fn path(&self, name: &str) -> String {
         self.0.join(name).display().to_string()
     }
 
@@ -95,7 +138,9 @@ pub(super) fn version(package: &str) -> BenchResult<&'static str> {
     let after = |text: &'static str, key: String| Some(text.split_once(&key)?.1.split_once('"')?.0);
     let pinned = after(PACKAGES, format!("\"{package}\": \""));
     let pinned = pinned.or_else(|| after(MANIFEST, format!("{package} = {{ version = \"=")));
-    let pinned =
-        pinned.or_else(|| REQUIREMENTS.lines().find_map(|line| line.strip_prefix(package)?.strip_prefix("==")));
+    // A requirement is `name==version` or `name[extra]==version`.
+    let required =
+        |line: &'static str| line.rsplit_once('=').filter(|_| line.split(['[', '=']).next() == Some(package));
+    let pinned = pinned.or_else(|| Some(REQUIREMENTS.lines().chain([TEMPORAL]).find_map(required)?.1));
     Ok(pinned.ok_or_else(|| format!("{package} is not pinned"))?)
 }

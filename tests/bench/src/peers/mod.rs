@@ -2,22 +2,38 @@
 //!
 //! A round runs our settings and then those of the peers, on the same private server or disk and on new data each.
 //! The peers are programs in `tests/bench/peers`, which are installed outside the workspace.
+//! Each result goes into a file as it arrives. Only a whole run with the default options writes the manual.
 
+mod chart;
+mod figure;
 mod from_sdks;
+mod host;
 mod install;
 mod ours;
+mod pages;
+mod program;
 mod roster;
+mod sheet;
 mod table;
 mod theirs;
 
 use super::options::{BackendName, Common, Sync};
 use super::report::{Report, line};
 use super::{BenchResult, machine, stores};
+use figure::{Language, STORES};
 use install::Installed;
+use roster::{Launch, OURS};
 use serde_json::json;
+use sheet::Sheet;
+use std::fs;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
-use table::Results;
+
+/// The command whose results the manual shows.
+const PUBLISHED: &str = "cargo xtask bench peers";
+
+const EXECUTIONS: NonZeroUsize = NonZeroUsize::new(10_000).unwrap();
+const ROUNDS: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -25,10 +41,10 @@ pub(super) struct Args {
     #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis,sqlite")]
     only: Vec<BackendName>,
     /// Jobs of a drain or a bulk submission, and the most calls of any other figure.
-    #[arg(long, default_value = "10000")]
+    #[arg(long, default_value_t = EXECUTIONS)]
     executions: NonZeroUsize,
-    /// Alternating rounds of the two sides.
-    #[arg(long, default_value = "3")]
+    /// Alternating rounds of the sides. A peer's setting that is far from the best gets only the first.
+    #[arg(long, default_value_t = ROUNDS)]
     rounds: NonZeroUsize,
     /// Microseconds that each round trip to the server takes longer, for both sides. SQLite is then left out.
     #[arg(long, default_value_t = 0)]
@@ -39,74 +55,188 @@ pub(super) struct Args {
     /// Folder for the data, on a disk. Defaults to `target/bench`, or `/var/tmp` for a server.
     #[arg(long)]
     dir: Option<PathBuf>,
+    /// CSV file that keeps each result as it arrives.
+    #[arg(long, default_value = "target/bench/peers.csv")]
+    results: PathBuf,
+    /// Go on with the run in `--results`, and measure only what it lacks.
+    #[arg(long)]
+    resume: bool,
+    /// Measure nothing, and write the manual's page, its chart and the README's table again from `docs/bench.csv`.
+    #[arg(long, exclusive = true)]
+    rewrite: bool,
     /// One line of JSON per row instead of a table.
     #[arg(long)]
     json: bool,
 }
 
-/// Runs the bench. Fails if a side finishes nothing, or other work than it was given.
-pub(super) async fn run(args: &Args) -> BenchResult<()> {
-    let folder = args.peers_dir.clone().unwrap_or_else(|| std::env::temp_dir().join("leasehold-peers"));
-    let installed = Installed::prepare(&folder, args.only.contains(&BackendName::Postgres)).await?;
-    let mut rows = Vec::new();
-    for &backend in args.only.iter().filter(|&&backend| args.distance_us == 0 || backend != BackendName::Sqlite) {
-        let mut report = Report::on("peers", backend.as_str(), args.json);
-        let results = measure(args, backend, &installed, &report).await?;
-        for row in results.rows() {
-            let parameters = [
-                ("from", json!(format!("{:?}", row.ours.language))),
-                ("distance_us", json!(args.distance_us)),
-                ("peer_from", json!(format!("{:?}", row.theirs.language))),
-                ("setting", json!(row.ours.setting)),
-                ("peer", json!(row.theirs.system)),
-                ("peer_setting", json!(row.theirs.setting)),
-                ("peer_per_s", json!(row.theirs.median())),
-                ("peer_cut_off", json!(row.theirs.cut_off)),
-                ("ratio", json!(row.ratio())),
-                ("executions", json!(args.executions)),
-                ("rounds", json!(args.rounds)),
-            ];
-            report.add(&format!("{}_per_s", row.ours.figure.name()), row.ours.median(), "1/s", &parameters);
-            rows.push(row.markdown(backend));
-        }
-        if args.json {
-            report.print();
-        }
+impl Args {
+    fn stores(&self) -> Vec<BackendName> {
+        let is_possible = |store: &BackendName| self.distance_us == 0 || *store != BackendName::Sqlite;
+        STORES.into_iter().filter(|store| self.only.contains(store)).filter(is_possible).collect()
     }
-    if !args.json {
-        line(&format!("\n{}\n{}\n\n{}", table::HEAD, rows.join("\n"), table::LEGEND));
+
+    /// Returns the command with those options that change the figures.
+    fn command(&self, profile: &str) -> String {
+        let stores: Vec<_> = self.stores().into_iter().map(BackendName::as_str).collect();
+        let options = [
+            (profile != "dist").then(|| format!("--{profile}")),
+            (stores.len() < STORES.len()).then(|| format!("--only {}", stores.join(","))),
+            (self.executions != EXECUTIONS).then(|| format!("--executions {}", self.executions)),
+            (self.rounds != ROUNDS).then(|| format!("--rounds {}", self.rounds)),
+            (self.distance_us != 0).then(|| format!("--distance-us {}", self.distance_us)),
+        ];
+        options.into_iter().flatten().fold(PUBLISHED.to_owned(), |command, option| format!("{command} {option}"))
     }
-    Ok(())
 }
 
-async fn measure(args: &Args, backend: BackendName, installed: &Installed, report: &Report) -> BenchResult<Results> {
+/// Runs the bench. Fails if a side finishes nothing, or other work than it was given.
+pub(super) async fn run(args: &Args) -> BenchResult<()> {
+    if args.rewrite {
+        return pages::publish(&pages::published()?);
+    }
+    from_sdks::check_build()?;
+    let mut sheet = open_sheet(args)?;
+    let folder = args.peers_dir.clone().unwrap_or_else(|| std::env::temp_dir().join("leasehold-peers"));
+    let installed = Installed::prepare(&folder, &args.stores()).await?;
+    for language in [Language::Node, Language::Python] {
+        let output = program::run(&[installed.interpreter(language), "--version".to_owned()], 1).await?;
+        let number = output.text.trim().trim_start_matches(|letter: char| !letter.is_ascii_digit());
+        sheet.add_version(format!("{} {number}", language.title()));
+    }
+    for store in args.stores() {
+        if let Err(cause) = measure(args, store, &installed, &mut sheet).await {
+            return Err(format!("{cause}\n`--resume` goes on with the results in {}", args.results.display()).into());
+        }
+    }
+    if args.json {
+        print_json(&sheet);
+    } else {
+        line(&format!(
+            "\n{}\n\nAll results are in {}.",
+            table::by_language(&table::rows(&sheet)),
+            args.results.display()
+        ));
+    }
+    if sheet.command == PUBLISHED { pages::publish(&sheet) } else { Ok(()) }
+}
+
+/// Returns an empty sheet, or that of the run to resume.
+fn open_sheet(args: &Args) -> BenchResult<Sheet> {
+    // Cargo names the folder of a program after its profile.
+    let program = std::env::current_exe()?;
+    let profile = program.parent().and_then(|folder| folder.file_name()).ok_or("the bench lies in no folder")?;
+    let command = args.command(&profile.to_string_lossy());
+    let machine = host::description()?;
+    let file = args.results.display();
+    if !args.resume {
+        args.results.parent().map_or(Ok(()), fs::create_dir_all)?;
+        let versions = vec![format!("{OURS} {}", env!("CARGO_PKG_VERSION"))];
+        return Ok(Sheet { command, machine, versions, series: Vec::new() });
+    }
+    let text = fs::read_to_string(&args.results).map_err(|error| format!("{file}: {error}"))?;
+    let sheet = Sheet::parse(&text).map_err(|cause| format!("{file}: {cause}"))?;
+    if sheet.command != command || sheet.machine != machine {
+        return Err(format!("{file} holds another run: `{}` on {}", sheet.command, sheet.machine).into());
+    }
+    Ok(sheet)
+}
+
+/// Measures what the sheet lacks on one store.
+async fn measure(args: &Args, store: BackendName, installed: &Installed, sheet: &mut Sheet) -> BenchResult<()> {
     let common = Common {
-        backend,
+        backend: store,
         synchronous: Sync::Full,
         dir: args.dir.clone(),
         sync_delay_us: 0,
         distance_us: args.distance_us,
         json: args.json,
     };
+    let report = common.report("peers");
     let place = stores::open(&common)?;
     let site = theirs::Site::of(&common, &*place)?;
-    report.note(&place.settings().await?);
-    report.note(&format!("  Leasehold {}: {}", env!("CARGO_PKG_VERSION"), roster::ours(backend)));
-    for peer in roster::on(backend) {
-        report.note(&format!("  {} {}: {}", peer.name, install::version(peer.package)?, peer.keeps));
+    let settings = place.settings().await?;
+    report.note(&settings);
+    // The settings of a server begin with its name and its version.
+    if store != BackendName::Sqlite {
+        sheet.add_version(settings.split(' ').take(2).collect::<Vec<_>>().join(" "));
     }
-    let mut results = Results::default();
+    let count = args.executions.get();
     for round in 1..=args.rounds.get() {
-        let mut samples = ours::round(&*place, backend, args.executions.get()).await?;
-        samples.extend(from_sdks::round(&*place, backend, installed, args.executions.get()).await?);
-        for peer in roster::on(backend) {
-            samples.extend(theirs::round(peer, &site, installed, args.executions.get()).await?);
-        }
         report.note(&format!("round {round}, load {}", machine::load()));
-        for sample in samples {
-            report.note(&format!("  {sample}"));
-            results.add(sample);
+        for mut run in roster::runs(store) {
+            run.figures =
+                run.figures.iter().copied().filter(|&figure| sheet.needs(store, &run, figure, round)).collect();
+            if run.figures.is_empty() {
+                continue;
+            }
+            let language = run.side.language;
+            let samples = match run.side.launch {
+                Launch::Bench => ours::measure(&*place, &run, count).await,
+                Launch::Sdk(script) => {
+                    from_sdks::measure(&*place, installed.interpreter(language), script, &run, count).await
+                }
+                Launch::Built => site.measure(installed.built(), &run, count).await,
+                Launch::Script(script) => site.measure(installed.script(language, script), &run, count).await,
+                Launch::Offline { server, script } => {
+                    let command = [installed.offline(server), installed.script(language, script)].concat();
+                    site.measure(command, &run, count).await
+                }
+            };
+            let name = format!("{} in {}, {}", run.side.system, language.title(), run.setting.text);
+            for sample in samples.map_err(|cause| format!("{name}: {cause}"))? {
+                let value = table::number(sample.value);
+                report.note(&format!("  {value:>8} {:<3} {:<7} {name}", sample.figure.unit(), sample.figure.name()));
+                sheet.add(store, &run, sample);
+            }
+            for package in run.side.packages {
+                sheet.add_version(format!("{package} {}", install::version(package)?));
+            }
+            fs::write(&args.results, sheet.to_string())?;
         }
     }
-    Ok(results)
+    Ok(())
+}
+
+fn print_json(sheet: &Sheet) {
+    for row in table::rows(sheet) {
+        let mut report = Report::on("peers", row.default.store.as_str(), true);
+        for ours in [row.default].into_iter().chain(row.tuned) {
+            let parameters = [
+                ("from", json!(ours.language.title())),
+                ("setting", json!(ours.setting)),
+                ("peer", json!(row.peer.system)),
+                ("peer_from", json!(row.peer.language.title())),
+                ("peer_setting", json!(row.peer.setting)),
+                ("peer_value", json!(row.peer.median())),
+                ("ratio", json!(ours.ratio(row.peer))),
+                ("command", json!(sheet.command)),
+            ];
+            let metric = format!("{}_{}", ours.figure.name(), if ours.figure.is_rate() { "per_s" } else { "ms" });
+            report.add(&metric, ours.median(), ours.figure.unit(), &parameters);
+        }
+        report.print();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::{Command, Options};
+    use clap::Parser;
+
+    fn command(profile: &str, options: &str) -> String {
+        let words = ["bench", "peers"].into_iter().chain(options.split_whitespace());
+        let Command::Peers(args) = Options::parse_from(words).command else { panic!("another bench") };
+        args.command(profile)
+    }
+
+    #[test]
+    fn only_a_whole_run_of_the_dist_build_is_published() {
+        assert_eq!(command("dist", "--resume --only sqlite,redis,postgres"), PUBLISHED);
+        assert_eq!(command("debug", ""), format!("{PUBLISHED} --debug"));
+        for options in ["--only postgres,redis", "--rounds 1", "--executions 9"] {
+            assert_eq!(command("dist", options), format!("{PUBLISHED} {options}"));
+        }
+        assert_ne!(command("dist", "--distance-us 1500"), PUBLISHED);
+    }
 }

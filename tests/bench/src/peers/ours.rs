@@ -1,129 +1,149 @@
-//! Measures Leasehold from Rust, on a new store and a restarted node for each setting.
+//! Measures Leasehold from Rust, on a new store and a restarted node for each figure. It warms up as the scripts do.
 
-use super::table::{Figure, IN_BULK, Language, OURS, Series};
+use super::figure::Figure;
+use super::roster::{Kind, Run};
+use super::sheet::Sample;
 use crate::crew::{Crew, Door};
-use crate::options::{BackendName, Shape};
-use crate::rig::{self, KIND, PATIENCE, Rig, completed, payload, rate};
-use crate::shape::{Declarer, SINK};
+use crate::rig::{self, BULK, BULK_CALLERS, GRACE, KIND, Rig, payload, rate};
 use crate::steps::{Caller, Shared, ten};
 use crate::stores::Place;
-use crate::summary::median;
 use crate::{BenchResult, verify};
 use futures::future::try_join_all;
-use leasehold::{IntoHandler, PayloadBytes, RemoteClient};
+use leasehold::IntoHandler;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// The slots of a worker by default.
 const SLOTS: u32 = 64;
 
-/// The text, the slots and the prefetch of each drain. The default comes first.
-const DRAINS: [(&str, u32, u32); 4] = [
-    ("default (64 slots)", SLOTS, 0),
-    ("16 slots", 16, 0),
-    ("16 slots, prefetch 500", 16, 500),
-    ("256 slots, prefetch 500", 256, 500),
-];
-
 const CALLERS: usize = 16;
 
-/// No call starts after this time.
+/// The most jobs or calls before the clock starts.
+const WARM_UP: usize = 5000;
+
+/// No call starts after these times.
+const WARM_CALLS_FOR: Duration = Duration::from_secs(1);
 const CALLS_FOR: Duration = Duration::from_millis(1500);
 
-/// Measures once each figure that a peer of the store has.
-pub(super) async fn round(place: &dyn Place, backend: BackendName, count: usize) -> BenchResult<Vec<Series>> {
+const POLICY: &str = r#"{
+    "retry_policy": {"max_retries": 5, "backoff": {"type": "exponential", "initial_delay_ms": 1000, "jitter": true}},
+    "timeout_policy": {"attempt_timeout_ms": 30000}
+}"#;
+
+/// Measures each figure of a run once.
+pub(super) async fn measure(place: &dyn Place, run: &Run, count: usize) -> BenchResult<Vec<Sample>> {
+    let kind = run.setting.kind;
     let mut samples = Vec::new();
-    let mut add = |figure, setting, rate| {
-        samples.push(Series {
-            figure,
-            language: Language::Rust,
-            system: OURS,
-            setting,
-            default: false,
-            cut_off: false,
-            rates: vec![rate],
-        });
-    };
-    let mut bulks = Vec::new();
-    // Restate drains with 256 invocations, so SQLite leaves out the drains with few slots.
-    let drains = if backend == BackendName::Sqlite { &[DRAINS[0], DRAINS[3]][..] } else { &DRAINS };
-    for &(setting, slots, prefetch) in drains {
+    for &figure in &run.figures {
         let rig = Rig::restarted(place).await?;
-        bulks.push(rig.submit_in_bulk(count).await?);
-        add(Figure::Drain, setting, rig.drain_with(count, slots, prefetch).await?);
-        check_and_remove(rig, count).await?;
-    }
-    if backend != BackendName::Sqlite {
-        add(Figure::Bulk, IN_BULK, median(&bulks));
-    }
-    for (setting, remote) in [("in the node", false), ("over HTTP", true)] {
-        add(Figure::Submit, setting, submit(place, remote, count).await?);
-        if backend != BackendName::Redis {
-            add(Figure::Steps, setting, steps(place, remote, count).await?);
-        }
-    }
-    if backend == BackendName::Sqlite {
-        add(Figure::Steps, "as a linear flow of ten, in the node", flows(place, count).await?);
+        let value = match figure {
+            Figure::Drain => drain(rig, kind, count).await?,
+            Figure::Bulk => bulk(rig, None, count).await?,
+            Figure::Retries => bulk(rig, Some(POLICY), count).await?,
+            Figure::Submit => submit(rig, kind, count).await?,
+            Figure::Steps => steps(rig, kind, count).await?,
+            other => return Err(format!("Rust does not measure {}", other.name()).into()),
+        };
+        samples.push(Sample { figure, value, cut_off: false });
     }
     Ok(samples)
 }
 
-/// Submits singly. The executions are drained afterwards, so that the store can be checked.
-async fn submit(place: &dyn Place, remote: bool, most: usize) -> BenchResult<f64> {
-    let rig = Rig::restarted(place).await?;
-    let door = if remote { Some(Door::open(&rig).await?) } else { None };
-    let (local, remote) = (rig.node.client(), door.as_ref().map(|door| RemoteClient::new(&door.url(), None)));
-    let remote = remote.transpose()?;
-    let (count, rate) = calls(&rig, most, || async {
-        match &remote {
-            Some(client) => client.submit(KIND, payload(&*rig.entropy)).await?,
-            None => local.submit(KIND, payload(&*rig.entropy)).await?,
+async fn drain(rig: Rig, kind: Kind, count: usize) -> BenchResult<f64> {
+    let once = async |count| {
+        rig.submit_in_bulk(count).await?;
+        let (handler, all_started) = rig::counting_handler(count);
+        let began = rig.elapsed();
+        let worker = rig.node.worker("bench");
+        let worker = if kind == Kind::Tuned { worker.slots(256).prefetch(500) } else { worker };
+        let worker = worker.on(KIND, handler).start().await?;
+        all_started.notified().await;
+        // Ends when the last completion is durable. The check of the store finds what it leaves behind.
+        worker.drain(GRACE).await;
+        BenchResult::Ok(rate(count, rig.elapsed().saturating_sub(began)))
+    };
+    let warm = count.min(WARM_UP);
+    once(warm).await?;
+    let rate = once(count).await?;
+    check_ended(rig, warm + count).await?;
+    Ok(rate)
+}
+
+async fn bulk(rig: Rig, policy: Option<&'static str>, count: usize) -> BenchResult<f64> {
+    let warm = count.min(WARM_UP);
+    bulk_once(&rig, policy, warm).await?;
+    let rate = bulk_once(&rig, policy, count).await?;
+    check_waiting(rig, warm + count).await?;
+    Ok(rate)
+}
+
+/// Submits 500 a call from four callers, and returns the rate.
+async fn bulk_once(rig: &Rig, policy: Option<&'static str>, count: usize) -> BenchResult<f64> {
+    let payloads: Vec<_> = (0..count).map(|_| payload(&*rig.entropy)).collect();
+    let began = rig.elapsed();
+    let callers = payloads.chunks(count.div_ceil(BULK * BULK_CALLERS) * BULK).map(|share| {
+        let (client, share) = (rig.node.client(), share.to_vec());
+        tokio::spawn(async move {
+            let one = |place: usize| {
+                let submission = client.submit(KIND, share[place].clone());
+                if let Some(policy) = policy { submission.policy_json(policy) } else { submission }
+            };
+            rig::submit_each(&client, share.len(), one).await
+        })
+    });
+    try_join_all(callers).await?.into_iter().collect::<BenchResult<()>>()?;
+    Ok(rate(count, rig.elapsed().saturating_sub(began)))
+}
+
+/// Opens the door for the default, whose callers and worker use HTTP.
+async fn door(rig: &Rig, kind: Kind) -> BenchResult<Option<Door>> {
+    Ok(if kind == Kind::Default { Some(Door::open(rig).await?) } else { None })
+}
+
+async fn submit(rig: Rig, kind: Kind, most: usize) -> BenchResult<f64> {
+    let door = door(&rig, kind).await?;
+    let caller = Caller::of(&rig, door.as_ref())?;
+    let (count, rate) = warm_calls(&rig, most, || async {
+        match &caller {
+            Caller::Remote(client) => client.submit(KIND, payload(&*rig.entropy)).await?,
+            Caller::Local(client) => client.submit(KIND, payload(&*rig.entropy)).await?,
         };
         Ok(())
     })
     .await?;
     drop(door);
-    rig.drain(count, 256).await?;
-    check_and_remove(rig, count).await?;
+    check_waiting(rig, count).await?;
     Ok(rate)
 }
 
-async fn steps(place: &dyn Place, remote: bool, most: usize) -> BenchResult<f64> {
-    let rig = Rig::restarted(place).await?;
-    let door = if remote { Some(Door::open(&rig).await?) } else { None };
+async fn steps(rig: Rig, kind: Kind, most: usize) -> BenchResult<f64> {
+    let door = door(&rig, kind).await?;
     let crew = Crew::start(&rig, door.as_ref(), SLOTS, &Shared::of(&rig)?, vec![(KIND, ten.into_handler())]).await?;
     let caller = Caller::of(&rig, door.as_ref())?;
-    let (count, rate) = crew.during(calls(&rig, most, || caller.call(KIND, payload(&*rig.entropy)))).await?;
+    let (count, rate) = crew.during(warm_calls(&rig, most, || caller.call(KIND, payload(&*rig.entropy)))).await?;
     drop(door);
-    check_and_remove(rig, count).await?;
+    check_ended(rig, count).await?;
     Ok(rate)
 }
 
-/// Submits flows, and waits for the last member of each.
-async fn flows(place: &dyn Place, most: usize) -> BenchResult<f64> {
-    let rig = Rig::restarted(place).await?;
-    let member = |payload: PayloadBytes| std::future::ready(rig::check(&payload.0));
-    let crew = Crew::Local(rig.worker(SLOTS).on(KIND, member).on(SINK, member).start().await?);
-    let (declarer, client) = (Declarer::of(&rig), rig.node.client());
-    let flow = || async {
-        let spec = declarer.flow(Shape::Linear10);
-        let last = spec.nodes.last().ok_or("a flow without members")?.execution.execution_id;
-        rig.node.engine().submit_new_flow(spec).await?;
-        completed(client.wait(last, PATIENCE).await?)
-    };
-    let (_, rate) = crew.during(calls(&rig, most, flow)).await?;
-    rig.remove().await?;
-    Ok(rate)
+/// Measures calls after a second of the same. Returns the number of all, and the rate of the measured ones.
+async fn warm_calls<F>(rig: &Rig, most: usize, call: impl Fn() -> F) -> BenchResult<(usize, f64)>
+where
+    F: Future<Output = BenchResult<()>>,
+{
+    let (warm, _) = calls(rig, most.min(WARM_UP), WARM_CALLS_FOR, &call).await?;
+    let (measured, rate) = calls(rig, most, CALLS_FOR, &call).await?;
+    Ok((warm + measured, rate))
 }
 
 /// Makes calls from 16 callers, each with one open at a time. Returns their number and their rate.
-async fn calls<F>(rig: &Rig, most: usize, call: impl Fn() -> F) -> BenchResult<(usize, f64)>
+async fn calls<F>(rig: &Rig, most: usize, time: Duration, call: &impl Fn() -> F) -> BenchResult<(usize, f64)>
 where
     F: Future<Output = BenchResult<()>>,
 {
     let (began, started) = (rig.elapsed(), AtomicUsize::new(0));
     let caller = |_| async {
-        while rig.elapsed() < began + CALLS_FOR && started.fetch_add(1, Ordering::Relaxed) < most {
+        while rig.elapsed() < began + time && started.fetch_add(1, Ordering::Relaxed) < most {
             call().await?;
         }
         BenchResult::Ok(())
@@ -133,7 +153,17 @@ where
     Ok((count, rate(count, rig.elapsed().saturating_sub(began))))
 }
 
-async fn check_and_remove(rig: Rig, count: usize) -> BenchResult<()> {
+/// Fails unless the store holds so many executions, each completed once. Removes the store.
+pub(super) async fn check_ended(rig: Rig, count: usize) -> BenchResult<()> {
     verify::all_ended_once(&*rig.backend, rig.partitions(), count, 0).await?;
+    rig.remove().await
+}
+
+/// Fails unless the store holds so many executions, which no worker has run. Removes the store.
+pub(super) async fn check_waiting(rig: Rig, count: usize) -> BenchResult<()> {
+    let found = verify::executions(&*rig.backend, rig.partitions()).await?.len();
+    if found != count {
+        return Err(format!("the store holds {found} executions of {count} submitted").into());
+    }
     rig.remove().await
 }

@@ -1,119 +1,326 @@
-//! Lists the peers, their settings, and what each side stores and syncs.
+//! Lists all sides and their settings. `docs/bench.md` says what each keeps and waits for.
 
-use super::table::Figure::{self, Ask, Bulk, Drain, HotKey, Keys, Steps, Submit};
-use crate::options::BackendName;
+use super::figure::Figure::{self, Ask, Bulk, Drain, HotKey, Keys, P99, Processor, Retries, Steps, Submit};
+use super::figure::Language::{self, Node, Python, Rust};
+use super::figure::STORES;
+use crate::options::BackendName::{self, Postgres, Redis, Sqlite};
 
-/// A system that is measured beside Leasehold.
-pub(super) struct Peer {
-    pub name: &'static str,
-    /// The package whose version is reported.
-    pub package: &'static str,
-    backend: BackendName,
+pub(super) const OURS: &str = "Leasehold";
+pub(super) const TEMPORAL: &str = "Temporal's development server";
+
+const PACED: &[Figure] = &[P99, Processor];
+
+/// A system in one language.
+pub(super) struct Side {
+    pub system: &'static str,
+    pub language: Language,
     pub launch: Launch,
-    /// Describes what it stores and syncs.
-    pub keeps: &'static str,
-    pub default: Setting,
-    pub fastest: Setting,
+    /// The packages whose versions are reported.
+    pub packages: &'static [&'static str],
+    stores: &'static [BackendName],
+    settings: &'static [Setting],
 }
 
-/// The program that measures a peer.
+/// The program that measures a side.
+#[derive(Clone, Copy)]
 pub(super) enum Launch {
-    Rust,
+    /// The bench itself.
+    Bench,
+    /// A script with one of our SDKs, which calls a node in the bench.
+    Sdk(&'static str),
+    /// The program of the peer in Rust.
+    Built,
     Script(&'static str),
-    Python(&'static str),
-    /// A script in namespaces of its own, whose only network is the loopback interface.
-    Offline(&'static str),
+    /// A server and a script in namespaces of their own, whose only network is the loopback interface.
+    Offline {
+        server: &'static str,
+        script: &'static str,
+    },
 }
 
-/// Describes a setting. Its values stand in the peer's program.
+/// The kind of a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Default,
+    Tuned,
+    /// A default whose rate shows its polling interval, and not what the system can do.
+    Polling,
+}
+
+impl Kind {
+    pub const ALL: [Self; 3] = [Self::Default, Self::Tuned, Self::Polling];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Default => "default",
+            Self::Tuned => "tuned",
+            Self::Polling => "polling interval",
+        }
+    }
+}
+
+/// One run of a side's program, on new data. The values of the setting stand in that program.
 pub(super) struct Setting {
+    pub kind: Kind,
     pub text: &'static str,
-    pub figures: &'static [Figure],
+    figures: &'static [Figure],
 }
 
-static PEERS: [Peer; 7] = [
-    Peer {
-        name: "graphile_worker",
-        package: "graphile_worker",
-        backend: BackendName::Postgres,
-        launch: Launch::Rust,
-        keeps: "deletes a finished job. Each commit waits for the sync of the server's log. \
-                With batched completion, a handler takes its next job before that commit.",
-        default: Setting { text: "default (one job a second for each core)", figures: &[Drain] },
-        fastest: Setting { text: "16 handlers, 500 fetched ahead, batched completion", figures: &[Drain, Bulk] },
+const fn default(text: &'static str, figures: &'static [Figure]) -> Setting {
+    Setting { kind: Kind::Default, text, figures }
+}
+
+const fn tuned(text: &'static str, figures: &'static [Figure]) -> Setting {
+    Setting { kind: Kind::Tuned, text, figures }
+}
+
+const fn polling(text: &'static str) -> Setting {
+    Setting { kind: Kind::Polling, text, figures: &[Drain] }
+}
+
+const fn ours(language: Language, launch: Launch, settings: &'static [Setting]) -> Side {
+    Side { system: OURS, language, launch, packages: &[], stores: &STORES, settings }
+}
+
+static SIDES: [Side; 17] = [
+    ours(
+        Rust,
+        Launch::Bench,
+        &[
+            default("default, in the node", &[Drain, Bulk, Retries]),
+            default("default, over HTTP", &[Submit, Steps]),
+            tuned("256 slots, prefetch 500, in the node", &[Drain]),
+            tuned("in the node", &[Submit, Steps]),
+        ],
+    ),
+    ours(
+        Node,
+        Launch::Sdk("leasehold.js"),
+        &[
+            default("default", &[Drain, Bulk, Steps]),
+            default("default", &[Retries, Submit]),
+            default("default", PACED),
+            tuned("100 slots, prefetch 500", &[Drain]),
+        ],
+    ),
+    ours(
+        Node,
+        Launch::Sdk("leasehold-actors.js"),
+        &[default("default", &[Ask, HotKey, Keys]), tuned("a pure method", &[Ask, HotKey, Keys])],
+    ),
+    ours(
+        Python,
+        Launch::Sdk("with_leasehold.py"),
+        &[
+            default("default", &[Drain, Bulk, Steps]),
+            default("default", &[Retries, Submit]),
+            default("default", PACED),
+            tuned("256 slots, prefetch 500", &[Drain]),
+        ],
+    ),
+    Side {
+        system: "graphile_worker",
+        language: Rust,
+        launch: Launch::Built,
+        packages: &["graphile_worker"],
+        stores: &[Postgres],
+        settings: &[
+            polling("one job a second for each core"),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Drain, Bulk]),
+        ],
     },
-    Peer {
-        name: "graphile-worker",
-        package: "graphile-worker",
-        backend: BackendName::Postgres,
+    Side {
+        system: "graphile-worker",
+        language: Node,
         launch: Launch::Script("graphile.js"),
-        keeps: "keeps and syncs as graphile_worker does.",
-        default: Setting { text: "16 handlers", figures: &[Drain, Submit] },
-        fastest: Setting { text: "16 handlers, 500 fetched ahead, batched completion", figures: &[Drain, Bulk] },
+        packages: &["graphile-worker"],
+        stores: &[Postgres],
+        settings: &[
+            default("16 handlers", &[Drain, Submit]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Drain, Bulk, Retries]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", PACED),
+        ],
     },
-    Peer {
-        name: "pg-boss",
-        package: "pg-boss",
-        backend: BackendName::Postgres,
+    Side {
+        system: "pg-boss",
+        language: Node,
         launch: Launch::Script("pg-boss.js"),
-        keeps: "keeps a finished job as one row for 7 days. Each commit waits for the sync of the server's log.",
-        default: Setting { text: "default (one job every 2 s)", figures: &[Drain] },
-        fastest: Setting { text: "4 workers, batches of 250, no pause", figures: &[Drain, Bulk] },
+        packages: &["pg-boss"],
+        stores: &[Postgres],
+        settings: &[
+            polling("one job every 2 s"),
+            tuned("4 workers, batches of 250, no pause", &[Drain, Bulk, Retries]),
+        ],
     },
-    Peer {
-        name: "DBOS",
-        package: "@dbos-inc/dbos-sdk",
-        backend: BackendName::Postgres,
+    Side {
+        system: "DBOS",
+        language: Node,
         launch: Launch::Script("dbos.js"),
-        keeps: "keeps the input, the result and each step's result. Each commit waits for the sync of the server's log.",
-        default: Setting { text: "default (10 connections)", figures: &[Steps] },
-        fastest: Setting { text: "20 connections", figures: &[Steps] },
+        packages: &["@dbos-inc/dbos-sdk"],
+        stores: &[Postgres],
+        settings: &[default("10 connections", &[Steps]), tuned("20 connections", &[Steps])],
     },
-    Peer {
-        name: "DBOS",
-        package: "dbos",
-        backend: BackendName::Postgres,
-        launch: Launch::Python("with_dbos.py"),
-        keeps: "keeps and syncs in Python as in Node.",
-        default: Setting { text: "default", figures: &[Steps] },
-        fastest: Setting { text: "a queue without a limit, polled every 10 ms", figures: &[Drain, Submit] },
+    Side {
+        system: "DBOS",
+        language: Python,
+        launch: Launch::Script("with_dbos.py"),
+        packages: &["dbos"],
+        stores: &[Postgres],
+        settings: &[
+            default("default", &[Steps]),
+            tuned("a queue without a limit, polled every 10 ms", &[Drain, Submit]),
+        ],
     },
-    Peer {
-        name: "BullMQ",
-        package: "bullmq",
-        backend: BackendName::Redis,
+    Side {
+        system: "Procrastinate",
+        language: Python,
+        launch: Launch::Script("with_procrastinate.py"),
+        packages: &["procrastinate"],
+        stores: &[Postgres],
+        settings: &[
+            default("one handler", &[Drain]),
+            tuned("4 processes of 16 handlers, 8 connections, finished jobs deleted", &[Drain, Bulk, Retries, Submit]),
+            tuned("16 handlers, 8 connections, finished jobs deleted", PACED),
+        ],
+    },
+    Side {
+        system: "BullMQ",
+        language: Node,
         launch: Launch::Script("bullmq.js"),
-        keeps: "keeps a finished job by default, and about 10,000 events. It waits for no sync.",
-        default: Setting { text: "default (one handler)", figures: &[Drain, Submit] },
-        fastest: Setting { text: "100 handlers, finished jobs deleted", figures: &[Drain, Bulk] },
+        packages: &["bullmq"],
+        stores: &[Redis],
+        settings: &[
+            default("one handler", &[Drain]),
+            tuned("100 handlers, finished jobs deleted", &[Drain, Bulk, Retries, Submit]),
+            tuned("100 handlers, finished jobs deleted", PACED),
+        ],
     },
-    Peer {
-        name: "Restate",
-        package: "@restatedev/restate-server",
-        backend: BackendName::Sqlite,
-        // At its start the server asks GitHub for the latest release, and no setting turns that off.
-        launch: Launch::Offline("restate.js"),
-        keeps: "keeps the journal of a finished invocation for a day by default. Each append waits for the sync of \
-                its log in RocksDB. Its drain ends at the last handler, before that completion is stored.",
-        default: Setting { text: "default (24 partitions)", figures: &[Submit, Steps, Ask, HotKey, Keys] },
-        fastest: Setting {
-            text: "1 partition, 256 invocations, no journal kept",
-            figures: &[Drain, Submit, Steps, Ask, HotKey, Keys],
-        },
+    Side {
+        system: "Celery",
+        language: Python,
+        launch: Launch::Script("with_celery.py"),
+        packages: &["celery"],
+        stores: &[Redis],
+        settings: &[
+            default("prefork, one process for each core", &[Drain]),
+            tuned("2 solo workers, prefetch 500, protocol 1, no gossip", &[Drain, Bulk, Retries, Submit]),
+            tuned("prefork with 8 processes, protocol 1, no gossip", PACED),
+        ],
+    },
+    Side {
+        system: "SAQ",
+        language: Python,
+        launch: Launch::Script("with_saq.py"),
+        packages: &["saq"],
+        stores: &[Redis],
+        settings: &[
+            default("10 handlers", &[Drain]),
+            tuned("2 processes of 32 handlers, finished jobs deleted", &[Drain, Bulk, Retries, Submit]),
+            tuned("32 handlers, finished jobs deleted", PACED),
+        ],
+    },
+    Side {
+        system: "Restate",
+        language: Node,
+        launch: Launch::Offline { server: "restate", script: "restate.js" },
+        packages: &["@restatedev/restate-server", "@restatedev/restate-sdk"],
+        stores: &[Sqlite],
+        settings: &[
+            default("24 partitions", &[Submit, Steps, Ask, HotKey, Keys]),
+            tuned("1 partition, 256 invocations, no journal kept", &[Drain, Submit, Steps, Ask, HotKey, Keys]),
+        ],
+    },
+    Side {
+        system: "Restate",
+        language: Python,
+        launch: Launch::Offline { server: "restate", script: "with_restate.py" },
+        packages: &["restate-sdk"],
+        stores: &[Sqlite],
+        settings: &[
+            default("24 partitions", &[Steps]),
+            tuned("1 partition, 256 invocations, no journal kept", &[Steps]),
+        ],
+    },
+    Side {
+        system: TEMPORAL,
+        language: Node,
+        launch: Launch::Offline { server: "temporal", script: "temporal.js" },
+        packages: &["temporalio-cli", "@temporalio/worker"],
+        stores: &[Sqlite],
+        settings: &[default("activities", &[Steps]), tuned("local activities, eager start, WAL", &[Steps])],
+    },
+    Side {
+        system: TEMPORAL,
+        language: Python,
+        launch: Launch::Offline { server: "temporal", script: "with_temporal.py" },
+        packages: &["temporalio"],
+        stores: &[Sqlite],
+        settings: &[default("activities", &[Steps]), tuned("local activities, eager start, WAL, no sandbox", &[Steps])],
     },
 ];
 
-/// Returns the peers of a store.
-pub(super) fn on(backend: BackendName) -> Vec<&'static Peer> {
-    PEERS.iter().filter(|peer| peer.backend == backend).collect()
+/// A side with one setting, and the figures that it is measured for.
+pub(super) struct Run {
+    pub side: &'static Side,
+    pub setting: &'static Setting,
+    pub figures: Vec<Figure>,
 }
 
-/// Returns what Leasehold stores and syncs.
-pub(super) fn ours(backend: BackendName) -> String {
-    let syncs = match backend {
-        BackendName::Postgres => "Each commit waits for the sync of the server's log.",
-        BackendName::Redis => "It waits for no sync.",
-        BackendName::Sqlite => "Each commit waits for the sync of the WAL.",
+impl Run {
+    /// Returns the arguments of its program, up to the address. `measure.js` describes them.
+    pub fn arguments(&self, count: usize) -> Vec<String> {
+        let setting = match self.setting.kind {
+            Kind::Tuned => "fastest",
+            _ if self.side.system == OURS => "plain",
+            _ => "default",
+        };
+        let figures: Vec<_> = self.figures.iter().map(|figure| figure.source()).collect();
+        vec![setting.to_owned(), count.to_string(), figures.join(",")]
+    }
+}
+
+/// Returns the runs of one round on a store. Ours have only the figures in which they meet a peer.
+pub(super) fn runs(store: BackendName) -> Vec<Run> {
+    let sides = || SIDES.iter().filter(|side| side.stores.contains(&store));
+    let has_rival = |language: Language, figure| {
+        let rivals = sides().filter(|side| side.system != OURS && language.meets(side.language));
+        rivals.flat_map(|side| side.settings).any(|setting| setting.figures.contains(&figure))
     };
-    format!("keeps the payload, result, attempts and events of a finished execution. {syncs}")
+    let run = |side: &'static Side, setting: &'static Setting| {
+        let figures = setting.figures.iter().copied().filter(|&figure| has_rival(side.language, figure)).collect();
+        Run { side, setting, figures }
+    };
+    // On SQLite only the default drains, which keeps the whole bench short.
+    let is_spared = |run: &Run| {
+        store == Sqlite && run.side.system == OURS && run.setting.kind == Kind::Tuned && run.figures == [Drain]
+    };
+    sides()
+        .flat_map(|side| side.settings.iter().map(move |setting| run(side, setting)))
+        .filter(|run| !is_spared(run))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::install;
+    use super::*;
+
+    #[test]
+    fn every_package_is_pinned() {
+        for package in SIDES.iter().flat_map(|side| side.packages) {
+            let version = install::version(package).unwrap();
+            assert!(version.split('.').all(|part| part.parse::<u32>().is_ok()), "{package} {version}");
+        }
+    }
+
+    #[test]
+    fn we_run_only_the_figures_in_which_we_meet_a_peer() {
+        let ours = |store, language| -> Vec<_> {
+            let runs = runs(store).into_iter().filter(|run| run.side.system == OURS && run.side.language == language);
+            runs.filter(|run| run.setting.kind == Kind::Default).flat_map(|run| run.figures).collect()
+        };
+        assert_eq!(ours(Sqlite, Python), [Steps]);
+        assert_eq!(ours(Sqlite, Rust), [Drain, Submit, Steps]);
+        assert_eq!(ours(Redis, Node), [Drain, Bulk, Retries, Submit, P99, Processor]);
+    }
 }

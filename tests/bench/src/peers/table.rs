@@ -1,195 +1,152 @@
-//! Collects the rates of all rounds, and pairs ours with those of the peers.
+//! Sets our default and our best beside the best peer, and writes these rows as Markdown.
 
+use super::figure::{Figure, Language, STORES, store_title};
+use super::roster::{Kind, OURS};
+use super::sheet::{Series, Sheet, best};
+use crate::BenchResult;
 use crate::options::BackendName;
-use crate::summary::median;
-use std::fmt;
 
-pub(super) const OURS: &str = "Leasehold";
+const COLUMNS: &str = "our default | our best | best peer | ratios |";
 
-pub(super) const HEAD: &str = "| store | from | figure | our setting | ours/s | peer and its setting | peer/s | ratio |\n\
-                               |---|---|---|---|---:|---|---:|---:|";
+/// The number of rows in the README.
+const SAMPLED: usize = 8;
 
-pub(super) const LEGEND: &str = "Rates are medians of the rounds, and a ratio is the median of the rounds' ratios.\n\
-                                 A peer in bold has the best rate of its figure. \
-                                 † marks a drain that was cut off after 3 seconds.";
+/// The README has these figures from Node, won or lost.
+const ALWAYS: [(BackendName, Figure); 2] =
+    [(BackendName::Postgres, Figure::Drain), (BackendName::Sqlite, Figure::Steps)];
 
-pub(super) const IN_BULK: &str = "4 callers, 500 a call";
-
-/// The language of a side's callers and handlers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Language {
-    Node,
-    Python,
-    Rust,
+/// One figure on one store, from one language.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Row<'a> {
+    pub default: &'a Series,
+    /// Another setting of ours, if it beats the default.
+    pub tuned: Option<&'a Series>,
+    pub peer: &'a Series,
 }
 
-/// The work that a rate counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Figure {
-    Drain,
-    Bulk,
-    Submit,
-    Steps,
-    Ask,
-    HotKey,
-    Keys,
-}
-
-impl Figure {
-    pub const OF_ACTORS: [Self; 3] = [Self::Ask, Self::HotKey, Self::Keys];
-
-    /// Returns its name in JSON and in the output of a peer.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Drain => "drain",
-            Self::Bulk => "bulk",
-            Self::Submit => "submit",
-            Self::Steps => "steps",
-            Self::Ask => "ask",
-            Self::HotKey => "hot",
-            Self::Keys => "keys",
+/// Returns the rows by language, figure and store.
+pub(super) fn rows(sheet: &Sheet) -> Vec<Row<'_>> {
+    let row = |language: Language, figure, store| {
+        let ours = || sheet.of(store, figure).filter(|series| series.system == OURS && series.language == language);
+        let peers = sheet.of(store, figure).filter(|series| series.system != OURS && language.meets(series.language));
+        let default = ours().find(|series| series.kind == Kind::Default)?;
+        let tuned = best(ours()).filter(|series| series.ratio(default) > 1.0);
+        Some(Row { default, tuned, peer: best(peers)? })
+    };
+    let mut rows = Vec::new();
+    for language in Language::ALL {
+        for figure in Figure::ALL {
+            rows.extend(STORES.into_iter().filter_map(|store| row(language, figure, store)));
         }
     }
+    rows
+}
 
-    /// Returns the text of its setting. A bulk submission does not depend on that of a worker.
-    pub fn setting(self, of_worker: &'static str) -> &'static str {
-        if self == Self::Bulk { IN_BULK } else { of_worker }
+impl Row<'_> {
+    pub fn default_ratio(&self) -> f64 {
+        self.default.ratio(self.peer)
     }
 
-    const fn title(self) -> &'static str {
-        match self {
-            Self::Drain => "drain",
-            Self::Bulk => "bulk submit",
-            Self::Submit => "submit, 16 callers",
-            Self::Steps => "ten steps, 16 callers",
-            Self::Ask => "ask, 1 caller",
-            Self::HotKey => "backlog of one key",
-            Self::Keys => "ask of a new key, 16 callers",
+    pub fn best_ratio(&self) -> f64 {
+        self.tuned.unwrap_or(self.default).ratio(self.peer)
+    }
+
+    fn is_lost(&self) -> bool {
+        self.default_ratio() < 1.0
+    }
+
+    /// Returns the peer's name, with its language if that is not ours.
+    pub fn peer_name(&self) -> String {
+        if self.peer.language == self.default.language {
+            return self.peer.system.clone();
         }
-    }
-}
-
-/// The rates of one system with one setting, one for each round.
-#[derive(Debug)]
-pub(super) struct Series {
-    pub figure: Figure,
-    pub language: Language,
-    pub system: &'static str,
-    pub setting: &'static str,
-    /// True for the defaults of a peer.
-    pub default: bool,
-    /// True if a round was cut off.
-    pub cut_off: bool,
-    pub rates: Vec<f64>,
-}
-
-impl Series {
-    pub fn median(&self) -> f64 {
-        median(&self.rates)
+        format!("{} ({})", self.peer.system, self.peer.language.title())
     }
 
-    fn rate(&self) -> String {
-        format!("{}{}", number(self.median()), if self.cut_off { " †" } else { "" })
-    }
-}
-
-impl fmt::Display for Series {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            out,
-            "{:>10}  {}: {} in {:?}, {}",
-            self.rate(),
-            self.figure.name(),
-            self.system,
-            self.language,
-            self.setting
+    /// Returns the cells of [`COLUMNS`].
+    fn cells(&self) -> String {
+        let ratio = |ours: &Series| match ours.ratio(self.peer) {
+            lost if lost < 1.0 => format!("**{}**", number(lost)),
+            won => number(won),
+        };
+        let ratios: Vec<_> = [self.default].into_iter().chain(self.tuned).map(ratio).collect();
+        let tuned = self.tuned.map(value).unwrap_or_default();
+        format!(
+            "{} | {tuned} | {} {} | {} |",
+            value(self.default),
+            self.peer_name(),
+            value(self.peer),
+            ratios.join(", ")
         )
     }
 }
 
-/// All series of one store.
-#[derive(Default)]
-pub(super) struct Results(Vec<Series>);
-
-impl Results {
-    /// Adds the rate of a further round.
-    pub fn add(&mut self, sample: Series) {
-        let key = |series: &Series| (series.figure, series.language, series.system, series.setting);
-        match self.0.iter_mut().find(|series| key(series) == key(&sample)) {
-            Some(series) => {
-                series.rates.extend(sample.rates);
-                series.cut_off |= sample.cut_off;
-            }
-            None => self.0.push(sample),
+/// Returns one table for each language, under its heading.
+pub(super) fn by_language(rows: &[Row<'_>]) -> String {
+    let table = |rows: &[Row<'_>]| {
+        let heading = format!("### From {}\n", rows[0].default.language.title());
+        let mut lines = vec![heading, format!("| figure | store | {COLUMNS}\n|---|---|---:|---:|---:|---:|")];
+        for row in rows {
+            lines.push(format!(
+                "| {} | {} | {}",
+                row.default.figure.title(),
+                store_title(row.default.store),
+                row.cells()
+            ));
         }
-    }
-
-    pub fn rows(&self) -> Vec<Row<'_>> {
-        let figures = [&[Figure::Drain, Figure::Bulk, Figure::Submit, Figure::Steps][..], &Figure::OF_ACTORS].concat();
-        let of = |language| figures.iter().flat_map(move |&figure| self.pairs(language, figure));
-        [Language::Node, Language::Python, Language::Rust].into_iter().flat_map(of).collect()
-    }
-
-    /// Pairs each of our settings with the best peer of its language. Rust, and a language without one, meet the best of all.
-    /// Of the language's other peers, a default meets our first setting, and a fastest setting meets our best.
-    fn pairs(&self, language: Language, figure: Figure) -> Vec<Row<'_>> {
-        let all = self.0.iter().filter(|series| series.figure == figure);
-        let (ours, kin): (Vec<_>, Vec<_>) =
-            all.clone().filter(|series| series.language == language).partition(|series| series.system == OURS);
-        let peers: Vec<_> = all.filter(|series| series.system != OURS).collect();
-        let rivals = if kin.is_empty() || language == Language::Rust { &peers } else { &kin };
-        let (Some(our_best), Some(their_best)) = (best(&ours), best(rivals)) else { return Vec::new() };
-        let mut rows: Vec<_> = ours.iter().map(|&ours| Row { ours, theirs: their_best, best: true }).collect();
-        for other in kin.into_iter().filter(|other| !std::ptr::eq(*other, their_best)) {
-            rows.push(Row { ours: if other.default { ours[0] } else { our_best }, theirs: other, best: false });
-        }
-        rows
-    }
+        lines.join("\n")
+    };
+    let tables: Vec<_> = rows.chunk_by(|one, next| one.default.language == next.default.language).map(table).collect();
+    tables.join("\n\n")
 }
 
-fn best<'a>(series: &[&'a Series]) -> Option<&'a Series> {
-    series.iter().copied().max_by(|one, other| one.median().total_cmp(&other.median()))
+/// Returns one table for all languages.
+pub(super) fn mixed(rows: &[Row<'_>]) -> String {
+    let mut lines = vec![format!("| figure | {COLUMNS}\n|---|---:|---:|---:|---:|")];
+    for row in rows {
+        let Series { figure, language, store, .. } = *row.default;
+        lines.push(format!("| {}, {}, {} | {}", figure.title(), language.title(), store_title(store), row.cells()));
+    }
+    lines.join("\n")
 }
 
-/// One comparison.
-pub(super) struct Row<'a> {
-    pub ours: &'a Series,
-    pub theirs: &'a Series,
-    best: bool,
+/// Returns the sentence that counts the losses.
+pub(super) fn score(rows: &[Row<'_>]) -> String {
+    let by_default = rows.iter().filter(|row| row.is_lost()).count();
+    let at_best = rows.iter().filter(|row| row.best_ratio() < 1.0).count();
+    format!("Of {} figures, we lose {by_default} with our defaults and {at_best} with our best setting.", rows.len())
 }
 
-impl Row<'_> {
-    /// Returns the median of the rounds' ratios.
-    pub fn ratio(&self) -> f64 {
-        median(&self.ours.rates.iter().zip(&self.theirs.rates).map(|(ours, theirs)| ours / theirs).collect::<Vec<_>>())
+/// Returns the rows of the README. Its defaults lose as often as in all rows, as far as [`ALWAYS`] allows.
+///
+/// Nobody picks the others: they lie at even distances among the losses, and among the wins, by their ratios.
+pub(super) fn sample<'a>(rows: &[Row<'a>]) -> BenchResult<Vec<Row<'a>>> {
+    let is_fixed = |row: &Row<'_>| {
+        row.default.language == Language::Node && ALWAYS.contains(&(row.default.store, row.default.figure))
+    };
+    let (mut chosen, mut others): (Vec<_>, Vec<_>) = rows.iter().copied().partition(is_fixed);
+    if chosen.len() < ALWAYS.len() {
+        return Err("the README needs the drain on PostgreSQL and ten steps on SQLite, both from Node".into());
     }
+    let lost = |rows: &[Row<'_>]| rows.iter().filter(|row| row.is_lost()).count();
+    let share = (SAMPLED as f64 * lost(rows) as f64 / rows.len() as f64).round() as usize;
+    let free = SAMPLED - chosen.len();
+    let more_losses = share.saturating_sub(lost(&chosen)).min(free);
+    others.sort_by(|one, other| one.default_ratio().total_cmp(&other.default_ratio()));
+    let (losses, wins) = others.split_at(lost(&others));
+    for (group, count) in [(losses, more_losses), (wins, free - more_losses)] {
+        chosen.extend((0..count).filter_map(|place| group.get((2 * place + 1) * group.len() / (2 * count))));
+    }
+    Ok(rows.iter().copied().filter(|row| chosen.contains(row)).collect())
+}
 
-    pub fn markdown(&self, backend: BackendName) -> String {
-        let store = match backend {
-            BackendName::Postgres => "PostgreSQL",
-            BackendName::Redis => "Valkey",
-            BackendName::Sqlite => "SQLite",
-        };
-        let (Self { ours, theirs, .. }, bold) = (self, if self.best { "**" } else { "" });
-        let other = if theirs.language == ours.language { String::new() } else { format!(" in {:?}", theirs.language) };
-        let peer = format!("{bold}{}{bold}{other}, {}", theirs.system, theirs.setting);
-        let from = format!("{:?}", ours.language);
-        let cells = [
-            store,
-            &from,
-            ours.figure.title(),
-            ours.setting,
-            &ours.rate(),
-            &peer,
-            &theirs.rate(),
-            &number(self.ratio()),
-        ];
-        format!("| {} |", cells.join(" | "))
-    }
+/// Returns the median with its unit.
+pub(super) fn value(series: &Series) -> String {
+    format!("{}{}", number(series.median()), if series.figure.is_rate() { "/s" } else { " ms" })
 }
 
 /// Formats with two decimals below 10, and otherwise as a whole number in groups of three digits.
-fn number(value: f64) -> String {
+pub(super) fn number(value: f64) -> String {
     if value < 10.0 {
         return format!("{value:.2}");
     }
@@ -202,37 +159,50 @@ fn number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::sheet::tests::sheet;
     use super::*;
 
     #[test]
-    fn every_series_has_a_row_and_each_of_ours_meets_the_best_peer() {
-        let mut results = Results::default();
-        for round in 0..3 {
-            for (language, system, setting, rates) in [
-                (Language::Python, OURS, "plain", [500.0; 3]),
-                (Language::Rust, OURS, "plain", [2500.0; 3]),
-                (Language::Rust, "C", "fast", [5000.0; 3]),
-                (Language::Node, OURS, "plain", [100.0, 200.0, 900.0]),
-                (Language::Node, OURS, "tuned", [4000.0; 3]),
-                (Language::Node, "A", "default", [0.5; 3]),
-                (Language::Node, "A", "fast", [50.0; 3]),
-                (Language::Node, "B", "fast", [400.0, 2000.0, 1000.0]),
-            ] {
-                let (default, rates) = (setting == "default", vec![rates[round]]);
-                let cut_off = default && round == 1;
-                results.add(Series { figure: Figure::Drain, language, system, setting, default, cut_off, rates });
-            }
-        }
-        let rows: Vec<_> = results.rows().iter().map(|row| row.markdown(BackendName::Redis)).collect();
+    fn our_default_and_our_best_meet_the_best_peer() {
+        let sheet = sheet(
+            "Valkey,Node,drain,Leasehold,default,1/s,0,100 200 900,whole,s\n\
+             Valkey,Node,drain,Leasehold,tuned,1/s,0,4000,whole,s\n\
+             Valkey,Node,drain,A,default,1/s,0,50,cut,s\n\
+             Valkey,Node,drain,B,tuned,1/s,0,400 2000 1000,whole,s\n\
+             Valkey,Node,p99,Leasehold,default,ms,0,25,whole,s\n\
+             Valkey,Node,p99,Leasehold,tuned,ms,0,26,whole,s\n\
+             Valkey,Node,p99,A,tuned,ms,0,50,whole,s\n\
+             Valkey,Node,p99,B,tuned,ms,0,75,whole,s\n\
+             Valkey,Python,drain,Leasehold,default,1/s,0,500,whole,s\n\
+             Valkey,Python,drain,C,polling interval,1/s,0,1,cut,s\n\
+             Valkey,Rust,drain,Leasehold,default,1/s,0,2500,whole,s",
+        )
+        .unwrap();
+        let table = mixed(&rows(&sheet));
         let expected = [
-            "| Valkey | Node | drain | plain | 200 | **B**, fast | 1,000 | 0.25 |",
-            "| Valkey | Node | drain | tuned | 4,000 | **B**, fast | 1,000 | 4.00 |",
-            "| Valkey | Node | drain | plain | 200 | A, default | 0.50 † | 400 |",
-            "| Valkey | Node | drain | tuned | 4,000 | A, fast | 50 | 80 |",
-            "| Valkey | Python | drain | plain | 500 | **C** in Rust, fast | 5,000 | 0.10 |",
-            "| Valkey | Rust | drain | plain | 2,500 | **C**, fast | 5,000 | 0.50 |",
+            "| Drain, Node, Valkey | 200/s | 4,000/s | B 1,000/s | **0.20**, 4.00 |",
+            "| Paced p99, Node, Valkey | 25 ms |  | A 50 ms | 2.00 |",
+            "| Drain, Rust, Valkey | 2,500/s |  | B (Node) 1,000/s | 2.50 |",
         ];
-        assert_eq!(rows, expected);
+        assert_eq!(table.lines().skip(2).collect::<Vec<_>>(), expected);
+        assert_eq!(score(&rows(&sheet)), "Of 3 figures, we lose 1 with our defaults and 0 with our best setting.");
+    }
+
+    #[test]
+    fn the_readme_loses_as_often_as_the_page() {
+        let cases = STORES.into_iter().flat_map(|store| Figure::ALL.map(|figure| (store_title(store), figure)));
+        for (losses, expected) in [(0, 0), (7, 2), (15, 4), (22, 6), (30, 8)] {
+            let lines = cases.clone().enumerate().map(|(place, (store, figure))| {
+                let ours = if (place < losses) == figure.is_rate() { 1 } else { 3 };
+                let opening = format!("{store},Node,{}", figure.name());
+                format!("{opening},Leasehold,default,,,{ours},whole,s\n{opening},A,tuned,,,2,whole,s")
+            });
+            let sheet = sheet(&lines.collect::<Vec<_>>().join("\n")).unwrap();
+            let sample = sample(&rows(&sheet)).unwrap();
+            assert_eq!((sample.len(), sample.iter().filter(|row| row.is_lost()).count()), (SAMPLED, expected));
+            let table = mixed(&sample);
+            assert!(table.contains("Drain, Node, PostgreSQL") && table.contains("Ten steps, Node, SQLite"));
+        }
     }
 
     #[test]

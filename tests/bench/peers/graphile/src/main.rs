@@ -18,6 +18,7 @@ type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 const PAYLOAD_BYTES: usize = 1024;
 const BULK: usize = 500;
 const BULK_CALLERS: usize = 4;
+const WARM_UP: usize = 5000;
 const CUT_OFF: Duration = Duration::from_secs(3);
 
 /// The jobs whose handler has not run. It wraps around if one runs twice.
@@ -43,19 +44,35 @@ impl TaskHandler for Job {
 #[tokio::main]
 async fn main() -> Outcome<()> {
     let args: Vec<_> = std::env::args().skip(1).collect();
-    let [setting, count, url] = args.as_slice() else { return Err("usage: graphile default|fastest COUNT URL".into()) };
+    let [setting, count, _figures, url] = args.as_slice() else {
+        return Err("usage: graphile default|fastest COUNT FIGURES URL".into());
+    };
     let (fastest, count) = (setting == "fastest", count.parse()?);
+    // By default the worker pauses for a second after each job, so it needs no warm connections.
+    if fastest {
+        measure(url, WARM_UP.min(count), fastest).await?;
+    }
+    println!("{}", measure(url, count, fastest).await?);
+    Ok(())
+}
+
+/// Returns the lines of both figures.
+async fn measure(url: &str, count: usize, fastest: bool) -> Outcome<String> {
     let mut options = WorkerOptions::default().database_url(url).define_job::<Job>().listen_os_shutdown_signals(false);
     if fastest {
         let ahead = LocalQueueConfig::builder().size(500).build();
         options = options.concurrency(16).local_queue(ahead).complete_job_batch_delay(Duration::ZERO);
     }
     let worker = options.init().await?;
-    submit(&worker, count).await?;
-    tokio::select! {
-        ended = worker.run() => Err(format!("the worker has ended early: {ended:?}").into()),
-        drained = drain(&worker, count, fastest) => drained,
-    }
+    let submitted = submit(&worker, count).await?;
+    let mut running = std::pin::pin!(worker.run());
+    let drained = tokio::select! {
+        ended = &mut running => return Err(format!("the worker has ended early: {ended:?}").into()),
+        drained = drain(&worker, count, fastest) => drained?,
+    };
+    worker.request_shutdown();
+    running.await?;
+    Ok(format!("{submitted}\n{drained}"))
 }
 
 /// Returns the number of stored jobs. A finished job is deleted.
@@ -65,7 +82,7 @@ async fn stored(worker: &Worker) -> Outcome<usize> {
     Ok(row.try_get::<i64>("jobs")?.try_into()?)
 }
 
-async fn submit(worker: &Worker, count: usize) -> Outcome<()> {
+async fn submit(worker: &Worker, count: usize) -> Outcome<String> {
     let (utils, spec) = (&worker.create_utils(), JobSpec::default());
     let job = |_| (Job { text: Alphanumeric.sample_string(&mut rand::rng(), PAYLOAD_BYTES) }, &spec);
     let jobs: Vec<_> = (0..count).map(job).collect();
@@ -85,11 +102,10 @@ async fn submit(worker: &Worker, count: usize) -> Outcome<()> {
         return Err("the store holds another number of jobs than were submitted".into());
     }
     LEFT.store(count, Ordering::Release);
-    println!("figure bulk {count} {seconds} whole");
-    Ok(())
+    Ok(format!("figure bulk {count} {seconds} whole"))
 }
 
-async fn drain(worker: &Worker, count: usize, fastest: bool) -> Outcome<()> {
+async fn drain(worker: &Worker, count: usize, fastest: bool) -> Outcome<String> {
     let began = Instant::now();
     let cut = tokio::select! {
         () = ALL_RAN.notified() => false,
@@ -106,6 +122,5 @@ async fn drain(worker: &Worker, count: usize, fastest: bool) -> Outcome<()> {
     if LEFT.load(Ordering::Acquire) > count {
         return Err("a job has run twice".into());
     }
-    println!("figure drain {} {seconds} {}", count - left, if cut { "cut" } else { "whole" });
-    Ok(())
+    Ok(format!("figure drain {} {seconds} {}", count - left, if cut { "cut" } else { "whole" }))
 }

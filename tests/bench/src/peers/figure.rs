@@ -1,0 +1,121 @@
+//! Names the figures, the languages and the stores of the comparison.
+
+use crate::options::BackendName;
+
+/// The stores, in the order of the tables.
+pub(super) const STORES: [BackendName; 3] = [BackendName::Postgres, BackendName::Redis, BackendName::Sqlite];
+
+pub(super) const fn store_title(store: BackendName) -> &'static str {
+    match store {
+        BackendName::Postgres => "PostgreSQL",
+        BackendName::Redis => "Valkey",
+        BackendName::Sqlite => "SQLite",
+    }
+}
+
+/// The language of a side's callers and handlers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Language {
+    Node,
+    Python,
+    Rust,
+}
+
+impl Language {
+    pub const ALL: [Self; 3] = [Self::Node, Self::Python, Self::Rust];
+
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Node => "Node",
+            Self::Python => "Python",
+            Self::Rust => "Rust",
+        }
+    }
+
+    /// Returns true if we meet the peers of `theirs` from this language. Rust has few of its own, and meets all.
+    pub fn meets(self, theirs: Self) -> bool {
+        self == theirs || self == Self::Rust
+    }
+}
+
+/// The quantity that is measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Figure {
+    Drain,
+    Bulk,
+    /// A bulk submission with retries and a timeout.
+    Retries,
+    Submit,
+    /// The p99 of tasks at a fixed rate.
+    P99,
+    /// The processor time for each of those tasks.
+    Processor,
+    Steps,
+    Ask,
+    HotKey,
+    Keys,
+}
+
+impl Figure {
+    pub const ALL: [Self; 10] = [
+        Self::Drain,
+        Self::Bulk,
+        Self::Retries,
+        Self::Submit,
+        Self::P99,
+        Self::Processor,
+        Self::Steps,
+        Self::Ask,
+        Self::HotKey,
+        Self::Keys,
+    ];
+
+    /// Returns its name in the CSV and in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Drain => "drain",
+            Self::Bulk => "bulk",
+            Self::Retries => "retries",
+            Self::Submit => "submit",
+            Self::P99 => "p99",
+            Self::Processor => "cpu",
+            Self::Steps => "steps",
+            Self::Ask => "ask",
+            Self::HotKey => "hot",
+            Self::Keys => "keys",
+        }
+    }
+
+    /// Returns the name of the figure that a script measures for it.
+    pub const fn source(self) -> &'static str {
+        if matches!(self, Self::Processor) { Self::P99.name() } else { self.name() }
+    }
+
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Drain => "Drain",
+            Self::Bulk => "Bulk submit",
+            Self::Retries => "Bulk, retries",
+            Self::Submit => "Submit",
+            Self::P99 => "Paced p99",
+            Self::Processor => "Paced CPU",
+            Self::Steps => "Ten steps",
+            Self::Ask => "Ask",
+            Self::HotKey => "Hot key",
+            Self::Keys => "New key",
+        }
+    }
+
+    pub const fn is_rate(self) -> bool {
+        !matches!(self, Self::P99 | Self::Processor)
+    }
+
+    pub const fn unit(self) -> &'static str {
+        if self.is_rate() { "1/s" } else { "ms" }
+    }
+
+    /// Returns how many times better `value` is than `other`.
+    pub fn ratio(self, value: f64, other: f64) -> f64 {
+        if self.is_rate() { value / other } else { other / value }
+    }
+}
