@@ -26,7 +26,8 @@ let output = "";
 wrap(process.stdout, "write", (_, write, text) => ((output += text), write()));
 
 // The page's own clients and workers behave as those of the test kit, so that they skip time.
-wrap(Execution.prototype, "wait", (run, wait) => engine.client[link].skip(run.id).then(wait));
+for (const name of ["wait", "result"])
+  wrap(Execution.prototype, name, (run, wait) => engine.client[link].skip(run.id).then(wait));
 wrap(Pool.prototype, "start", (pool, start) => (pools.set(pool.plan.worker, pool), start()));
 for (const name of ["start", "run"]) wrap(Worker.prototype, name, restart);
 wrap(Worker.prototype, "stop", stop);
