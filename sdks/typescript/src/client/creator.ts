@@ -3,19 +3,19 @@ import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
 import type { Wire } from "../api/types.js";
-import { withValue } from "../core/codec.js";
+import { type Encoded, valueMember } from "../core/codec.js";
 import { hasFault, isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
 import { generatedKey } from "./ids.js";
 import { isMisplaced, type Placed, Placement } from "./placement.js";
-import type { Create, Draft } from "./submit.js";
+import { type Create, type Draft, READY } from "./submit.js";
 
 type Created = Wire["CreateExecutionAnswer"];
 
 interface Submit extends Item, Placed {
   /** True if its key passes from one execution to the next, and so does not tell a repeat from a new submit. */
   needsToken: boolean;
-  /** Returns its JSON with a key, and with a token if it needs one. `body` has only the caller's members. */
+  /** Returns its members with a key, and with a token if it needs one. `body` has only those of the caller. */
   keyed(): string;
 }
 
@@ -43,11 +43,14 @@ const refusesToken = (error: unknown) =>
 
 const isUnknown = (error: unknown) => isRefused(error, ...UNKNOWN_OUTCOMES);
 
+/** Returns the JSON of a create without its first brace. Cutting that off later would copy the payload. */
+function membersOf(create: Create, payload: Encoded): string {
+  return `${JSON.stringify(create).slice(1, -1)}${valueMember(payload, "payload", "input_payload")}}`;
+}
+
 function bodyOf(submit: Submit): string {
-  if (submit.id !== undefined) return `{"execution_id":"${submit.id}",${submit.body().slice(1)}`;
-  return submit.partition === undefined
-    ? submit.keyed()
-    : `{"partition_id":${submit.partition},${submit.keyed().slice(1)}`;
+  if (submit.id !== undefined) return `{"execution_id":"${submit.id}",${submit.body()}`;
+  return submit.partition === undefined ? `{${submit.keyed()}` : `{"partition_id":${submit.partition},${submit.keyed()}`;
 }
 
 /** Adds a key to a create without one, and to any other a token. */
@@ -84,10 +87,9 @@ export class Creator {
   async #create({ create, payload, ready }: Draft, key: string | undefined, line?: Line) {
     const { idempotency_key, policy } = create;
     const isKeyless = idempotency_key === undefined;
-    await this.#inCallOrder(key, () => ready);
+    if (key !== undefined || ready !== READY) await this.#inCallOrder(key, () => ready);
     const needsToken = !isKeyless && (policy?.dedup_window_ms === 1 || (policy?.on_duplicate ?? "keep") !== "keep");
-    const json = (members: Create) => withValue(members, payload, "payload", "input_payload");
-    const plain = json(create);
+    const plain = membersOf(create, payload);
     let marked: string | undefined;
     const answer = await this.#batcher.add({
       key,
@@ -97,7 +99,7 @@ export class Creator {
       takesId: !needsKey(policy),
       length: ADDED_MAX,
       body: () => plain,
-      keyed: () => (isKeyless || (needsToken && this.#tokens.isUsable) ? (marked ??= json(repeatable(create))) : plain),
+      keyed: () => (isKeyless || (needsToken && this.#tokens.isUsable) ? (marked ??= membersOf(repeatable(create), payload)) : plain),
     });
     if ("Created" in answer) return { id: answer.Created.id };
     return { id: answer.Duplicate.id, differs: isKeyless ? undefined : (answer.Duplicate.differs ?? []) };

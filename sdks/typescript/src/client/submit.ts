@@ -80,7 +80,7 @@ export function warnOfDifference(
   );
 }
 
-const READY = Promise.resolve();
+export const READY = Promise.resolve();
 
 const heads = new WeakMap<Task, Request>();
 

@@ -149,10 +149,13 @@ function describe({ path = [], message }: Issue): string {
 
 /** Returns the JSON of an object that is not empty, with a value under the name for JSON or that for base64. */
 export function withValue(fields: object, value: Encoded, json: string, base64: string): string {
-  const text = JSON.stringify(fields);
-  if (value === undefined) return text;
-  const member = typeof value === "string" ? `"${json}":${value}` : `"${base64}":"${toBase64(value)}"`;
-  return `${text.slice(0, -1)},${member}}`;
+  return `${JSON.stringify(fields).slice(0, -1)}${valueMember(value, json, base64)}}`;
+}
+
+/** Returns the member that `withValue` adds, with its comma. */
+export function valueMember(value: Encoded, json: string, base64: string): string {
+  if (value === undefined) return "";
+  return typeof value === "string" ? `,"${json}":${value}` : `,"${base64}":"${toBase64(value)}"`;
 }
 
 /** Shortens a text to a number of bytes that every store accepts. The start stays. */
