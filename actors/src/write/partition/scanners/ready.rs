@@ -35,8 +35,8 @@ pub(crate) struct Ready {
     reserved: HashSet<Uuid>,
     /// Groups in which an execution has had a limit since they were last empty.
     with_limit: BTreeSet<ReadyGroup>,
-    /// Groups in which an execution that must not be prefetched has been ready since they were last empty.
-    needing_slots: BTreeSet<ReadyGroup>,
+    /// The last place in each group of an execution that must not be prefetched, until the queue has passed it.
+    needing_slots: BTreeMap<ReadyGroup, Key>,
     /// Lanes that are known to hand out nothing.
     closed_lanes: BTreeSet<LaneId>,
     /// Lanes with settings for fair turns, and true while those are on.
@@ -131,13 +131,14 @@ impl Ready {
             self.with_limit.insert(group_of(execution));
         }
         if !may_be_prefetched(execution) {
-            self.needing_slots.insert(group_of(execution));
+            let last = self.needing_slots.entry(group_of(execution)).or_insert_with(|| key_of(execution));
+            *last = key_of(execution).max(*last);
         }
     }
 
     /// Returns true if a group may have an execution that must start at its claim. A reclaim must.
     fn needs_slot(&self, group: &ReadyGroup) -> bool {
-        self.needing_slots.contains(group)
+        self.needing_slots.contains_key(group)
             || self.reclaimable.contains_key(group)
             || self.is_fair(&group.lane_id) == Some(true)
     }

@@ -135,3 +135,14 @@ async fn without_a_backlog_new_work_waits_at_the_engine_for_a_slot() {
     rig.settle().await;
     assert_eq!(count(&rig, &slow, Active).await, 2);
 }
+
+#[tokio::test]
+async fn the_prefetch_returns_behind_the_last_task_that_needs_a_slot() {
+    let rig = Rig::start().await;
+    // So many that each partition has one.
+    backlog(&rig, "quick", 200, &limited(60_000)).await;
+    backlog(&rig, "quick", 200, &plain()).await;
+    let slow = backlog(&rig, "held", 200, &plain()).await;
+    let _worker = jammed(&rig, rig.worker()).await;
+    assert!(count(&rig, &slow, Active).await > 20);
+}

@@ -25,11 +25,14 @@ impl Ready {
     pub fn changed_heads(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<Head>)>, bool) {
         let (mut heads, mut more) = (Vec::new(), false);
         for group in std::mem::take(&mut self.dirty) {
+            let window = self.windows.get(&group);
+            let is_empty = window.is_none_or(|window| window.holds_all() && window.len() == 0);
+            if is_empty || window.and_then(|window| window.keys().first()) > self.needing_slots.get(&group) {
+                self.needing_slots.remove(&group);
+            }
             let head = serves.then(|| self.head(&group)).flatten();
-            let is_empty = self.windows.get(&group).is_none_or(|window| window.holds_all() && window.len() == 0);
             if is_empty && !self.reclaimable.contains_key(&group) {
                 self.with_limit.remove(&group);
-                self.needing_slots.remove(&group);
             }
             let told = self.told.get(&group);
             if told == head.as_ref() {
