@@ -8,13 +8,15 @@
 use crate::credentials::has_read_token;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL, ORIGIN, VARY,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL, ORIGIN, VARY,
 };
 use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use leasehold_operations::OF_READ_TOKEN;
+use leasehold_wire::STATE_HEADER;
 use std::sync::Arc;
 use thiserror::Error;
 
@@ -120,6 +122,9 @@ pub(crate) async fn apply(State(policy): State<Policy>, request: Request, next: 
     let mut response = next.run(request).await;
     if allowed {
         response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, policy.cors.allow_origin(&origin));
+        if response.headers().contains_key(STATE_HEADER) {
+            response.headers_mut().insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(STATE_HEADER));
+        }
     }
     vary(&policy, response)
 }

@@ -96,3 +96,11 @@ async fn a_preflight_needs_no_token_and_allows_to_send_one() {
     assert_eq!(answer.status, StatusCode::UNAUTHORIZED);
     assert_eq!(answer.header("access-control-allow-origin"), Some("https://a.org"), "the page sees why");
 }
+
+#[tokio::test]
+async fn a_page_may_read_the_state_beside_a_result() {
+    let api = with_origins(&["https://a.org"]).await;
+    let path = format!("/v1/executions/{}/result?wait_ms=0", api.completed("mail").await);
+    let answer = api.send_with(Method::GET, &path, &[("origin", "https://a.org")], None).await;
+    assert_eq!(answer.header("access-control-expose-headers"), Some("leasehold-state"));
+}
