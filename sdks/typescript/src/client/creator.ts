@@ -50,7 +50,9 @@ function membersOf(create: Create, payload: Encoded): string {
 
 function bodyOf(submit: Submit): string {
   if (submit.id !== undefined) return `{"execution_id":"${submit.id}",${submit.body()}`;
-  return submit.partition === undefined ? `{${submit.keyed()}` : `{"partition_id":${submit.partition},${submit.keyed()}`;
+  return submit.partition === undefined
+    ? `{${submit.keyed()}`
+    : `{"partition_id":${submit.partition},${submit.keyed()}`;
 }
 
 /** Adds a key to a create without one, and to any other a token. */
@@ -99,7 +101,10 @@ export class Creator {
       takesId: !needsKey(policy),
       length: ADDED_MAX,
       body: () => plain,
-      keyed: () => (isKeyless || (needsToken && this.#tokens.isUsable) ? (marked ??= membersOf(repeatable(create), payload)) : plain),
+      keyed: () =>
+        isKeyless || (needsToken && this.#tokens.isUsable)
+          ? (marked ??= membersOf(repeatable(create), payload))
+          : plain,
     });
     if ("Created" in answer) return { id: answer.Created.id };
     return { id: answer.Duplicate.id, differs: isKeyless ? undefined : (answer.Duplicate.differs ?? []) };
