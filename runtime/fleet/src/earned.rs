@@ -15,7 +15,10 @@ const AHEAD: Duration = Duration::from_millis(50);
 const MEAN_MAX: Duration = Duration::from_millis(10);
 
 const TASKS_MAX: u32 = 512;
-const BYTES_MAX: usize = 4 << 20;
+
+/// The most bytes of payloads in an earned prefetch.
+#[doc(hidden)]
+pub const PREFETCH_BYTES_MAX: usize = 4 << 20;
 
 /// The number of recent tasks over which the means move.
 const MEAN_OVER: u32 = 256;
@@ -54,7 +57,7 @@ impl Earned {
             return 0;
         }
         let by_time = (AHEAD * slots).as_nanos() / self.mean_time.as_nanos().max(1);
-        let by_size = BYTES_MAX / self.mean_bytes.max(1);
+        let by_size = PREFETCH_BYTES_MAX / self.mean_bytes.max(1);
         let fitting = u32::try_from(by_time.min(by_size as u128)).unwrap_or(u32::MAX);
         fitting.min(self.finished).min(TASKS_MAX)
     }

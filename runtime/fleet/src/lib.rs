@@ -70,7 +70,7 @@ mod steps;
 mod suspects;
 
 pub use context::{HandlerContext, RunsHandlers};
-pub use earned::Ahead;
+pub use earned::{Ahead, PREFETCH_BYTES_MAX};
 pub use handle::{DrainReport, FleetHandle};
 pub use options::{FleetOptions, FleetProfile, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};

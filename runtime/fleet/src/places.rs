@@ -1,7 +1,7 @@
 //! Counts the places of a fleet, and grants the intake a credit for each free one.
 
 use crate::Intake;
-use crate::earned::{Ahead, Earned};
+use crate::earned::{Ahead, Earned, PREFETCH_BYTES_MAX};
 use crate::intensity::Intensity;
 use crate::lease::Lease;
 use crate::prefetch::{Held, Prefetched};
@@ -170,7 +170,9 @@ impl State {
         self.offered += room;
         if self.earned.is_some() {
             let count = (self.taken() + self.offered).saturating_sub(self.slots);
-            let ahead = Ahead { count, is_wanted: self.prefetch > 0 };
+            // The mean shows large payloads only after their end.
+            let is_wanted = self.prefetch > 0 && self.waiting.bytes() < PREFETCH_BYTES_MAX;
+            let ahead = Ahead { count, is_wanted };
             if std::mem::replace(&mut self.ahead, ahead) != ahead || room > 0 {
                 intake.grant_ahead(room, ahead);
             }

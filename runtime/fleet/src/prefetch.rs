@@ -18,26 +18,36 @@ pub(crate) struct Held {
 pub(crate) struct Prefetched {
     tasks: BTreeMap<(Reverse<i32>, u64), Box<Held>>,
     arrived: u64,
+    /// The sum of their payloads.
+    bytes: usize,
 }
 
 impl Prefetched {
     pub fn push(&mut self, held: Held) {
         self.arrived += 1;
+        self.bytes += held.lease.bytes;
         self.tasks.insert((Reverse(held.task.priority), self.arrived), Box::new(held));
     }
 
     pub fn pop(&mut self) -> Option<Held> {
-        self.tasks.pop_first().map(|(_, held)| *held)
+        let (_, held) = self.tasks.pop_first()?;
+        self.bytes -= held.lease.bytes;
+        Some(*held)
     }
 
     /// Removes the tasks whose lease meets a condition. It sees them in their order.
     pub fn remove(&mut self, mut meets: impl FnMut(&Lease) -> bool) -> Vec<Arc<Lease>> {
-        self.tasks.extract_if(.., |_, held| meets(&held.lease)).map(|(_, held)| held.lease).collect()
+        let removed = self.tasks.extract_if(.., |_, held| meets(&held.lease)).map(|(_, held)| held.lease);
+        removed.inspect(|lease| self.bytes -= lease.bytes).collect()
     }
 
     /// Returns the steady time at which the longest wait began.
     pub fn since(&self) -> Option<TimestampMs> {
         self.tasks.values().map(|held| held.lease.arrived_at).min()
+    }
+
+    pub const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub fn len(&self) -> usize {

@@ -17,6 +17,7 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::record::{band, last_of_band};
+use leasehold_fleet::PREFETCH_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -34,8 +35,8 @@ struct Worker {
     credits: u32,
     /// The number of its last credits for which it has no slot.
     prefetch: u32,
-    /// True while those may be spent. That ends with the backlog that it had when it last offered credits.
-    prefetches: bool,
+    /// The bytes that those may still bring. They rest without it, from the end of a backlog to its next offer.
+    prefetch_room: Option<PollRoom>,
     room: Option<PollRoom>,
     /// The most free slots that it has had.
     size: u32,
@@ -205,7 +206,7 @@ impl Board {
         }
         self.workers.insert(
             key,
-            Worker { spec, sink, room, credits: 0, prefetch: 0, prefetches: false, size: 0, was_away: false },
+            Worker { spec, sink, room, credits: 0, prefetch: 0, prefetch_room: None, size: 0, was_away: false },
         );
         self.credit(key, credits);
     }
@@ -218,10 +219,11 @@ impl Board {
 
     /// Adds credits, and sets for how many of all its credits the worker has no slot.
     pub(super) fn credit_ahead(&mut self, key: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
+        let prefetches = is_wanted && prefetch > 0 && self.may_prefetch(key);
         let Some(worker) = self.workers.get_mut(&key) else { return };
         worker.prefetch = prefetch;
-        worker.prefetches =
-            is_wanted && prefetch > 0 && self.heads.may_prefetch(&worker.spec.lanes, &worker.spec.capabilities);
+        worker.prefetch_room =
+            prefetches.then(|| worker.room.clone().unwrap_or_else(|| PollRoom::new(PREFETCH_BYTES_MAX)));
         self.credit(key, credits);
     }
 
@@ -293,15 +295,24 @@ impl Board {
         matches
     }
 
+    /// Returns true if a worker has a backlog here that may wait, and no other node has more urgent work for it.
+    ///
+    /// Other nodes do not say whether their work may wait, so that needs a free slot.
+    fn may_prefetch(&self, key: WorkerKey) -> bool {
+        let Some(Worker { spec, .. }) = self.workers.get(&key) else { return false };
+        let (lanes, offered) = (&spec.lanes, &spec.capabilities);
+        let elsewhere = self.away.as_ref().and_then(|away| away.rank(lanes, offered, None));
+        self.heads.prefetch_band(lanes, offered).is_some_and(|home| elsewhere.is_none_or(|rank| band(rank) >= home))
+    }
+
     /// Spends credits for which a worker has no slot, if the work that is next for it may wait.
     fn prefetch(&mut self, key: WorkerKey, claim_batch: u32) -> Option<Vec<Match>> {
-        let has_room = self.has_room();
-        let worker = self.workers.get_mut(&key).filter(|worker| worker.prefetches && worker.credits > 0 && has_room)?;
-        worker.prefetches = self.heads.may_prefetch(&worker.spec.lanes, &worker.spec.capabilities);
-        if !worker.prefetches || worker.free_slots() > 0 {
+        let worker = self.workers.get(&key).filter(|worker| worker.credits > 0 && worker.free_slots() == 0)?;
+        worker.prefetch_room.as_ref().filter(|room| !room.is_closed() && self.has_room())?;
+        if !self.may_prefetch(key) {
+            self.workers.get_mut(&key)?.prefetch_room = None;
             return None;
         }
-        // Other nodes do not say whether their work may wait.
         let Choice::Home(turn, floor) = self.choose(key)? else { return None };
         self.claim(key, &turn, floor, claim_batch)
     }
@@ -377,7 +388,8 @@ impl Board {
         let (spec, head) = (&worker.spec, self.heads.head(turn)?);
         let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(elsewhere).max(band(turn.rank));
         // A prefetched task could arrive first, and take the slot that this claim is for.
-        worker.prefetches &= !head.needs_slot;
+        worker.prefetch_room.take_if(|_| head.needs_slot);
+        let is_prefetch = worker.free_slots() == 0;
         let most = worker.spendable().min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
         let portions = if head.interleaves() {
             self.heads.take_lowest(turn, &spec.capabilities, most)
@@ -392,10 +404,10 @@ impl Board {
             worker: key,
             request: Box::new(ClaimRequest {
                 floor,
-                is_prefetch: worker.free_slots() == 0,
+                is_prefetch,
                 place: portion.has_limit.then(|| Arc::new(self.line.enter(portion.rank))),
                 round: self.round.clone(),
-                room: worker.room.clone(),
+                room: if is_prefetch { &worker.prefetch_room } else { &worker.room }.clone(),
                 ..spec.request(Some(turn.group.clone()), portion.count)
             }),
             sink: worker.sink.clone(),

@@ -166,14 +166,16 @@ impl Heads {
             .filter(|(rank, ..)| band(*rank) <= self.read_until(lane, offered))
     }
 
-    /// Returns true if a worker can get work, and the next of each of its lanes may be prefetched.
+    /// Returns the least urgent band among the next work of a worker's lanes, if all of that may be prefetched.
     ///
     /// One lane that needs a slot stops all, because the others would never leave a slot free for it.
-    pub fn may_prefetch(&self, lanes: &[LaneId], offered: &CapabilitySet) -> bool {
-        let mut entrants = lanes.iter().filter_map(|lane| self.entrant(lane, offered)).peekable();
-        let may_wait =
-            |(_, partition, slot): Entrant<'_>| slot.by_partition.get(&partition).is_some_and(|head| !head.needs_slot);
-        entrants.peek().is_some() && entrants.all(may_wait)
+    pub fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<i64> {
+        let mut last = None;
+        for (rank, partition, slot) in lanes.iter().filter_map(|lane| self.entrant(lane, offered)) {
+            slot.by_partition.get(&partition).filter(|head| !head.needs_slot)?;
+            last = last.max(Some(band(rank)));
+        }
+        last
     }
 
     /// Gives one of a worker's lanes its turn.

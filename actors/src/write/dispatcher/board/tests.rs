@@ -193,4 +193,9 @@ fn another_node_gets_only_the_credits_of_free_slots() {
     let _sink = open_ahead(&mut board, 1, 2);
     assert_eq!(matched(&mut board, 16), [], "the work at home is less urgent");
     assert_eq!(std::iter::from_fn(|| sent.try_recv().ok()).map(|fetch| fetch.credits).sum::<u32>(), 2);
+    // The lane at home would be owed a turn by now, if each of these counted as a missed one.
+    for _ in 0..100 {
+        board.credit_ahead(WorkerKey(1), 0, 100, true);
+        assert_eq!(matched(&mut board, 16), []);
+    }
 }

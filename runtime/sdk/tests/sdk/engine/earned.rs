@@ -146,3 +146,16 @@ async fn the_prefetch_returns_behind_the_last_task_that_needs_a_slot() {
     let _worker = jammed(&rig, rig.worker()).await;
     assert!(count(&rig, &slow, Active).await > 20);
 }
+
+#[tokio::test]
+async fn large_payloads_do_not_fill_the_prefetch_that_small_ones_have_earned() {
+    let rig = Rig::start().await;
+    backlog(&rig, "quick", 200, &plain()).await;
+    let (payload, mut large) = (bytes::Bytes::from(vec![0; 1 << 20]), Vec::new());
+    for _ in 0..40 {
+        large.push(rig.client.submit("held", payload.clone()).await.unwrap().execution_id);
+    }
+    let _worker = jammed(&rig, rig.worker()).await;
+    let active = count(&rig, &large, Active).await;
+    assert!((2..=12).contains(&active), "{active}");
+}
