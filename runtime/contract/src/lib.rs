@@ -89,7 +89,6 @@ pub use terms::TaskTerms;
 pub use transcript::{STEP_RETRY, Transcript};
 pub use work::{
     Assignment, CREDITS_MAX, Ending, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work, may_be_prefetched,
-    wait_for_result,
 };
 
 pub use leasehold_core::command::flow::{

@@ -1,6 +1,6 @@
 //! Taking work: claims that wait, and the task they hand out.
 
-use crate::{ActorTask, Engine, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
+use crate::{ActorTask, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
 use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
@@ -220,17 +220,6 @@ impl PollTasks {
 /// The final state of an execution, and its result.
 #[doc(hidden)]
 pub type Ending = (PublicState, Option<Bytes>);
-
-/// Waits for an end with its result. An engine without [`Work::wait_result`] gets two calls.
-#[doc(hidden)]
-pub async fn wait_for_result(engine: &dyn Engine, id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Ending>> {
-    match engine.wait_result(id, max_wait).await {
-        Err(EngineError::Unavailable { .. }) => {}
-        answer => return answer,
-    }
-    let Some(state) = engine.wait_terminal(id, max_wait).await? else { return Ok(None) };
-    Ok(Some((state, engine.get_execution_result(id).await?)))
-}
 
 /// Taking work and waiting for its end.
 #[async_trait]

@@ -87,7 +87,8 @@ impl Closing {
 
 /// Returns true if the query asks a read to wait for data.
 pub(crate) fn blocks(uri: &axum::http::Uri) -> bool {
-    uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("block_ms=") && pair != "block_ms=0"))
+    let waits = |(name, ms): (&str, &str)| matches!(name, "block_ms" | "wait_ms") && ms != "0";
+    uri.query().is_some_and(|query| query.split('&').filter_map(|pair| pair.split_once('=')).any(waits))
 }
 
 /// State that all connections share.

@@ -212,7 +212,7 @@ impl HttpEngine {
         call.repeatable(is_repeatable(poll)).waiting(wait.max(POLL_TIME))
     }
 
-    async fn send_together(&self, items: Vec<Item>) -> EngineResult<Vec<Answered>> {
+    pub(super) async fn send_together(&self, items: Vec<Item>) -> EngineResult<Vec<Answered>> {
         if let Some(answers) = self.exchange("batch", &items).await? {
             return Ok(answers);
         }

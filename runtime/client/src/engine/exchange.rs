@@ -32,6 +32,12 @@ fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> EngineResult<T> {
 }
 
 impl HttpEngine {
+    /// Returns its map of errors, with [`NO_ROUTE`] for a request that has not reached its route.
+    pub(super) fn noticing_no_route(&self) -> ErrorMap {
+        let ErrorMap(own) = self.error_map.clone();
+        ErrorMap(Arc::new(move |op, cause, error| if lacks_route(cause) { NO_ROUTE } else { own(op, cause, error) }))
+    }
+
     /// Returns an answer for each call, or `None` if they must take the older routes.
     pub(super) async fn exchange(&self, op: &'static str, items: &[Item]) -> EngineResult<Option<Vec<Answered>>> {
         let Some(batcher) = self.batcher.as_ref().filter(|batcher| batcher.exchange.is_open()) else { return Ok(None) };
@@ -52,11 +58,7 @@ impl HttpEngine {
             return Ok(None);
         }
         let call = self.carrying(op, exchange::PATH, items).body(exchange::MEDIA, exchange::join(&head, &results));
-        let ErrorMap(own) = self.error_map.clone();
-        let map = ErrorMap(Arc::new(
-            move |op, cause, error| if lacks_route(cause) { NO_ROUTE } else { own(op, cause, error) },
-        ));
-        let body = self.servers.send(&call, self.times, &map).await;
+        let body = self.servers.send(&call, self.times, &self.noticing_no_route()).await;
         batcher.exchange.note(body.as_ref().err());
         match body {
             Err(error) if error == NO_ROUTE => Ok(None),

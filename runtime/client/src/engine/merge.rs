@@ -3,7 +3,7 @@
 //! A call goes by its own route if it is alone or large, or if the common request has certainly done nothing for it.
 
 use super::HttpEngine;
-use super::availability::Availability;
+use super::availability::{Availability, NO_ROUTE};
 use super::batch::BYTES_MAX;
 use super::gather::gather;
 use super::routes::is_identified;
@@ -24,6 +24,8 @@ const FRAME_BYTES: usize = 256;
 pub(super) struct Merger {
     creates: Arc<Queue<CreateExecutionRequest>>,
     sends: Arc<Queue<SendToActor>>,
+    /// A proxy may pass on only the route of a single create.
+    bulks: Availability,
     /// A server before 0.4.0 refuses a message with a key of its own.
     item_keys: Availability,
 }
@@ -180,10 +182,14 @@ impl Mergeable for CreateExecutionRequest {
             }
         };
         Box::pin(async move {
+            let engine = HttpEngine { error_map: engine.noticing_no_route(), ..engine.clone() };
             match engine.routes().create_executions(&CreateExecutionsRequest { executions }).await {
                 Ok(items) if items.0.len() == count => items.0.into_iter().map(answer).collect(),
                 Ok(_) => vec![Some(Err(unreadable("not one answer for each execution"))); count],
-                Err(error) if is_refused_unread(&error) => vec![None; count],
+                Err(error) if is_refused_unread(&error) => {
+                    engine.merger.iter().filter(|_| error == NO_ROUTE).for_each(|merger| merger.bulks.pause());
+                    vec![None; count]
+                }
                 Err(error) => vec![Some(Err(error)); count],
             }
         })
@@ -238,7 +244,12 @@ impl HttpEngine {
     #[doc(hidden)]
     pub fn merging(self) -> Self {
         // A request of sends stays open until their results come, so one slow actor must not take all.
-        let merger = Merger { creates: Queue::new(1), sends: Queue::new(16), item_keys: Availability::default() };
+        let merger = Merger {
+            creates: Queue::new(1),
+            sends: Queue::new(16),
+            bulks: Availability::default(),
+            item_keys: Availability::default(),
+        };
         Self { merger: Some(Arc::new(merger)), ..self }
     }
 
@@ -247,7 +258,7 @@ impl HttpEngine {
         request: &CreateExecutionRequest,
         alone: BoxFuture<'_, EngineResult<CreateExecutionAnswer>>,
     ) -> EngineResult<CreateExecutionAnswer> {
-        match &self.merger {
+        match self.merger.as_ref().filter(|merger| merger.bulks.is_open()) {
             Some(merger) => merger.creates.call(self, request.clone(), alone).await,
             None => alone.await,
         }

@@ -13,12 +13,13 @@ use leasehold_wire::{
     unreadable,
 };
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Makes the caller wait and read in two calls.
 const NO_WAITING_RESULT: EngineError = EngineError::Unavailable { op: "wait_result" };
 
-type Permit = Option<OwnedSemaphorePermit>;
+fn item_of(args: &PollTasks, prefetch: u32) -> Item {
+    Item::Poll { poll_tasks: PrefetchingPoll::new(args.worker_id.to_string(), args.clone().into(), prefetch) }
+}
 
 #[async_impl]
 impl Work for HttpEngine {
@@ -101,31 +102,39 @@ impl HttpEngine {
         let Some(batcher) = self.batcher.as_ref().filter(|batcher| is_wanted && batcher.prefetch.is_open()) else {
             return Ok(None);
         };
-        match self.poll_together(args, prefetch).await {
-            Err(error) if error.code() == "invalid_input" => {
+        let answered = match self.offer_poll(args, prefetch).await {
+            Sent::Together(answered) => answered,
+            // On its own route, a repeat would have too few credits to recover its tasks.
+            Sent::Alone(_permit) => {
+                let answers = self.send_together(vec![item_of(args, prefetch)]).await;
+                answers.and_then(|mut answers| answers.pop().ok_or_else(|| unreadable("no answer to a poll")))
+            }
+        };
+        match answered.and_then(|answered| self.polled(answered)) {
+            Err(error) if !error.is_retryable() => {
                 tracing::debug!(%error, "a prefetch was refused; polls go without one for a while");
                 batcher.prefetch.pause();
                 Ok(None)
             }
-            answer => answer.map(Result::ok),
+            tasks => tasks.map(Some),
         }
     }
 
-    /// Returns the tasks, or the permit with which the poll must take its own route.
-    async fn poll_together(&self, args: &PollTasks, prefetch: u32) -> EngineResult<Result<Vec<Assignment>, Permit>> {
-        let poll = || PrefetchingPoll::new(args.worker_id.to_string(), args.clone().into(), prefetch);
-        let call = || Item::Poll { poll_tasks: poll() };
-        match self.offer_compact("poll_tasks", args.max_wait.is_zero().then_some(0), call).await {
-            Sent::Together(Ok(Answered::Polled(tasks))) => Ok(Ok(tasks)),
-            Sent::Together(answered) => self.tasks(answered?.read("poll_tasks")?).map(Ok),
-            Sent::Alone(permit) => Ok(Err(permit)),
+    async fn offer_poll(&self, args: &PollTasks, prefetch: u32) -> Sent {
+        self.offer_compact("poll_tasks", args.max_wait.is_zero().then_some(0), || item_of(args, prefetch)).await
+    }
+
+    fn polled(&self, answered: Answered) -> EngineResult<Vec<Assignment>> {
+        match answered {
+            Answered::Polled(tasks) => Ok(tasks),
+            other => self.tasks(other.read("poll_tasks")?),
         }
     }
 
     async fn poll_once(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
-        let _permit = match self.poll_together(&args, 0).await? {
-            Ok(tasks) => return Ok(tasks),
-            Err(permit) => permit,
+        let _permit = match self.offer_poll(&args, 0).await {
+            Sent::Together(answered) => return self.polled(answered?),
+            Sent::Alone(permit) => permit,
         };
         // Older servers, and proxies that were set up for them, know only this alias.
         let call = Call::route("poll_tasks", Method::POST, "/v1/workers/{worker_id}/claim", &[&args.worker_id]);

@@ -12,7 +12,8 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, NoContent, Response};
 use bytes::Bytes;
-use leasehold_contract::wait_for_result;
+use leasehold_contract::{Ending, Engine, EngineError, EngineResult};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_wire::openapi::Endpoint;
 use leasehold_wire::{ResultQuery, STATE_HEADER, WAIT_MAX_MS};
@@ -56,6 +57,16 @@ pub(crate) async fn handle(
     };
     let (state, result) = ending.unzip();
     Ok(ResultAnswer { state, result: result.flatten() })
+}
+
+/// Waits for an end with its result. An engine without `wait_result` gets two calls.
+async fn wait_for_result(engine: &dyn Engine, id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Ending>> {
+    match engine.wait_result(id, max_wait).await {
+        Err(EngineError::Unavailable { .. }) => {}
+        answer => return answer,
+    }
+    let Some(state) = engine.wait_terminal(id, max_wait).await? else { return Ok(None) };
+    Ok(Some((state, engine.get_execution_result(id).await?)))
 }
 
 fn no_result() -> Refusal {

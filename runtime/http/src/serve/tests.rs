@@ -216,3 +216,10 @@ async fn an_idle_connection_outlasts_the_minute_of_a_load_balancer() {
     stream.write_all(HEALTH.as_bytes()).await.unwrap();
     assert!(received(stream).await.starts_with("HTTP/1.1 204"));
 }
+
+#[test]
+fn a_read_that_waits_is_known_by_its_query() {
+    for (query, waits) in [("wait_ms=5", true), ("a=1&block_ms=5", true), ("wait_ms=0", false), ("await_ms=5", false)] {
+        assert_eq!(super::blocks(&format!("/result?{query}").parse().unwrap()), waits, "{query}");
+    }
+}

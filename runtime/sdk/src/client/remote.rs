@@ -18,7 +18,7 @@ use leasehold_client::wire::{
     CreatedItem, ReadTokenAnswer, unreadable,
 };
 use leasehold_contract::{
-    DeliverSignal, Engine, EngineResult, Maintenance, SignalOutcome, Suspension, wait_for_result,
+    DeliverSignal, Engine, EngineError, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
@@ -137,6 +137,15 @@ impl Remote {
     /// Reads the server's clock only if a delay or a deadline counts from it.
     async fn now(&self, is_needed: bool) -> EngineResult<TimestampMs> {
         if is_needed { self.engine.server_time_ms().await } else { Ok(self.clock.now()) }
+    }
+
+    /// Gives a call so much time. A silent server must not stretch a wait by the deadline of a request.
+    async fn answered<T>(&self, within: Duration, call: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            answer = call => Some(answer),
+            () = self.clock.sleep(within) => None,
+        }
     }
 
     /// Lets the server recognise a repeat of this call. Returns the submission as it was, if it has got a token.
@@ -300,13 +309,17 @@ impl Target for Remote {
     }
 
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>> {
-        let ended = tokio::select! {
-            biased;
-            ended = wait_for_result(&self.engine, id, max) => ended?,
-            // A silent server must not stretch the wait by the deadline of a request.
-            () = self.clock.sleep(max + ANSWER_GRACE) => None,
+        let end = self.clock.monotonic() + max;
+        let (left, grace) = match self.answered(max + ANSWER_GRACE / 2, self.engine.wait_result(id, max)).await {
+            // The server is older.
+            Some(Err(EngineError::Unavailable { .. })) => (end.saturating_sub(self.clock.monotonic()), ANSWER_GRACE),
+            Some(ending) => return Ok(ending?.map(|(public_state, result)| Outcome { public_state, result })),
+            // A large result may be on its way, and its read has no part in the limit.
+            None => (Duration::ZERO, ANSWER_GRACE / 2),
         };
-        Ok(ended.map(|(public_state, result)| Outcome { public_state, result }))
+        let ended = self.answered(left + grace, self.engine.wait_terminal(id, left)).await;
+        let Some(public_state) = ended.transpose()?.flatten() else { return Ok(None) };
+        Ok(Some(Outcome { public_state, result: self.engine.get_execution_result(id).await? }))
     }
 }
 

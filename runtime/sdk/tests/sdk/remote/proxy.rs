@@ -18,7 +18,7 @@ pub const PASS: &str = "pass";
 pub const LOSE: &str = "lose";
 
 /// Stands for a proxy that forwards the request and never sends its answer.
-const WITHHOLD: &str = "withhold";
+pub const WITHHOLD: &str = "withhold";
 
 /// Stands for a proxy that lets a request run on after its client has hung up, as HAProxy does by default.
 const OUTLAST: &str = "outlast";

@@ -1,6 +1,6 @@
 //! Calls that share a request, and their way back to the routes of an older server.
 
-use super::proxy::{LOSE, PASS, listen};
+use super::proxy::{LOSE, PASS, WITHHOLD, listen};
 use super::{PATIENCE, Rig};
 use crate::engine::durable::{List, PUSH, push};
 use futures::future::{join_all, try_join_all};
@@ -99,4 +99,26 @@ async fn a_worker_goes_on_without_its_prefetch_if_a_node_refuses_that() {
         assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
         assert_eq!(rig.engine.read_total_attempt_count(id).await.unwrap(), 1);
     }
+}
+
+#[tokio::test]
+async fn submissions_go_alone_behind_a_proxy_that_lacks_the_route_of_a_bulk() {
+    let rig = Rig::start().await;
+    let (url, bulks) =
+        listen(&rig, "/bulk", "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+    let client = RemoteClient::new(&url, None).unwrap();
+    for _ in 0..2 {
+        try_join_all((0..4).map(|_| client.submit("k", "").send())).await.unwrap();
+    }
+    assert_eq!(*bulks.borrow(), 1);
+}
+
+#[tokio::test]
+async fn an_end_whose_result_is_slow_to_come_is_no_timeout() {
+    let rig = Rig::start().await;
+    let id = rig.client.submit("k", "").await.unwrap().execution_id;
+    rig.client.cancel(id, "unwanted").await.unwrap();
+    let (url, _) = listen(&rig, "wait_ms", WITHHOLD);
+    let outcome = RemoteClient::new(&url, None).unwrap().wait(id, std::time::Duration::ZERO).await;
+    assert_eq!(outcome.unwrap().public_state.as_str(), "cancelled");
 }
