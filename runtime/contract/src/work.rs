@@ -8,6 +8,7 @@ use leasehold_core::command::ClaimedExecution;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use leasehold_core::record::Execution;
+use leasehold_core::record::group::GROUP_TAG;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::trace::TraceContext;
@@ -110,7 +111,10 @@ impl Assignment {
                 && terms.budget_ids.is_empty()
                 && spares_a_reclaim(self.lease_reclaim_count, terms.max_reclaim_count)
         };
-        self.terms.as_ref().is_some_and(is_plain) && !self.fair && self.actor.is_none()
+        self.terms.as_ref().is_some_and(is_plain)
+            && !self.fair
+            && self.actor.is_none()
+            && !self.tags.contains_key(GROUP_TAG)
     }
 
     /// Returns the arguments of [`Self::new`].
@@ -126,6 +130,7 @@ impl Assignment {
 /// Returns true if a ready execution has the same outcome when it waits in a worker for a slot.
 ///
 /// Limits and timeouts count from the claim, fair turns end there, and a message keeps its mailbox waiting.
+/// A member of a group could start after the cancel of its group has returned.
 #[doc(hidden)]
 pub fn may_be_prefetched(execution: &Execution) -> bool {
     let timeouts = execution.spec.policy.as_ref().and_then(|policy| policy.timeout_policy.as_ref());
@@ -135,6 +140,7 @@ pub fn may_be_prefetched(execution: &Execution) -> bool {
         && execution.limits().next().is_none()
         && !execution.is_fair()
         && !execution.is_message()
+        && !execution.tags.contains_key(GROUP_TAG)
         && spares_a_reclaim(execution.lease_reclaim_count, execution.reclaim_cap(None))
 }
 

@@ -262,6 +262,7 @@ mod tests {
             (json!({"policy": {"max_reclaim_count": 9}}), 1),
             (json!({"policy": {"start_within_ms": 1000}}), 1),
             (json!({"policy": {"budget_ids": ["00000000-0000-4000-8000-000000000001"]}}), 1),
+            (json!({"policy": {"group": "acme"}}), 1),
             (json!({"execution_deadline_at": late}), 1),
         ] {
             let api = Harness::new().await;

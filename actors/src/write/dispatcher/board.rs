@@ -295,14 +295,14 @@ impl Board {
         matches
     }
 
-    /// Returns true if a worker has a backlog here that may wait, and no other node has more urgent work for it.
+    /// Returns true if a worker has a backlog here that may wait, and no other node offers it another priority.
     ///
     /// Other nodes do not say whether their work may wait, so that needs a free slot.
     fn may_prefetch(&self, key: WorkerKey) -> bool {
         let Some(Worker { spec, .. }) = self.workers.get(&key) else { return false };
         let (lanes, offered) = (&spec.lanes, &spec.capabilities);
         let elsewhere = self.away.as_ref().and_then(|away| away.rank(lanes, offered, None));
-        self.heads.prefetch_band(lanes, offered).is_some_and(|home| elsewhere.is_none_or(|rank| band(rank) >= home))
+        self.heads.prefetch_band(lanes, offered).is_some_and(|home| elsewhere.is_none_or(|rank| band(rank) == home))
     }
 
     /// Spends credits for which a worker has no slot, if the work that is next for it may wait.

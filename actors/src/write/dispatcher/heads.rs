@@ -26,6 +26,8 @@ struct Group {
     /// The ranks behind which partitions have yet to read.
     unread: BTreeSet<(i64, Partition)>,
     by_partition: BTreeMap<Partition, Head>,
+    /// The number of its heads that have several priorities.
+    mixed: usize,
     /// The turns that went to other lanes since its last one. A new group starts with one.
     passed: Cell<u32>,
     /// True until its first turn.
@@ -42,6 +44,7 @@ impl Group {
     }
 
     fn put(&mut self, partition: Partition, head: Head) {
+        self.mixed += usize::from(head.levels.len() > 1);
         self.ranked.extend(head.rank().map(|rank| (rank, partition)));
         self.unread.extend(head.unread.map(|rank| (rank, partition)));
         self.by_partition.extend((!head.is_empty()).then_some((partition, head)));
@@ -49,10 +52,16 @@ impl Group {
 
     fn take(&mut self, partition: Partition) -> Option<Head> {
         let head = self.by_partition.remove(&partition)?;
+        self.mixed -= usize::from(head.levels.len() > 1);
         for (ranks, rank) in [(&mut self.ranked, head.rank()), (&mut self.unread, head.unread)] {
             ranks.remove(&(rank.unwrap_or_default(), partition));
         }
         Some(head)
+    }
+
+    /// Returns true unless it is known to have less urgent work than this band, or several priorities.
+    fn ends_with(&self, last: i64) -> bool {
+        self.mixed == 0 && self.ranked.last().is_none_or(|(rank, _)| band(*rank) <= last)
     }
 
     /// Returns the band of its best head.
@@ -106,6 +115,7 @@ impl Heads {
             ranked: BTreeSet::new(),
             unread: BTreeSet::new(),
             by_partition: BTreeMap::new(),
+            mixed: 0,
             passed: Cell::new(1),
             is_new: Cell::new(true),
             announced: Cell::new(i64::MAX),
@@ -166,16 +176,17 @@ impl Heads {
             .filter(|(rank, ..)| band(*rank) <= self.read_until(lane, offered))
     }
 
-    /// Returns the least urgent band among the next work of a worker's lanes, if all of that may be prefetched.
+    /// Returns the band of a worker's backlog if that has only one, and the next work of each lane may be prefetched.
     ///
+    /// Work without a slot could be overtaken on its way by less urgent work, which would then take the slots.
     /// One lane that needs a slot stops all, because the others would never leave a slot free for it.
     pub fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<i64> {
-        let mut last = None;
-        for (rank, partition, slot) in lanes.iter().filter_map(|lane| self.entrant(lane, offered)) {
-            slot.by_partition.get(&partition).filter(|head| !head.needs_slot)?;
-            last = last.max(Some(band(rank)));
-        }
-        last
+        let only = band(self.best(lanes, offered)?.0);
+        let mut groups = lanes.iter().flat_map(|lane| self.fitting(lane, offered));
+        let mut entrants = lanes.iter().filter_map(|lane| self.entrant(lane, offered));
+        let may_wait =
+            |(_, partition, slot): Entrant<'_>| slot.by_partition.get(&partition).is_some_and(|head| !head.needs_slot);
+        (groups.all(|slot| slot.ends_with(only)) && entrants.all(may_wait)).then_some(only)
     }
 
     /// Gives one of a worker's lanes its turn.

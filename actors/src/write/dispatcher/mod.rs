@@ -9,7 +9,8 @@
 //! A head counts its executions by priority. A claim has a *floor*: it takes no priority below that of other known work.
 //!
 //! A worker may have no slot for its last credits, its *prefetch*. Those are spent after the slots of all workers, only
-//! on a backlog at this node, and only while the next head of each of its lanes may wait. They pass no other work.
+//! on a backlog of one priority at this node, and only while the next head of each of its lanes may wait.
+//! They pass no other work.
 //!
 //! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
 //! A committer waits for the claims of a small worker. One commit can thus end an execution and claim the next.

@@ -199,3 +199,20 @@ fn another_node_gets_only_the_credits_of_free_slots() {
         assert_eq!(matched(&mut board, 16), []);
     }
 }
+
+#[test]
+fn work_that_is_more_urgent_than_other_work_gets_only_slots() {
+    let mut mixed = Head::of(-RANK_PER_PRIORITY + 1, 1);
+    mixed.add(0, 4);
+    for (other, urgent) in [(Head::of(0, 4), 0), (mixed, 1)] {
+        let mut board = Board::default();
+        board.set_head(Partition::flow(0), group(), Some(Head::of(-RANK_PER_PRIORITY, 3)));
+        board.set_head(Partition::flow(1), group(), Some(other));
+        let _sink = open_ahead(&mut board, 1, 1);
+        assert_eq!(matched(&mut board, 16), [(1, 0, 1)]);
+        board.credit_ahead(WorkerKey(1), 2 + urgent, 100, true);
+        assert_eq!(matched(&mut board, 16).iter().map(|(.., count)| count).sum::<u32>(), 2 + urgent);
+        board.credit_ahead(WorkerKey(1), 0, 100, true);
+        assert_eq!(matched(&mut board, 16), [(1, 1, 4)]);
+    }
+}

@@ -32,7 +32,8 @@ def may_wait(lease: Lease) -> bool:
     task, terms = lease.task, lease.terms
     if task.get("fair") or task.get("lease_reclaim_count") or any(map(terms.get, _LIMITS)):
         return False
-    return bool(terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN)
+    is_in_group = "leasehold.group" in task.get("tags", ())
+    return not is_in_group and terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN
 
 
 @contextmanager
