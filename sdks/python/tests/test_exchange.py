@@ -96,7 +96,7 @@ def test_a_large_worker_has_two_polls_open_and_claims_no_more_than_its_slots(lea
 
     credits, started, both = [], [], threading.Barrier(2)
     leasehold.client.submit_many("t", range(160))
-    worker = Worker(url=mock_server(pairing, is_raw=True), slots=64)
+    worker = Worker(url=mock_server(pairing, is_raw=True), slots=64, prefetch=0)
     worker.on("t")(handler)
     with working(worker):
         eventually(lambda: len(started) == 128)
