@@ -276,7 +276,9 @@ async fn an_application_learns_of_a_refused_create_inside_its_transaction() {
     let refused = sqlite_inbox::create(&mut transaction, &create).await.unwrap_err();
     assert_eq!(refused.code(), "invalid_tag_key");
     purchase(&mut transaction, &client, 4).await;
+    // Once it is committed, the sweep of a starting node may take the entry.
+    let entries = sqlx::query("SELECT count(*) FROM inbox").fetch_one(&mut *transaction).await.unwrap();
+    assert_eq!(entries.get::<i64, _>(0), 1);
     transaction.commit().await.unwrap();
-    assert_eq!(running.left().await, 1);
     running.end().await;
 }
