@@ -94,11 +94,14 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
                 Some(reminder @ Reminder { of: Reminded::Execution(id), .. }) => {
                     // A sweep also leaves one for an execution that unwinds, trims its journal or pauses a mailbox.
                     let owner = contents.executions.get(&id.uuid());
-                    // One that outlives its execution is the last step of that removal, and goes when it is due.
-                    report.half_removed += usize::from(owner.is_none());
-                    owner.is_some_and(|owner| {
+                    let belongs = owner.is_some_and(|owner| {
                         may_have_poisoned(&owner.execution) || matches!(owner.execution.journal(), Ok(Some(_)))
-                    }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
+                    }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref()
+                        == Some(reminder);
+                    // Any other is a step of a removal, and must go: its execution is gone, or had yet to settle.
+                    let has_ended = owner.is_none_or(|owner| owner.execution.ended_at().is_some());
+                    report.half_removed += usize::from(!belongs && has_ended);
+                    belongs
                 }
                 Some(Reminder { of: Reminded::Remains(_) | Reminded::FlowRemains(_), .. }) => {
                     report.half_removed += 1;
