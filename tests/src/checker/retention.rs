@@ -38,6 +38,11 @@ fn may_have_poisoned(execution: &Execution) -> bool {
     execution.is_message() && (has_failed && !execution.is_rejected() || execution.replay_count > 0)
 }
 
+/// Returns true for an end from outside. Only that can leave a worker or a predecessor to wait for.
+fn may_have_settled_late(execution: &Execution) -> bool {
+    matches!(execution.vector().terminal_outcome(), TerminalOutcome::Cancelled | TerminalOutcome::Expired)
+}
+
 /// Returns true if the next fact about an id can only be the first of an execution, so that the id was used again.
 fn begins_anew(id: ExecutionId, later: &[LoggedEvent]) -> bool {
     let mut facts = later.iter().filter(|logged| logged.event.execution_id == id).flat_map(|one| &one.event.facts);
@@ -98,9 +103,9 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
                         may_have_poisoned(&owner.execution) || matches!(owner.execution.journal(), Ok(Some(_)))
                     }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref()
                         == Some(reminder);
-                    // Any other is a step of a removal, and must go: its execution is gone, or had yet to settle.
-                    let has_ended = owner.is_none_or(|owner| owner.execution.ended_at().is_some());
-                    report.half_removed += usize::from(!belongs && has_ended);
+                    // Any other must go. It is a step of a removal if its execution is gone, or had yet to settle.
+                    let is_step = owner.is_none_or(|owner| may_have_settled_late(&owner.execution));
+                    report.half_removed += usize::from(!belongs && is_step);
                     belongs
                 }
                 Some(Reminder { of: Reminded::Remains(_) | Reminded::FlowRemains(_), .. }) => {

@@ -2,6 +2,7 @@
 
 mod broken;
 mod flows;
+mod reminders;
 mod steps;
 mod waits;
 mod workbench;
