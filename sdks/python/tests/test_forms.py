@@ -15,6 +15,8 @@ from pydantic import BaseModel
 import leasehold
 from leasehold import Client, Debounce, ExecutionFailed, Schedule, Step, Task, Worker, _inbox
 from leasehold._values import loads_verbatim
+from leasehold._worker.earning import may_wait
+from leasehold._worker.lease import Lease
 from leasehold.task import Request
 
 ROOT = operations.ROOT
@@ -55,6 +57,12 @@ def test_rows_keys_partitions_and_lanes_equal_those_of_rust():
     for case in vectors("fair_lanes"):
         request = Request.of(Task("t", lane=case["lane"], fair_lanes=case["count"]), None, {"fair_by": case["key"]})
         assert request.body()["lane_id"] == case["chosen"]
+
+
+@pytest.mark.parametrize("case", vectors("prefetch"))
+def test_these_tasks_may_wait_in_an_earned_prefetch(case):
+    task = {"id": "", "handle": "", "lease_expires_at": 0, "lease_ttl_ms": 0, "tags": {}} | case["task"]
+    assert may_wait(Lease(task, None, None, None, None)) is case["may_wait"]
 
 
 @pytest.mark.parametrize(

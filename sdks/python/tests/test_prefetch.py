@@ -18,6 +18,7 @@ LIMITED = {
     "timeout": {"timeout": 3600},
     "at most once": {"policy": {"max_reclaim_count": 0}},
     "fair": {"fair_key": "acme"},
+    "group": {"group": "acme"},
 }
 
 
@@ -108,6 +109,8 @@ def test_a_given_prefetch_and_a_single_slot_earn_nothing(leasehold, mock_server,
 
 def test_the_prefetch_follows_time_size_count_and_running_handlers(clock):
     class Claim:
+        mailbox = group = None
+
         def __init__(self, size=0, thread_time=None):
             self.thread_time = thread_time
             self.task, self.terms = {"payload": bytes(size)}, {"max_reclaim_count": 10}

@@ -6,6 +6,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { fairLane } from "../src/client/submit.js";
 import { encodeRow, type InboxCreate, partitionOf } from "../src/database/inbox.js";
 import { stepKey } from "../src/steps/run.js";
+import { mayBePrefetched } from "../src/worker/earned.js";
+import { type Assignment, type Host, Lease } from "../src/worker/lease.js";
 import { engine, mock, node, serve, until, worker } from "./rig.js";
 
 /** A client that sends by `fetch`, and the requests that it has sent. */
@@ -180,6 +182,10 @@ test("keys, lanes, partitions and rows equal those of the other SDKs", async () 
   }
   for (const v of read<Texts<"lane" | "key" | "chosen"> & { count: number }>("fair_lanes")) {
     expect(await fairLane(v.lane, v.key, v.count)).toBe(v.chosen);
+  }
+  for (const v of read<{ task: object; may_wait: boolean }>("prefetch")) {
+    const lease = new Lease({} as Host, { tags: {}, lease_reclaim_count: 0, ...v.task } as Assignment);
+    expect(mayBePrefetched(lease), JSON.stringify(v.task)).toBe(v.may_wait);
   }
   for (const v of read<Texts<"namespace" | "key"> & { count: number; partition: number }>("partitions")) {
     expect(partitionOf(v.namespace, v.key, v.count)).toBe(v.partition);

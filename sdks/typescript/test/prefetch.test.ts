@@ -146,6 +146,7 @@ const UNWAITING: [string, SubmitOptions][] = [
   ["a timeout", { timeout: { minutes: 5 } }],
   ["max_reclaim_count: 0", { policy: { max_reclaim_count: 0 } }],
   ["a fair lane", { lane: "fair", fairKey: "a" }],
+  ["a group", { group: "acme" }],
 ];
 
 test.each(UNWAITING)("a backlog with %s is never prefetched, and takes no further request", async (_, options) => {

@@ -37,7 +37,7 @@ class _Facts:
         """The tenant for which it was submitted."""
         self.tags: Mapping[str, str] = task["tags"]
         """Its labels, as they were at the claim."""
-        self.group: str | None = self.tags.get("leasehold.group")
+        self.group: str | None = lease.group
         """The group that it was given or has inherited; see `Client.cancel_all`."""
         self.attempt: int = task["attempt_index"]
         """Counts from 0. Retries, reclaims and replays raise it."""

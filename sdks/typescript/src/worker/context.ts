@@ -40,7 +40,7 @@ export class Context {
     this.attempt = task.attempt_index;
     this.retryCount = task.retry_count;
     this.tags = task.tags;
-    this.group = task.tags["leasehold.group"];
+    this.group = lease.group;
   }
 
   /** Aborts when the handler should stop. Pass it to `fetch` and the like. In a body it is `step.signal`. */

@@ -23,8 +23,8 @@ export function countsFromClaim(terms: NonNullable<Assignment["terms"]>): boolea
 }
 
 /** Returns true if a wait in the queue can change neither the task's outcome nor the turns of a fair lane. */
-export function mayBePrefetched({ task: { fair, tags, terms, lease_reclaim_count } }: Lease): boolean {
-  if (!terms || fair || countsFromClaim(terms) || terms.budget_ids?.length || "leasehold.group" in tags) return false;
+export function mayBePrefetched({ group, task: { actor, fair, terms, lease_reclaim_count } }: Lease): boolean {
+  if (!terms || fair || actor || group || countsFromClaim(terms) || terms.budget_ids?.length) return false;
   return lease_reclaim_count === 0 && terms.max_reclaim_count >= RECLAIMS_MIN;
 }
 

@@ -118,6 +118,10 @@ export class Lease {
     return typeof payload === "string" ? fromBase64(payload) : payload;
   }
 
+  get group(): string | undefined {
+    return this.task.tags["leasehold.group"];
+  }
+
   get codec(): Codec {
     return this.host.plan.codec;
   }

@@ -6,10 +6,10 @@ use base64::prelude::BASE64_STANDARD;
 use leasehold_core::command::CreateExecution;
 use leasehold_core::inbox;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_sdk::contract::Suspension;
-use leasehold_sdk::ids::{BudgetId, ExecutionId, QuotaPolicyId};
+use leasehold_sdk::contract::{Suspension, Work};
+use leasehold_sdk::ids::{BudgetId, ExecutionId, LaneId, QuotaPolicyId, WorkerId, WorkerInstanceId};
 use leasehold_sdk::time::TimestampMs;
-use leasehold_sdk::{HandlerError, Json, Payload, Steps, Transcript, Wait, Waits, WorkerRuntime};
+use leasehold_sdk::{FleetOptions, HandlerError, Json, Payload, Steps, Transcript, Wait, Waits, WorkerRuntime};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -91,6 +91,24 @@ async fn keys_choose_these_lanes() {
         let submission = stage.client.submit("send", "").lane(cell::<String>(&row, "lane"));
         let create = submission.fair_by(cell::<String>(&row, "key"), cell(&row, "count")).into_create().unwrap();
         assert_eq!(create.lane_id.as_str(), row["chosen"], "{row}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn these_tasks_may_wait_in_an_earned_prefetch() {
+    let stage = Stage::at(TimestampMs(0)).await;
+    stage.client.submit("send", "").await.unwrap();
+    stage.settle().await;
+    let worker = FleetOptions::new(WorkerId::new("w"), WorkerInstanceId::new("w"), vec![LaneId::new("default")]);
+    let mut claimed = stage.engine.poll_assignments(worker.poll(1, Duration::ZERO)).await.unwrap().remove(0);
+    for row in rows("prefetch") {
+        let task = &row["task"];
+        claimed.terms = cell(task, "terms");
+        claimed.actor = cell(task, "actor");
+        claimed.fair = task["fair"] == true;
+        claimed.task.tags = cell::<Option<_>>(task, "tags").unwrap_or_default();
+        claimed.task.lease_reclaim_count = cell::<Option<_>>(task, "lease_reclaim_count").unwrap_or(0);
+        assert_eq!(claimed.may_be_prefetched(), row["may_wait"], "{row}");
     }
 }
 

@@ -83,6 +83,20 @@ async fn a_task_that_must_start_at_its_claim_is_never_claimed_without_a_slot() {
 }
 
 #[tokio::test]
+async fn urgent_tasks_take_the_slots_and_none_waits_beside_less_urgent_work() {
+    let rig = Rig::start().await;
+    let mut ids = Vec::new();
+    for (kind, priority, count) in [("quick", 9, 200), ("held", 5, 20), ("held", 0, 20)] {
+        for _ in 0..count {
+            ids.push(rig.client.submit(kind, "").priority(priority).await.unwrap().execution_id);
+        }
+    }
+    let _worker = jammed(&rig, rig.worker()).await;
+    let (urgent, others) = ids[200..].split_at(20);
+    assert_eq!((count(&rig, urgent, Active).await, count(&rig, others, Active).await), (2, 0));
+}
+
+#[tokio::test]
 async fn a_plain_backlog_does_not_starve_a_lane_whose_tasks_need_a_slot() {
     let rig = Rig::start().await;
     let quick = backlog(&rig, "quick", 1000, &plain()).await;

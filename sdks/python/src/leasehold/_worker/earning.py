@@ -30,10 +30,9 @@ _LIMITS = frozenset(("quota_policy_id", "budget_ids", "attempt_timeout_at", "dea
 def may_wait(lease: Lease) -> bool:
     """Returns true if neither a wait in the worker nor the worker's death can change a task's outcome."""
     task, terms = lease.task, lease.terms
-    if task.get("fair") or task.get("lease_reclaim_count") or any(map(terms.get, _LIMITS)):
+    if task.get("fair") or lease.mailbox or lease.group or any(map(terms.get, _LIMITS)):
         return False
-    is_in_group = "leasehold.group" in task.get("tags", ())
-    return not is_in_group and terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN
+    return not task.get("lease_reclaim_count") and terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN
 
 
 @contextmanager

@@ -121,6 +121,11 @@ class Lease:
         return payload if isinstance(payload, bytes) else base64.b64decode(payload)
 
     @property
+    def group(self) -> str | None:
+        tags: dict[str, str] = self.task["tags"]
+        return tags.get("leasehold.group")
+
+    @property
     def log(self) -> logging.LoggerAdapter[logging.Logger]:
         fields = {"execution_id": self.id, "kind": self.task["execution_kind"], "attempt": self.task["attempt_index"]}
         return logging.LoggerAdapter(self._log, fields)
