@@ -19,10 +19,35 @@ pub const QUICK_TARGETS: &str = "--bin sim --bin proofs --test rules --test sdk 
 /// The targets of `--all`. CI lints what it builds, so these are all that exist.
 pub const ALL_TARGETS: &str = "--bins --tests --examples";
 
-/// The test programs of the quick run, with the tests that it leaves to `--all` because they need a server or a tool.
-const RULES: Program = ("rules", &[]);
+/// The test programs of the quick run, with the tests that it leaves to `--all`.
+/// Those need a server or a tool, or are among the slowest.
+const RULES: Program = (
+    "rules",
+    &[
+        "all_small_graphs_come_to_what_the_interpreter_says",
+        "every_command_reply_and_error_arrives_unchanged",
+        "seeded_texts_agree_with_a_calendar",
+        "a_failed_undo_beyond_the_list",
+        "supervision::whichever_call_of_",
+        "a_thousand_moves_leave_no_actor",
+        "a_cascade_over_ten_thousand_members",
+        "ten_thousand_callers_are_held",
+        "the_queue_of_one_caller_has_a_bound",
+        "the_reads_of_a_search_do_not_grow",
+        "the_events_of_an_execution_are_found_in_a_long_log",
+    ],
+);
 const SDK: Program = ("sdk", &["on_postgres"]);
-const PRODUCT: Program = ("product", &["stores::", "each_alert_fires", "the_commands_of_the_page_on_access"]);
+const PRODUCT: Program = (
+    "product",
+    &[
+        "stores::",
+        "each_alert_fires",
+        "the_commands_of_the_page_on_access",
+        "an_open_demo_serves_a_shop",
+        "the_whole_workload_runs_over_http",
+    ],
+);
 
 type Program = (&'static str, &'static [&'static str]);
 
@@ -58,8 +83,8 @@ const ALL: [Phase; 3] = [
 
 const LEFT_OUT: &str = "\
 Left out: PostgreSQL, Valkey, Redis and clusters of processes; conformance; each store's own tests and upgrades; the suites
-of HTTP, access and the dashboard; unit and doc tests; the Python and TypeScript SDKs; the browser; more seeds and kills.
-`cargo xtask test --all` runs those too, and fetches what they need.";
+of HTTP, access and the dashboard; unit and doc tests; the Python and TypeScript SDKs; the browser; more seeds and kills;
+the slowest tests of the rules and the demo. `cargo xtask test --all` runs those too, and fetches what they need.";
 
 /// Runs the quick stages, all stages, or the named ones.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
