@@ -98,8 +98,13 @@ export class Batcher<T extends Item, Answer> {
 
   add(item: T): Promise<Answer> {
     const answer = deferred<Answer>();
-    if (this.#queue.push([item, answer]) === 1) void nextTurn().then(() => this.#flush(this.#queue.splice(0)));
+    if (this.#queue.push([item, answer]) === 1) void this.gather().then(() => this.#flush(this.#queue.splice(0)));
     return answer.promise;
+  }
+
+  /** Resolves when the queued calls should leave. */
+  protected gather(): Promise<void> {
+    return nextTurn();
   }
 
   #flush(calls: [T, Deferred<Answer>][]): void {

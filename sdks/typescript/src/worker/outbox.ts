@@ -5,8 +5,12 @@ import { Feature } from "../api/feature.js";
 import type { Reply } from "../api/transport.js";
 import { withValue } from "../core/codec.js";
 import { isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
+import { nextTurn, within } from "../core/time.js";
 import { keepingTexts } from "../core/verbatim.js";
 import { type Answered, type Completion, pack, unpack } from "./exchange.js";
+
+/** The longest wait behind an unanswered request, so that a silent connection blocks nothing. */
+const GATHER_MAX_MS = 20;
 
 export interface Outgoing extends Item {
   operation: "complete" | "finish_messages" | "fail" | "write_steps" | "renew" | "poll_tasks";
@@ -36,9 +40,32 @@ function itemOf(call: Ready<Outgoing>): string {
 export class Outbox extends Batcher<Outgoing, unknown> {
   readonly #exchanges = new Feature();
   #hasExchanged = false;
+  /** The end of the latest request that writes steps, while it is unanswered. */
+  #writing?: Promise<void>;
 
   constructor(private readonly connection: Connection) {
-    super({ one: (call) => this.#one(call), many: (calls) => this.#many(calls) });
+    super({
+      one: (call) => this.#track([call], this.#one(call)),
+      many: (calls) => this.#track(calls, this.#many(calls)),
+    });
+  }
+
+  /** Waits for an unanswered write of steps, so that the next steps of its runs join the queued calls. */
+  protected override gather(): Promise<void> {
+    if (!this.#writing) return nextTurn();
+    // A run takes one turn from an answer to its next write.
+    return within(GATHER_MAX_MS, this.#writing).then(nextTurn).then(nextTurn);
+  }
+
+  #track<T>(calls: Ready<Outgoing>[], request: Promise<T>): Promise<T> {
+    if (calls.some(({ item }) => item.operation === "write_steps")) {
+      const end = () => {
+        if (this.#writing === writing) this.#writing = undefined;
+      };
+      const writing = request.then(end, end);
+      this.#writing = writing;
+    }
+    return request;
   }
 
   /** Sends a call in a request of its own, where a poll may wait. */

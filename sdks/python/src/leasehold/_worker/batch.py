@@ -21,7 +21,7 @@ BYTES_MAX = 256 << 10
 """Keeps a body below the 1 MiB that many proxies allow."""
 
 REQUESTS_MAX = 2
-"""The unanswered requests from which further calls gather."""
+"""The unanswered requests from which further calls gather. One is enough if it writes steps."""
 
 GATHER_MAX = 0.02
 """The seconds for which they gather, so that silent connections block nothing."""
@@ -56,6 +56,8 @@ class Batcher:
         self._gathering: asyncio.Task[None] | None = None
         self._requests: set[asyncio.Task[None]] = set()
         self._polls: set[asyncio.Task[None]] = set()
+        self._writing: asyncio.Task[None] | None = None
+        """The latest request that writes steps."""
         self.is_closed = False
 
     def call(self, operation: str, arguments: Callable[[], Json], size: int = 0) -> asyncio.Future[Any]:
@@ -83,7 +85,8 @@ class Batcher:
                 task.cancel()
 
     async def _gather(self) -> None:
-        if len(self._requests) >= REQUESTS_MAX:
+        # The answer to a write brings the next steps of its runs, which then join the queued calls.
+        if len(self._requests) >= REQUESTS_MAX or self._writing in self._requests:
             await asyncio.wait(self._requests, timeout=GATHER_MAX, return_when=asyncio.FIRST_COMPLETED)
         quiet, end = 0, time.monotonic() + QUIET_WAIT_MAX
         while quiet < QUIET_TURNS and (count := len(self._queue)) < CALLS_MAX and time.monotonic() < end:
@@ -105,6 +108,8 @@ class Batcher:
         task = asyncio.create_task(self._send(calls))
         tasks.add(task)
         task.add_done_callback(tasks.discard)
+        if any(call.operation == "write_steps" for call in calls):
+            self._writing = task
 
     async def _together(self, calls: Calls) -> list[Any]:
         if answers := await self._exchange.send(calls):

@@ -1,0 +1,57 @@
+// The calls of a worker that share a request. A timer fires only when the test says so.
+import { expect, test, vi } from "vitest";
+import type { Connection } from "../src/api/connection.js";
+import { deferred, nextTurn } from "../src/core/time.js";
+import { Outbox, type Outgoing } from "../src/worker/outbox.js";
+
+const timers = vi.hoisted(() => [] as (() => void)[]);
+
+vi.mock("../src/core/timers.js", async (original) => ({
+  ...(await original<object>()),
+  setTimeout: (fire: () => void) => void timers.push(fire),
+}));
+
+/** An outbox whose server lists the number of calls in each request, and holds the first request. */
+function rig() {
+  const sizes: number[] = [];
+  const answers = deferred();
+  const send = async ({ body }: { body: string }) => {
+    const { items = [{}] } = JSON.parse(body) as { items?: object[] };
+    if (sizes.push(items.length) === 1) await answers.promise;
+    return { items };
+  };
+  const outbox = new Outbox({ send } as unknown as Connection);
+  const call = (operation: Outgoing["operation"]) => outbox.add({ operation, id: "a", body: () => "{}" });
+  return { sizes, answers, call };
+}
+
+async function turns() {
+  for (let turn = 0; turn < 10; turn++) await nextTurn();
+}
+
+test.each([
+  ["write_steps", [1, 2]],
+  ["renew", [1, 1, 1]],
+] as const)("two writes behind an unanswered %s make requests of %j calls", async (first, expected) => {
+  const { sizes, answers, call } = rig();
+  const held = call(first);
+  await turns();
+  const other = call("write_steps");
+  await turns();
+  answers.resolve();
+  await held.then(nextTurn);
+  await Promise.all([call("write_steps"), other]);
+  expect(sizes).toEqual(expected);
+});
+
+test("an unanswered write of steps holds a renewal only until a timer fires", async () => {
+  const { sizes, call } = rig();
+  void call("write_steps");
+  await turns();
+  const renewal = call("renew");
+  await turns();
+  expect(sizes).toEqual([1]);
+  timers.at(-1)!();
+  await renewal;
+  expect(sizes).toEqual([1, 1]);
+});
