@@ -1,18 +1,14 @@
 // The calls of a worker that share a request. A timer fires only when the test says so.
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { Connection } from "../src/api/connection.js";
 import { deferred, nextTurn } from "../src/core/time.js";
+import * as real from "../src/core/timers.js";
 import { Outbox, type Outgoing } from "../src/worker/outbox.js";
-
-const timers = vi.hoisted(() => [] as (() => void)[]);
-
-vi.mock("../src/core/timers.js", async (original) => ({
-  ...(await original<object>()),
-  setTimeout: (fire: () => void) => void timers.push(fire),
-}));
 
 /** An outbox whose server lists the number of calls in each request, and holds the first request. */
 function rig() {
+  const timers = vi.spyOn(real, "setTimeout").mockReturnValue(undefined as never);
+  onTestFinished(() => timers.mockRestore());
   const sizes: number[] = [];
   const answers = deferred();
   const send = async ({ body }: { body: string }) => {
@@ -22,7 +18,7 @@ function rig() {
   };
   const outbox = new Outbox({ send } as unknown as Connection);
   const call = (operation: Outgoing["operation"]) => outbox.add({ operation, id: "a", body: () => "{}" });
-  return { sizes, answers, call };
+  return { sizes, answers, call, fire: () => timers.mock.lastCall![0]() };
 }
 
 async function turns() {
@@ -45,13 +41,13 @@ test.each([
 });
 
 test("an unanswered write of steps holds a renewal only until a timer fires", async () => {
-  const { sizes, call } = rig();
+  const { sizes, call, fire } = rig();
   void call("write_steps");
   await turns();
   const renewal = call("renew");
   await turns();
   expect(sizes).toEqual([1]);
-  timers.at(-1)!();
+  fire();
   await renewal;
   expect(sizes).toEqual([1, 1]);
 });
