@@ -21,7 +21,7 @@ type Other = (NodeId, String, EngineResult<Arc<Peer>>);
 pub(super) enum Moving {
     /// This node gives the partition.
     Out,
-    /// This node has agreed to take it from a giver, until a monotonic time or the end of that giver.
+    /// This node has agreed to take it from a giver, until a monotonic time, or the end of that giver or its epoch.
     Awaited { giver: NodeId, until: Duration },
     /// This node takes and loads it.
     In,
@@ -85,6 +85,13 @@ impl Directory {
     pub fn is_moving(&self, partition: Partition) -> bool {
         matches!(self.moving.get(&partition), Some(Moving::Out | Moving::In))
     }
+
+    /// Frees the room that was promised to a former owner. A consent under its epoch can no longer take effect.
+    fn stop_awaiting(&mut self, former: Owner) {
+        if matches!(self.moving.get(&former.partition), Some(Moving::Awaited { giver, .. }) if *giver == former.node) {
+            self.moving.remove(&former.partition);
+        }
+    }
 }
 
 impl Cluster {
@@ -99,6 +106,9 @@ impl Cluster {
                 has_changed = true;
                 is_own |= [Some(owner.node), known.map(|known| known.node)].contains(&directory.node);
                 directory.gains += u64::from(directory.node == Some(owner.node));
+                if let Some(former) = known {
+                    directory.stop_awaiting(former);
+                }
             }
         }
         if let Some(node) = directory.node.filter(|_| is_own) {

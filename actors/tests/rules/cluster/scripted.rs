@@ -221,6 +221,30 @@ async fn a_node_awaits_at_most_sixteen_partitions_for_a_second() {
 }
 
 #[tokio::test]
+async fn a_receiver_keeps_no_room_for_a_move_that_its_giver_has_given_up() {
+    for gives_up in [false, true] {
+        let mut cluster = Cluster::of(1).await;
+        let peer = Peer::join(&cluster, json!([])).await;
+        let partition = Partition::flow(peer.take_one(&cluster).await);
+        // After a slow call, the receiver waits long for a consent.
+        cluster.nodes[0].plan.next_commit(CommitFault::DelayBefore(2000));
+        cluster.time(cluster.create(0, 0)).await;
+        let body = wire::encode(&json!({"partitions": [partition], "is_needed": true})).unwrap();
+        assert_eq!(peer.link.call(Lane::Control, "offer", body).await.unwrap(), answer(vec![partition]));
+        if gives_up {
+            let store = cluster.nodes[0].store_view();
+            let mut owners = store.owners().await.unwrap();
+            owners.retain(|owner| owner.partition == partition);
+            assert_eq!(store.take_given(peer.node, 1, &owners, 0).await.unwrap().len(), 1);
+        }
+        // A new member makes the steward read the owners.
+        cluster.join(|member| member.weight = 0.0).await;
+        cluster.pass(LEASE_MS / 2).await;
+        assert_eq!(cluster.report(0).moving_in, usize::from(!gives_up));
+    }
+}
+
+#[tokio::test]
 async fn the_tasks_of_an_unanswered_claim_are_sought_for_at_most_a_minute() {
     let cluster = Cluster::of(1).await;
     let (engine, poll) = (cluster.engine(0), PollTasks { lease_ttl_ms: 300_000, ..cluster.nodes[0].poll(1, 30_000) });
