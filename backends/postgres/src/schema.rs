@@ -14,6 +14,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0010_format_4.sql"),
     include_str!("../migrations/0011_format_5.sql"),
     include_str!("../migrations/0012_format_6.sql"),
+    include_str!("../migrations/0013_format_7.sql"),
 ];
 
 /// Returns the version that shuts out the programs of a store, or `None` if they need not stop for this one.
@@ -36,7 +37,7 @@ pub(crate) const WITH_LEASES: u32 = 9;
 pub(crate) const WITH_HEADS: u32 = 11;
 
 /// The first version of the newest format.
-pub(crate) const SWITCHED: u32 = 12;
+pub(crate) const SWITCHED: u32 = 13;
 
 /// Returns the format of a version. Formats 1 and 2 both count as 2.
 pub(crate) const fn format_of(version: i32) -> u32 {
@@ -45,7 +46,8 @@ pub(crate) const fn format_of(version: i32) -> u32 {
         8 | 9 => 3,
         10 => 4,
         11 => 5,
-        12.. => 6,
+        12 => 6,
+        13.. => 7,
     }
 }
 

@@ -20,7 +20,7 @@ use redis::Value;
 use uuid::Uuid;
 
 /// The version of the key layout.
-pub const SCHEMA_VERSION: u32 = 6;
+pub const SCHEMA_VERSION: u32 = 7;
 
 /// The fields of the store's description.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];

@@ -119,9 +119,9 @@ impl Keys {
         format!("{}:{{s}}:meta", self.prefix).into_bytes()
     }
 
-    /// The nodes of format 6.
+    /// The nodes of format 7.
     pub(crate) fn nodes(&self) -> Vec<u8> {
-        format!("{}:{{s}}:leases6", self.prefix).into_bytes()
+        format!("{}:{{s}}:leases7", self.prefix).into_bytes()
     }
 
     /// Returns the key of the nodes' cards.
@@ -134,9 +134,9 @@ impl Keys {
         format!("{}:{{s}}:settings", self.prefix).into_bytes()
     }
 
-    /// The nodes of formats 1 to 5.
-    pub(crate) fn older_nodes(&self) -> [Vec<u8>; 5] {
-        ["nodes", "roster", "members", "leases", "leases5"]
+    /// The nodes of formats 1 to 6.
+    pub(crate) fn older_nodes(&self) -> [Vec<u8>; 6] {
+        ["nodes", "roster", "members", "leases", "leases5", "leases6"]
             .map(|name| format!("{}:{{s}}:{name}", self.prefix).into_bytes())
     }
 }

@@ -46,7 +46,7 @@ impl Name {
     fn shown(self) -> String {
         match self {
             Self::Meta => "{s}:meta".to_owned(),
-            Self::Nodes => "{s}:leases6".to_owned(),
+            Self::Nodes => "{s}:leases7".to_owned(),
             Self::Cards => "{s}:cards".to_owned(),
             Self::Settings => "{s}:settings".to_owned(),
             Self::Of(kind) => format!("{{pN}}:{}", kind.as_str()),

@@ -10,7 +10,7 @@ use crate::keys::Keys;
 use std::sync::LazyLock;
 
 /// The library's version.
-pub(crate) const VERSION: u32 = 8;
+pub(crate) const VERSION: u32 = 9;
 
 /// A function of the library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,8 +105,8 @@ impl Function {
 
     /// Returns the call of a function about nodes, without arguments. It chooses among the keys by the store's format.
     pub(crate) fn about_nodes(self, keys: &Keys) -> redis::Cmd {
-        let [.., third, fourth, fifth] = keys.older_nodes();
-        self.call(&[&keys.meta(), &keys.cards(), &third, &fourth, &fifth, &keys.nodes(), &keys.settings()])
+        let [.., third, fourth, fifth, sixth] = keys.older_nodes();
+        self.call(&[&keys.meta(), &keys.cards(), &third, &fourth, &fifth, &sixth, &keys.nodes(), &keys.settings()])
     }
 
     /// Begins a call; the keys and the arguments follow.
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn a_library_that_changes_takes_the_next_number() {
         let sum = fnv1a64(FILES.join("\n").as_bytes());
-        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (8, "8cd84d0ed87dccad"));
+        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (9, "ebef76699f529be4"));
     }
 
     #[test]

@@ -126,13 +126,14 @@ impl Ownership for RedisBackend {
 
 /// Reads the nodes of a format without a function.
 pub(crate) async fn of_format(store: &RedisBackend, format: u32) -> StoreResult<Vec<NodeRow>> {
-    let [first, second, third, fourth, fifth] = store.keys.older_nodes();
+    let [first, second, third, fourth, fifth, sixth] = store.keys.older_nodes();
     let key = match format {
         1 => first,
         2 => second,
         3 => third,
         4 => fourth,
         5 => fifth,
+        6 => sixth,
         _ => store.keys.nodes(),
     };
     node_rows(read(store, redis::cmd("HGETALL").arg(key).clone()).await?)

@@ -14,7 +14,7 @@ use uuid::Uuid;
 /// Notes once what the store was set up for.
 const SET_UP: &str = "INSERT INTO meta \
     (only_row, store_id, flow_partitions, budget_partitions, quota_partitions, created_at, born_format) \
-    VALUES (1, ?, ?, ?, ?, ?, 6)";
+    VALUES (1, ?, ?, ?, ?, ?, 7)";
 
 /// Sixteen random bytes of SQLite's own generator.
 const RANDOM: &str = "SELECT randomblob(16)";

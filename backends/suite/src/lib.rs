@@ -49,7 +49,7 @@ pub trait Place: Sized {
 
 /// A place whose store can be shared with an older program.
 pub trait Older: Place {
-    /// Returns a fresh store, as a program of format 3, 4 or 5 sets it up.
+    /// Returns a fresh store, as a program of a format from 3 to 6 sets it up.
     fn of_format(format: u32) -> impl Future<Output = Self>;
 
     /// Writes what that program writes to register a node. Returns false if the store refuses it.

@@ -1,4 +1,4 @@
-//! Tests the switch from formats 3, 4 and 5 to format 6 beside live nodes.
+//! Tests the switch from formats 3 to 6 to the newest format beside live nodes.
 
 use crate::ownership::other_node;
 use crate::{Engine, Older, START, TTL_MS, engine_node};
@@ -6,7 +6,7 @@ use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, NodeRow, upgrade};
 use leasehold_core::partition::PartitionConfig;
 
-const OLDER_FORMATS: [u32; 3] = [3, 4, 5];
+const OLDER_FORMATS: [u32; 4] = [3, 4, 5, 6];
 
 fn older_row() -> NodeRow {
     NodeRow { node: other_node(), expires_at: START.plus(TTL_MS / 2), dead: false }
@@ -38,7 +38,7 @@ pub async fn an_older_node_holds_the_switch_back_until_it_is_buried<P: Older>() 
         }
         assert!(store.bury_node(older.node, true).await.unwrap());
         assert_eq!(store.switch_format(&[]).await.unwrap(), []);
-        assert_eq!(store.format().await.unwrap(), 6);
+        assert_eq!(store.format().await.unwrap(), 7);
     }
 }
 
@@ -60,7 +60,7 @@ pub async fn the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones<P: Ol
         tool.prepare(&PartitionConfig::default()).await.unwrap();
         upgrade::switch(&*tool, &*engine.clock).await.unwrap();
 
-        assert_eq!(store.format().await.unwrap(), 6);
+        assert_eq!(store.format().await.unwrap(), 7);
         roster.members.retain(|member| member.row.node == engine.node);
         assert_eq!((calls.roster().await.unwrap(), calls.owners().await.unwrap()), (roster, owners));
         assert!(store.nodes().await.unwrap().contains(&NodeRow { dead: true, ..older_row() }));
@@ -88,7 +88,7 @@ pub async fn an_older_node_that_races_with_the_switch_is_seen_or_refused<P: Olde
                 place.register_older(format, &older_row()).await
             };
             let (is_registered, waits_for) = futures::join!(register, store.switch_format(&[]));
-            let expected = if is_registered { (vec![older_row()], format) } else { (Vec::new(), 6) };
+            let expected = if is_registered { (vec![older_row()], format) } else { (Vec::new(), 7) };
             assert_eq!((waits_for.unwrap(), store.format().await.unwrap()), expected);
         }
     }
@@ -101,7 +101,7 @@ pub async fn switches_may_run_at_once_and_be_repeated<P: Older>() {
         for _ in 0..2 {
             let (one, two) = futures::join!(first.store.switch_format(&[]), second.store.switch_format(&[]));
             assert_eq!((one.unwrap(), two.unwrap()), (Vec::new(), Vec::new()));
-            assert_eq!(first.store.format().await.unwrap(), 6);
+            assert_eq!(first.store.format().await.unwrap(), 7);
             second.created([9]).await;
         }
     }

@@ -15,8 +15,10 @@ impl Format {
     pub const FIVE: Self = Self(5);
     /// The format of version 0.4.0.
     pub const SIX: Self = Self(6);
+    /// The format of version 0.5.0.
+    pub const SEVEN: Self = Self(7);
     /// The newest format that this build writes.
-    pub const NEWEST: Self = Self::SIX;
+    pub const NEWEST: Self = Self::SEVEN;
 
     /// Wraps the number that a store reports.
     pub const fn new(number: u32) -> Self {

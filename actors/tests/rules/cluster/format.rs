@@ -38,15 +38,15 @@ async fn switch(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn members_of_a_new_store_have_format_6_from_their_start() {
+async fn members_of_a_new_store_have_the_newest_format_from_their_start() {
     let mut cluster = Cluster::new();
     cluster.join(|_| {}).await;
-    assert_eq!(formats(&cluster), [6]);
+    assert_eq!(formats(&cluster), [7]);
 }
 
 #[tokio::test]
 async fn members_never_switch_and_follow_a_switch_with_their_next_heartbeat() {
-    for format in [3, 4, 5] {
+    for format in [3, 4, 5, 6] {
         let cluster = of_format(format, 3).await;
         cluster.engine(0).prepare().await.unwrap();
         cluster.pass(LEASE_MS).await;
@@ -62,7 +62,7 @@ async fn members_never_switch_and_follow_a_switch_with_their_next_heartbeat() {
         switch(&cluster).await;
         cluster.create(2, 0).await;
         cluster.pass(LEASE_MS / 3).await;
-        assert_eq!(formats(&cluster), [6; 3]);
+        assert_eq!(formats(&cluster), [7; 3]);
         cluster.complete(2, &task).await.unwrap();
         assert_eq!((lives(), cluster.served()), before);
     }
@@ -74,10 +74,10 @@ async fn a_member_that_is_given_a_partition_knows_the_format_before_its_heartbea
     cluster.nodes[1].plan.next_heartbeat(HeartbeatFault::Busy);
     switch(&cluster).await;
     cluster.pass(LEASE_MS / 3).await;
-    assert_eq!(formats(&cluster), [6, 3]);
+    assert_eq!(formats(&cluster), [7, 3]);
     cluster.nodes[1].plan.next_heartbeat(HeartbeatFault::Busy);
     cluster.leave(0).await;
-    assert_eq!(formats(&cluster), [6, 6]);
+    assert_eq!(formats(&cluster), [7, 7]);
 }
 
 #[tokio::test]
@@ -87,7 +87,7 @@ async fn a_member_repeats_a_switch_that_the_store_has_lost() {
     cluster.nodes[0].plan.next_heartbeat(HeartbeatFault::Lost);
     cluster.pass(LEASE_MS).await;
     assert!(!store.register_older(OLDER, START));
-    assert_eq!(formats(&cluster), [6]);
+    assert_eq!(formats(&cluster), [7]);
     cluster.create(0, 0).await;
 }
 
@@ -102,7 +102,7 @@ async fn a_node_outside_a_cluster_waits_for_older_nodes_and_switches() {
     settle().await;
     assert_eq!((starting.is_finished(), view.format().await.unwrap()), (false, 3));
     clock.advance(5000);
-    assert_eq!(starting.await.unwrap().env().format.get(), 6);
+    assert_eq!(starting.await.unwrap().env().format.get(), 7);
     assert!(!store.register_older(OLDER, START));
 }
 
@@ -117,7 +117,7 @@ async fn timers_and_commands_in_intents_wait_for_the_switch() {
     let inside = Admitted { execution_id: here, ticket: None, command: timer.clone().into_command() };
     assert_eq!(engine.router().submit(inside).await.unwrap_err().code(), "unavailable");
     // The other node would take it, but an older program would not, so it is not sent.
-    cluster.engine(1).env().format.raise(6);
+    cluster.engine(1).env().format.raise(7);
     assert_eq!(engine.router().submit(Defer::new(there.home())).await.unwrap_err().code(), "unavailable");
     assert_eq!(node.count_of(here.home(), KeptKind::Timer), 0);
 
@@ -134,10 +134,10 @@ async fn an_intent_waits_for_a_member_that_has_not_seen_the_switch() {
     let (here, there) = (cluster.id_at(0).home(), cluster.create(0, 1).await);
     let node = &cluster.nodes[0];
     switch(&cluster).await;
-    node.engine.env().format.raise(6);
+    node.engine.env().format.raise(7);
     node.engine.router().submit(Defer::new(here).send(label(there, "a"))).await.unwrap();
     settle().await;
-    assert_eq!(formats(&cluster), [6, 3]);
+    assert_eq!(formats(&cluster), [7, 3]);
     assert_eq!((node.label_of(there).await, node.count_of(here, KeptKind::Intent)), (None, 1));
     cluster.pass(LEASE_MS / 3 + 1000).await;
     assert_eq!((node.label_of(there).await, node.count_of(here, KeptKind::Intent)), (Some("a".into()), 0));

@@ -1,4 +1,4 @@
-//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes format 3, 4 or 5 to format 6.
+//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes formats 3 to 6 to format 7.
 //!
 //! # Model
 //!
@@ -26,7 +26,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The format of a new store, and of one that is switched.
-pub const FORMAT: u32 = 6;
+pub const FORMAT: u32 = 7;
 
 /// The oldest format that this program serves beside older ones, until the [`switch`].
 pub const FORMAT_BEFORE_SWITCH: u32 = 3;

@@ -60,7 +60,7 @@ async fn preparing_twice_gives_the_same_identity() {
     let place = Place::fresh();
     let one = prepare(&place).await.unwrap();
     assert_eq!(prepare(&place).await.unwrap(), one);
-    assert_eq!(one.schema_version, 12);
+    assert_eq!(one.schema_version, 13);
     assert_eq!(one.store_id.get_version_num(), 4);
     assert_ne!(prepare(&Place::fresh()).await.unwrap().store_id, one.store_id);
 }
@@ -132,15 +132,15 @@ async fn a_newer_schema_is_refused_and_left_alone() {
 async fn a_newer_schema_is_served_while_every_migration_admits_this_program() {
     let place = Place::fresh();
     prepare(&place).await.unwrap();
-    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (13, 12)").await;
-    assert_eq!(prepare(&place).await.unwrap().schema_version, 13);
+    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (14, 13)").await;
+    assert_eq!(prepare(&place).await.unwrap().schema_version, 14);
     engine(&place).await.created([1]).await;
     let report = inspect(place.options(&clock())).await.unwrap();
     assert_eq!((report.obstacle(&PartitionConfig::default()), report.upgrade), (None, None));
 
-    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (14, 13), (15, 12)").await;
+    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (15, 14), (16, 13)").await;
     let message = refusal(prepare(&place).await);
-    assert!(message.contains("version 15") && message.contains("does not admit this one"), "{message}");
+    assert!(message.contains("version 16") && message.contains("does not admit this one"), "{message}");
 }
 
 #[tokio::test]

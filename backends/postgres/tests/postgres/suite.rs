@@ -8,12 +8,13 @@ use leasehold_core::command::CreateExecution;
 use leasehold_core::partition::PartitionConfig;
 use sqlx::{AssertSqlSafe, Executor};
 
-/// Returns the statement with which a program of format 3, 4 or 5 registers a node.
+/// Returns the statement with which a program of a format from 3 to 6 registers a node.
 fn registration(format: u32, row: &NodeRow) -> AssertSqlSafe<String> {
     let program = match format {
         3 => 9,
         4 => 10,
-        _ => 11,
+        5 => 11,
+        _ => 12,
     };
     AssertSqlSafe(format!(
         "WITH added AS (INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
@@ -30,14 +31,21 @@ impl Older for Place {
         store.prepare(&PartitionConfig::default()).await.unwrap();
         store.close().await;
         let back = "DROP FUNCTION refuse_older_program, keep_heads CASCADE; DROP TABLE heads, claims CASCADE; \
-            DELETE FROM migrations WHERE version > 11";
+            DELETE FROM migrations WHERE version > 12";
         let rest = match format {
             3 => "DELETE FROM migrations WHERE version > 9",
             4 => concat!(
                 "DELETE FROM migrations WHERE version > 10;",
                 include_str!("../../migrations/0010_format_4.sql")
             ),
-            _ => include_str!("../../migrations/0011_format_5.sql"),
+            5 => concat!(
+                "DELETE FROM migrations WHERE version > 11;",
+                include_str!("../../migrations/0011_format_5.sql")
+            ),
+            _ => concat!(
+                include_str!("../../migrations/0011_format_5.sql"),
+                include_str!("../../migrations/0012_format_6.sql")
+            ),
         };
         place.execute(back).await;
         place.execute(rest).await;
@@ -74,7 +82,7 @@ leasehold_backend_suite::with_membership!(Place);
 
 #[tokio::test]
 async fn the_switch_does_not_wait_for_a_backup() {
-    for format in [3, 4, 5] {
+    for format in [3, 4, 5, 6] {
         let place = Place::of_format(format).await;
         let (engine, mut backup) = (Engine::at(&place).await, place.raw().await);
         backup

@@ -50,7 +50,7 @@ async fn two_prefixes_are_two_stores(server: Server) {
     let one = one.prepare(&PartitionConfig::default()).await.unwrap();
     let two = two.prepare(&PartitionConfig::default()).await.unwrap();
     assert_ne!(one.store_id, two.store_id);
-    assert_eq!((one.schema_version, one.store_id.get_version_num()), (6, 4));
+    assert_eq!((one.schema_version, one.store_id.get_version_num()), (7, 4));
 }
 
 async fn other_partition_counts_are_refused_and_change_nothing(server: Server) {
@@ -77,15 +77,15 @@ async fn a_newer_schema_is_served_while_it_admits_this_program(server: Server) {
     let engine = engine(server).await;
     let mut raw = Raw::to(&engine.options, "s").await;
     let meta = raw.system_key("meta");
-    raw.run::<()>(redis::cmd("HSET").arg(&meta).arg(&["schema", "7", "oldest_program", "6"])).await;
-    let store = prepared(engine.options.clone()).await.unwrap();
-    assert_eq!(store.prepare(&PartitionConfig::default()).await.unwrap().schema_version, 7);
-    crate::support::engine_with(engine.options.clone(), 2, &[9]).await.created([9]).await;
-    assert_eq!(raw.run::<u32>(redis::cmd("HGET").arg(&meta).arg("schema")).await, 7);
-
     raw.run::<()>(redis::cmd("HSET").arg(&meta).arg(&["schema", "8", "oldest_program", "7"])).await;
+    let store = prepared(engine.options.clone()).await.unwrap();
+    assert_eq!(store.prepare(&PartitionConfig::default()).await.unwrap().schema_version, 8);
+    crate::support::engine_with(engine.options.clone(), 2, &[9]).await.created([9]).await;
+    assert_eq!(raw.run::<u32>(redis::cmd("HGET").arg(&meta).arg("schema")).await, 8);
+
+    raw.run::<()>(redis::cmd("HSET").arg(&meta).arg(&["schema", "9", "oldest_program", "8"])).await;
     let message = refusal(prepared(engine.options.clone()).await);
-    assert!(message.contains("version 8") && message.contains("does not admit this one"), "{message}");
+    assert!(message.contains("version 9") && message.contains("does not admit this one"), "{message}");
 }
 
 async fn keys_of_another_program_are_refused_and_left_alone(server: Server) {
@@ -130,7 +130,7 @@ async fn functions_that_were_flushed_are_loaded_again_and_no_call_is_lost(server
     for partition in 0..8 {
         let loads = engine.store.stats().libraries_loaded;
         let mut raw = Raw::of(&engine, partition).await;
-        raw.run::<()>(redis::cmd("FUNCTION").arg("DELETE").arg("leasehold_v8")).await;
+        raw.run::<()>(redis::cmd("FUNCTION").arg("DELETE").arg("leasehold_v9")).await;
         let ids = engine.created([partition, (partition + 1) % 8]).await;
         for id in ids {
             let queue = engine.store.stored_index(id).await.unwrap().unwrap().queue;

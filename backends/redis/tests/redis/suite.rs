@@ -41,7 +41,8 @@ macro_rules! suite_on {
                     put.arg(raw.system_key(match format {
                         3 => "members",
                         4 => "leases",
-                        _ => "leases5",
+                        5 => "leases5",
+                        _ => "leases6",
                     }));
                     put.arg(row.node.to_string()).arg(format!("{} 0", row.expires_at.0));
                     raw.refusal(&put).await.inspect(|error| assert_eq!(error.code(), Some("WRONGTYPE"))).is_none()

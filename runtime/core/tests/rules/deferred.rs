@@ -199,9 +199,10 @@ fn format_4_stores_its_own_commands_and_no_later_one() {
         let command = defer.into_command();
         refused(command.check_format(Format::FOUR), "unavailable");
         refused(command.check_format(Format::FIVE), "unavailable");
-        command.check_format(Format::SIX).unwrap();
+        refused(command.check_format(Format::SIX), "unavailable");
+        command.check_format(Format::SEVEN).unwrap();
         let error = refused(w.run(Admitted { execution_id, ticket: None, command }), "unavailable");
-        assert!(w.last.is_empty() && error.to_string().contains("needs format 6"), "{error}");
+        assert!(w.last.is_empty() && error.to_string().contains("needs format 7"), "{error}");
     }
     let apply = ApplyEffects { home: HOME, effects: vec![Effect::Command(stored(&Later::<false>))] };
     refused(apply.into_command().check_format(Format::FOUR), "unavailable");

@@ -74,7 +74,7 @@ impl World {
     /// Checks that older formats refuse a command that writes the tagged record, and that the newest keeps the tag.
     fn keeps_tag(&mut self, key: &RecordKey, operation: impl Operation + Clone) {
         let before = self.reload(key);
-        for format in [Format::THREE, Format::FOUR, Format::FIVE] {
+        for format in [Format::THREE, Format::FOUR, Format::FIVE, Format::SIX] {
             let mut world = self.clone();
             world.format = format;
             let older = world.decide(&operation.clone().into_command());
@@ -197,7 +197,7 @@ fn a_record_needs_the_format_of_its_newest_tag() {
     assert_eq!(extensions.first_format(), Format::FOUR);
     extensions.set(&Count::<187>(1)).unwrap();
     assert_eq!(extensions.first_format(), Format::FIVE);
-    // Formats 4 and 5 have left this number free.
+    // Formats 4 to 6 have left this number free.
     extensions.set(&Count::<4>(1)).unwrap();
-    assert_eq!(extensions.first_format(), Format::SIX);
+    assert_eq!(extensions.first_format(), Format::SEVEN);
 }

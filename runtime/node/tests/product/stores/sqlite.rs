@@ -46,7 +46,7 @@ async fn a_file_that_cannot_be_used_is_refused_and_left_alone() {
     // The schema's version.
     stamp(&path, 60, 99);
     let before = files(dir.path());
-    store.refused(&["schema version 99", "newer version"]).await;
+    store.refused(&["schema version 109", "newer version"]).await;
     assert!(files(dir.path()) == before, "it is as it was");
 
     std::fs::write(&path, sound).unwrap();
@@ -69,12 +69,12 @@ async fn a_folder_that_is_missing_is_refused_and_not_made() {
 async fn a_file_is_brought_up_to_date_once_and_told_beforehand() {
     let dir = tempfile::tempdir().unwrap();
     let store = configured(&dir);
-    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, 9, true)]);
+    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, 10, true)]);
     assert!(files(dir.path()).is_empty(), "it was only told");
-    assert_eq!(store.steps(&["migrate"]).await, [(None, 9, true)]);
+    assert_eq!(store.steps(&["migrate"]).await, [(None, 10, true)]);
     let before = files(dir.path());
-    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(Some(9), 9, false)]);
-    assert_found(&store.diagnosis("store", &[]).await, "ok", "schema version 9, 4 flow, 32 budget");
+    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(Some(10), 10, false)]);
+    assert_found(&store.diagnosis("store", &[]).await, "ok", "schema version 10, 4 flow, 32 budget");
     assert!(files(dir.path()) == before, "it is as it was");
 
     let server = store.serve().await;

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStderr};
 
 const SIGNALS: &str = "format-1-signals";
-const ALL: &[&str] = &["format-1", SIGNALS, "format-2", "format-3", "format-4", "format-5", "format-6"];
+const ALL: &[&str] = &["format-1", SIGNALS, "format-2", "format-3", "format-4", "format-5", "format-6", "format-7"];
 
 /// The upgrade of [`SIGNALS`] logs more turns than this.
 const TURNS: usize = 50;
@@ -155,7 +155,7 @@ on_each! {
 async fn older_nodes(site: &Site, register: impl Fn(&str) -> bool, bury: impl Fn()) {
     assert!(register(OLD_NODE));
     let before = remaining(site).await;
-    assert_eq!((&before["to_format"], &before["waits_for"]), (&json!(6), &json!([OLD_NODE])));
+    assert_eq!((&before["to_format"], &before["waits_for"]), (&json!(7), &json!([OLD_NODE])));
 
     assert!(site.configured().done(&["migrate", "--dry-run"]).await.contains(OLD_NODE));
 
@@ -219,7 +219,7 @@ async fn a_partition_whose_upgrade_was_lost_is_not_taken_before_it_is_converted_
     server.command(&["HDEL", "leasehold:{p0}:head", "format"]).unwrap();
     let take = async || store.take_partitions(node, 1, &[Partition::flow(0)], 0).await;
     assert!(take().await.unwrap_err().to_string().contains("leasehold migrate"));
-    assert_eq!(remaining(&site).await, json!({"to_format": 6, "partitions": 1, "waits_for": []}));
+    assert_eq!(remaining(&site).await, json!({"to_format": 7, "partitions": 1, "waits_for": []}));
     Logged::start(&site, "migrate").finishes().await;
     assert_eq!(take().await.unwrap().len(), 1);
 }

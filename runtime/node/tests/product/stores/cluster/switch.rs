@@ -13,7 +13,7 @@ async fn switches(store: &Configured, format: u32, register: impl Fn() -> bool, 
     let mut members = [Member::start(store, "a").await, Member::start(store, "b").await];
     let before = balanced(store, 2).await;
     let made = members[0].create_everywhere().await;
-    let waits = format!("has format {format} and waits for its switch to 6");
+    let waits = format!("has format {format} and waits for its switch to 7");
     assert!(store.done(&["cluster"]).await.contains(&waits));
     assert_found(
         &store.diagnosis("format", &[]).await,
@@ -33,7 +33,7 @@ async fn switches(store: &Configured, format: u32, register: impl Fn() -> bool, 
     assert!(timeout(PATIENCE, migrate.wait()).await.unwrap().unwrap().success());
     assert!(!register());
     for member in &mut members {
-        member.logged("the store has format 6").await;
+        member.logged("the store has format 7").await;
         member.create_everywhere().await;
         for id in &made {
             assert_eq!(member.status(&format!("/v1/executions/{id}")).await, 200);
@@ -47,7 +47,7 @@ async fn switches(store: &Configured, format: u32, register: impl Fn() -> bool, 
 
 #[tokio::test]
 async fn a_cluster_on_postgres_serves_through_the_switch() {
-    for (format, program) in [(3, 9), (4, 10), (5, 11)] {
+    for (format, program) in [(3, 9), (4, 10), (5, 11), (6, 12)] {
         let (server, store) = postgres();
         store.done(&["migrate"]).await;
         let sql = |text: &str| server.sql(&format!("SET search_path TO leasehold; {text}"));
@@ -69,7 +69,12 @@ async fn a_cluster_on_postgres_serves_through_the_switch() {
 
 #[tokio::test]
 async fn a_cluster_on_valkey_serves_through_the_switch() {
-    for (format, nodes) in [(3, "leasehold:{s}:members"), (4, "leasehold:{s}:leases"), (5, "leasehold:{s}:leases5")] {
+    for (format, nodes) in [
+        (3, "leasehold:{s}:members"),
+        (4, "leasehold:{s}:leases"),
+        (5, "leasehold:{s}:leases5"),
+        (6, "leasehold:{s}:leases6"),
+    ] {
         let (server, store) = valkey();
         store.done(&["migrate"]).await;
         server.command(&["HSET", "leasehold:{s}:meta", "schema", &format.to_string()]).unwrap();
