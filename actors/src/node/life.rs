@@ -21,14 +21,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Registers a node and takes what is free. In a cluster the steward takes instead.
-pub(super) async fn register(
-    env: &Arc<Env>,
-    silence: &Silence,
-    node: NodeId,
-    nonce: u64,
-    partitions: &[Partition],
-) -> StoreResult<Vec<Taken>> {
+/// Registers a node, which starts its lease.
+pub(super) async fn register(env: &Arc<Env>, node: NodeId) -> StoreResult<()> {
     let ttl_ms = u64::try_from(env.options.node_lease.as_millis()).unwrap_or(u64::MAX);
     env.open_format().await?;
     if env.cluster.is_some() {
@@ -36,11 +30,7 @@ pub(super) async fn register(
         let sent = env.clock.monotonic();
         env.time.measured(sent, env.backend.now().await?);
     }
-    env.backend.register_node(node, ttl_ms).await?;
-    if env.cluster.is_some() {
-        return Ok(Vec::new());
-    }
-    take(env, silence, node, nonce, partitions).await
+    env.backend.register_node(node, ttl_ms).await
 }
 
 /// Buries nodes that are gone and takes what is free.

@@ -59,14 +59,12 @@ pub struct NodeStatus {
 pub enum NodeMsg {
     /// Begin a life; whoever asked is told when it serves.
     Begin(Option<oneshot::Sender<StoreResult<()>>>),
-    /// A life was registered and its partitions taken.
+    /// A life was registered.
     Begun {
-        /// Its identity and partitions.
-        result: StoreResult<(NodeId, u64, Vec<Taken>)>,
+        /// Its identity and nonce.
+        result: StoreResult<(NodeId, u64)>,
         /// The uptime at which the registration was sent.
         sent: Duration,
-        /// Receives the result of the start.
-        port: Option<oneshot::Sender<StoreResult<()>>>,
     },
     /// A heartbeat was answered.
     Beat {
@@ -135,6 +133,8 @@ pub struct NodeState {
     tasks: Tasks,
     retaking: Retaking,
     silence: Arc<Silence>,
+    /// The caller of [`start`], until the node serves for the first time.
+    starter: Option<oneshot::Sender<StoreResult<()>>>,
 }
 
 /// The progress of taking partitions again. Only one call runs at a time. A second would take the same
@@ -166,6 +166,7 @@ impl Actor for NodeActor {
             children: Children::default(),
             retaking: Retaking::No,
             silence: Arc::default(),
+            starter: None,
         })
     }
 
@@ -200,8 +201,11 @@ impl Actor for NodeActor {
 impl NodeState {
     async fn handle(&mut self, myself: &ActorRef<NodeMsg>, message: NodeMsg) {
         match message {
-            NodeMsg::Begin(port) => self.begin(myself, port),
-            NodeMsg::Begun { result, sent, port } => self.begun(myself, result, sent, port).await,
+            NodeMsg::Begin(port) => {
+                self.starter = port.or(self.starter.take());
+                self.begin(myself);
+            }
+            NodeMsg::Begun { result, sent } => self.begun(myself, result, sent).await,
             NodeMsg::Beat { node, sent, result } => self.beat(myself, node, sent, result),
             NodeMsg::Retaken { node, result } => self.retaken(myself, node, result).await,
             NodeMsg::Serve { node, taken, port } => {
@@ -255,62 +259,61 @@ impl NodeState {
         }
     }
 
-    /// Registers under a new identity and takes what is free.
-    fn begin(&mut self, myself: &ActorRef<NodeMsg>, port: Option<oneshot::Sender<StoreResult<()>>>) {
-        let (env, myself, silence) = (self.args.env.clone(), myself.clone(), self.silence.clone());
-        let (partitions, lease) = (self.args.routes.partitions().to_vec(), self.args.lease.clone());
+    /// Registers under a new identity.
+    fn begin(&mut self, myself: &ActorRef<NodeMsg>) {
+        let env = self.args.env.clone();
+        let lease = self.args.lease.clone();
+        let myself = myself.clone();
         self.tasks.spawn(Role::Ownership, async move {
             let node = NodeId::from_uuid(env.entropy.uuid());
             let nonce = env.entropy.next_u64();
             let sent = lease.sending();
-            let register = life::register(&env, &silence, node, nonce, &partitions);
-            let result = env.tasks.guard(Role::Ownership, Box::pin(register)).await;
-            let result = result.map(|taken| (node, nonce, taken));
-            drop(myself.cast(NodeMsg::Begun { result, sent, port }));
+            let result = env.tasks.guard(Role::Ownership, Box::pin(life::register(&env, node))).await;
+            drop(myself.cast(NodeMsg::Begun { result: result.map(|()| (node, nonce)), sent }));
         });
     }
 
-    async fn begun(
-        &mut self,
-        myself: &ActorRef<NodeMsg>,
-        result: StoreResult<(NodeId, u64, Vec<Taken>)>,
-        sent: Duration,
-        port: Option<oneshot::Sender<StoreResult<()>>>,
-    ) {
-        let (node, nonce, taken) = match result {
-            Ok(begun) => begun,
+    async fn begun(&mut self, myself: &ActorRef<NodeMsg>, result: StoreResult<(NodeId, u64)>, sent: Duration) {
+        let (node, nonce) = match result {
+            Ok(registered) => registered,
             Err(error) => {
                 self.args.env.store_health.note(&error);
-                match port {
-                    Some(port) => drop(port.send(Err(error))),
-                    None => self.send_after(BEGIN_PAUSE, myself, NodeMsg::Begin(None)),
-                }
-                return;
+                return self.begin_failed(myself, error);
             }
         };
         self.renewed(sent);
         self.args.env.store_health.wrote(|| false);
         self.args.identity.set(node);
-        let started = match Life::start(&self.args, myself, node, nonce).await {
-            Ok(life) => {
-                if let Some(cluster) = &self.args.env.cluster {
-                    let shared =
-                        crate::cluster::Life { node, nonce, ended: life.ended.clone(), tasks: life.tasks.clone() };
-                    cluster.life.send_replace(Some(shared));
-                }
-                self.life = Some(life);
-                self.serve(myself, taken).await;
-                Ok(())
-            }
+
+        // Start the heartbeat before taking partitions. On a slow store, the takeover lasts longer than the lease.
+        let life = match Life::start(&self.args, myself, node, nonce).await {
+            Ok(life) => self.life.insert(life),
             Err(error) => {
                 tracing::error!(%error, "a node's actors could not start");
-                Err(StoreError::busy(error.to_string()))
+                return self.begin_failed(myself, StoreError::busy(error.to_string()));
             }
         };
-        match port {
-            Some(port) => drop(port.send(started)),
-            None if started.is_err() => self.send_after(BEGIN_PAUSE, myself, NodeMsg::Begin(None)),
-            None => {}
+
+        let Some(cluster) = &self.args.env.cluster else { return self.retake(myself, node) };
+        // In a cluster, the steward takes the partitions.
+        let shared = crate::cluster::Life { node, nonce, ended: life.ended.clone(), tasks: life.tasks.clone() };
+        cluster.life.send_replace(Some(shared));
+        self.args.env.announcements.hint();
+        self.report_start(Ok(()));
+    }
+
+    /// Fails the start of the node. A node that has served before tries again instead.
+    fn begin_failed(&mut self, myself: &ActorRef<NodeMsg>, error: StoreError) {
+        if self.starter.is_none() {
+            self.send_after(BEGIN_PAUSE, myself, NodeMsg::Begin(None));
+        }
+        self.report_start(Err(error));
+    }
+
+    fn report_start(&mut self, result: StoreResult<()>) {
+        if let Some(starter) = self.starter.take() {
+            // The caller may have stopped waiting.
+            drop(starter.send(result));
         }
     }
 
@@ -355,7 +358,7 @@ impl NodeState {
             Ok(false) => {
                 tracing::error!(%node, "the node's lease is lost; beginning a new life");
                 self.end_life();
-                self.begin(myself, None);
+                self.begin(myself);
             }
             Err(error) => {
                 self.args.lease.set_unrivalled(false);
@@ -397,8 +400,14 @@ impl NodeState {
         }
         let again = std::mem::replace(&mut self.retaking, Retaking::No) == Retaking::Again;
         match result {
-            Ok(taken) => self.serve(myself, taken).await,
-            Err(error) => self.args.env.store_health.note(&error),
+            Ok(taken) => {
+                self.serve(myself, taken).await;
+                self.report_start(Ok(()));
+            }
+            Err(error) => {
+                self.args.env.store_health.note(&error);
+                self.report_start(Err(error));
+            }
         }
         if again {
             self.retake(myself, node);

@@ -154,3 +154,21 @@ async fn a_late_heartbeat_ends_no_lease_on_an_exclusive_store_but_a_failed_one_d
         assert_eq!(engine.status().await.unwrap().lease_holds, holds);
     }
 }
+
+#[tokio::test]
+async fn a_lone_node_keeps_its_lease_through_a_takeover_that_lasts_longer() {
+    let node = Fixture::new().await;
+    let first = node.engine.identity();
+    // The takeover makes four calls after the registration, and the lease lasts 15 s.
+    let mut costs = leasehold_memory::Costs::of_trip(std::time::Duration::from_secs(4));
+    costs.login = std::time::Duration::ZERO;
+    node.backend.wire().set_costs(costs);
+    node.clock.advance(20_000);
+
+    node.pass(60).await;
+    let second = node.engine.identity();
+    assert_ne!(second, first);
+    node.pass(60).await;
+    assert_eq!(node.engine.identity(), second);
+    assert!(node.engine.router().routes().get(Partition::flow(0)).is_some());
+}
