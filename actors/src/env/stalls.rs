@@ -50,6 +50,11 @@ impl Stalls {
         if is_stalled { Some(now) } else { known.last.filter(|last| now < *last + AFTERMATH) }
     }
 
+    /// Returns the end of the last stall, however long ago that was.
+    pub fn last(&self) -> Option<Duration> {
+        lock(&self.0).last
+    }
+
     /// Returns the start of the oldest commit in flight.
     pub fn oldest(&self) -> Option<Duration> {
         lock(&self.0).commits.iter().map(|expected| expected.start).min()

@@ -22,7 +22,7 @@ enum Outage {
 }
 
 impl Fixture {
-    async fn create_under(&self, policy: &str) {
+    pub async fn create_under(&self, policy: &str) {
         let create = CreateExecution { policy_json: Some(policy.to_owned().into()), ..self.create_args(self.id()) };
         self.engine.create_execution(create).await.unwrap();
     }
@@ -56,7 +56,7 @@ impl Fixture {
         self.engine.poll_tasks(self.poll(1, 0)).await.unwrap().pop()
     }
 
-    async fn state_of_task(&self, task: &Task) -> PublicState {
+    pub async fn state_of_task(&self, task: &Task) -> PublicState {
         self.engine.read_execution_state(task.claimed.execution_id).await.unwrap().unwrap()
     }
 }

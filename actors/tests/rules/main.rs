@@ -43,6 +43,7 @@ mod stranded;
 mod streams;
 mod supervision;
 mod throttle;
+mod timeouts;
 mod totals;
 mod upkeep;
 mod waits;

@@ -85,7 +85,7 @@ pub use suspension::{
     PendingWaitpointPage, ResumeSignal, RotateHmacSecret, SeedHmacSecret, SuspendArgs, SuspendOutcome, SuspendedPage,
     Suspension, SuspensionView, WaitpointName, WaitpointTokenRead,
 };
-pub use terms::TaskTerms;
+pub use terms::{TIMEOUTS_CAPABILITY, TaskTerms};
 pub use transcript::{STEP_RETRY, Transcript};
 pub use work::{
     Assignment, CREDITS_MAX, Ending, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work, may_be_prefetched,

@@ -6,6 +6,8 @@ use leasehold_core::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub use leasehold_core::capability::TIMEOUTS_CAPABILITY;
+
 /// The limits of a claimed execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -33,6 +35,10 @@ pub struct TaskTerms {
     /// The time by which a first attempt must start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_by: Option<TimestampMs>,
+    /// True if `start_by` applies to this claim, because no handler has started yet. A worker that cannot start the
+    /// task in time gives it back unstarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub first_start: bool,
 }
 
 impl TaskTerms {
@@ -48,6 +54,7 @@ impl TaskTerms {
             attempt_timeout_at: execution.attempt_timeout_at(),
             deadline_at: execution.deadline_at,
             start_by: execution.start_by().filter(|_| execution.total_attempt_count == 1),
+            first_start: execution.start_by().is_some() && execution.is_first_claim(),
         }
     }
 

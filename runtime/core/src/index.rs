@@ -158,7 +158,8 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
         .flatten()
         // A retry waits for the handler that has timed out. The command that follows reports a damaged tag.
         .map(|at| (execution.lingers_until().ok().flatten().map_or(at, |until| until.max(at)), DueKind::Delay));
-    let attempt = execution.attempt_timeout_at().map(|at| (at, DueKind::AttemptTimeout));
+    let timeout_at = execution.attempt_timeout_at().filter(|_| execution.timeout_on_call().is_none());
+    let attempt = timeout_at.map(|at| (at, DueKind::AttemptTimeout));
     let deadline = execution.expires_at().map(|at| (at, DueKind::Deadline));
     // A grant is void only after its last millisecond.
     let grant = execution.grant.as_ref().map(|grant| (grant.expires_at.plus(1), DueKind::Grant));

@@ -16,7 +16,7 @@ use futures::future::join_all;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use leasehold_backend::urgency;
 use leasehold_contract::{
-    Assignment, Ending, EngineResult, Leases, PollTasks, Reads, RenewLease, Task, TaskTerms, Work,
+    Assignment, Ending, EngineResult, Leases, PollTasks, Reads, RenewLease, TIMEOUTS_CAPABILITY, Task, TaskTerms, Work,
 };
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
@@ -180,7 +180,25 @@ impl EngineHandle {
                 }
             }
         }
-        redeliver(&self.router, self.tasks_of(ids, request_id, worker, most).await?).await
+        self.deliver_again(self.tasks_of(ids, request_id, worker, most).await?, worker).await
+    }
+
+    /// Returns the tasks that a repeated request may hand out, with the timeouts that the redelivery has restarted.
+    async fn deliver_again(&self, tasks: Vec<Assignment>, worker: &WorkerSpec) -> EngineResult<Vec<Assignment>> {
+        let tasks = redeliver(&self.router, tasks).await?;
+        if !worker.capabilities.contains(TIMEOUTS_CAPABILITY) {
+            return Ok(tasks);
+        }
+        let reads = stream::iter(tasks).map(|task| self.with_stored_timeout(task).boxed());
+        reads.buffered(RECOVERY_READS).try_collect().await
+    }
+
+    async fn with_stored_timeout(&self, mut assignment: Assignment) -> EngineResult<Assignment> {
+        if let Some(timeout_at) = assignment.terms.as_mut().and_then(|terms| terms.attempt_timeout_at.as_mut()) {
+            let execution = self.get("poll_tasks", assignment.task.claimed.execution_id).await?;
+            *timeout_at = execution.attempt_timeout_at().unwrap_or(*timeout_at);
+        }
+        Ok(assignment)
     }
 
     /// Returns the tasks of an unanswered poll. A task that cannot be recovered now is left to lapse.
@@ -196,7 +214,7 @@ impl EngineHandle {
         let found = async {
             let mut tasks = reads.try_concat().await?;
             tasks.truncate(count_fitting(&tasks));
-            redeliver(&self.router, tasks).await
+            self.deliver_again(tasks, worker).await
         };
         let tasks = found.await.unwrap_or_else(|error| {
             tracing::debug!(%error, "the tasks of an unanswered poll were not recovered");

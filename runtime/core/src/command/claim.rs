@@ -9,13 +9,15 @@ use super::expire_execution::{ExpirePhase, expire};
 use super::grants::reclaim_execution;
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use super::{Decide, groups, lanes};
-use crate::capability::CapabilitySet;
+use crate::capability::{CapabilitySet, TIMEOUTS_CAPABILITY};
 use crate::decision::{Context, Rejection};
+use crate::format::Format;
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, RequestId, WorkerId, WorkerInstanceId};
 use crate::record::Holder;
 use crate::state::AttemptState;
 use crate::view::View;
+use std::sync::Arc;
 
 /// Arguments of one candidate's `claim`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -58,6 +60,22 @@ pub enum ClaimOutcome {
     Claimed(Box<ClaimedExecution>),
     /// The next candidate is due.
     Skipped(Skip),
+}
+
+impl Claim {
+    /// Takes the new lease's timeout off the timer, if the worker has asked for that.
+    fn opt_in_to_timeout_on_call(&self, view: &mut View<'_>, context: &Context) -> Result<(), Rejection> {
+        if !self.capabilities.contains(TIMEOUTS_CAPABILITY) || view.format() < Format::SEVEN {
+            return Ok(());
+        }
+        let leased = view.execution(self.execution_id)?;
+        let Some(timeout_at) = leased.attempt_timeout_at() else { return Ok(()) };
+
+        let mut next = Arc::unwrap_or_clone(leased);
+        next.set_timeout_on_call(timeout_at.since(context.now))?;
+        view.put_execution(Arc::new(next));
+        Ok(())
+    }
 }
 
 impl Decide for Claim {
@@ -113,6 +131,7 @@ impl Decide for Claim {
         } else {
             leasing::start_attempt(view, &execution, &grantee, fresh, HandleKind::Fresh, None, now)
         };
+        self.opt_in_to_timeout_on_call(view, context)?;
         if execution.is_message() {
             // The task carries a state and followers, so the claim waits until they are in memory.
             let leased = view.execution(self.execution_id)?;

@@ -53,7 +53,9 @@ impl Decide for GiveBack {
         // Only a grace has put this timeout off. A new start would give the handler its whole time again.
         let ran_until = context.now.min(held.lease.expires_at);
         let has_overrun = held.execution.attempt_timeout_at().is_some_and(|at| at <= ran_until);
-        if self.started && has_overrun && held.execution.grace_until().is_some() {
+        // A worker that has opted in gets that time, because its handler may only have waited for the server.
+        let is_on_timer = held.execution.timeout_on_call().is_none();
+        if self.started && has_overrun && is_on_timer && held.execution.grace_until().is_some() {
             expire(view, &held.execution, ExpirePhase::AttemptTimeout, context)?;
             super::steps::let_go(view, self.execution_id, self.fence)?;
             return Ok(GivenBack { public_state: view.execution(self.execution_id)?.vector().public_state() });
@@ -121,10 +123,13 @@ impl Decide for SettleDelivery {
             }
             return Ok(false);
         };
-        if is_handed_out {
+
+        let mut next = (*held.execution).clone();
+        // The handler cannot have run while the response with its task was lost.
+        let has_new_timeout = self.is_delivered && next.restart_timeout_on_call(context.now);
+        if is_handed_out && !has_new_timeout {
             return Ok(self.is_delivered);
         }
-        let mut next = (*held.execution).clone();
         if self.is_delivered {
             next.set_extension(&handed_out)?;
         } else {
@@ -132,6 +137,15 @@ impl Decide for SettleDelivery {
         }
         view.put_execution(Arc::new(next));
         Ok(true)
+    }
+}
+
+impl Execution {
+    /// Returns true if no handler can have started before the current lease.
+    #[doc(hidden)]
+    pub fn is_first_claim(&self) -> bool {
+        // With a damaged tag the task starts, and `give_back` reports the damage.
+        self.total_attempt_count == 1 && began_attempt(self).unwrap_or(false)
     }
 }
 

@@ -50,7 +50,7 @@ impl GrantGrace {
                 execution.extension::<Lingering>().ok().flatten().map(|kept| kept.until),
             ],
         };
-        ends.into_iter().flatten().any(|at| at <= context.now)
+        ends.into_iter().flatten().any(|at| at <= context.now) || execution.times_out_on_call(context.now)
     }
 
     /// Returns true if it would change an overdue execution.
@@ -64,7 +64,9 @@ impl GrantGrace {
             return None;
         }
         let length_ms = lease.map_or(REQUEST_MS, |lease| lease.ttl_ms.min(REQUEST_MS)) + RETRY_MS;
-        let until = self.outage_until.plus(length_ms);
+        // A workflow loses time while it waits for the server, however long before its time limit that happens.
+        let passed_limit = execution.attempt_timeout_at().filter(|_| execution.times_out_on_call(now));
+        let until = passed_limit.map_or(self.outage_until, |at| at.max(self.outage_until)).plus(length_ms);
         // A stored renewal after a grace proves that the holder has outlived it.
         let last = execution.grace().filter(|last| lease.is_none_or(|lease| lease.last_renewed_at <= last.until));
         let had_ms = last.map_or(0, |last| last.total_ms);

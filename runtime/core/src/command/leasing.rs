@@ -14,6 +14,7 @@ use crate::ids::{
 use crate::mailbox::keep_time;
 use crate::record::{
     Attempt, AttemptTimeout, ExcusedLapse, Execution, Extension, Holder, Lease, Lineage, Pending, Record, Tag,
+    TimeoutOnCall,
 };
 use crate::state::{AttemptLifecycle, AttemptType, Park, SuspendedFor, TerminalOutcome};
 use crate::time::TimestampMs;
@@ -331,6 +332,10 @@ pub(super) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: Time
         // The worker has cancelled its handler at the lease's end, so that has not run out of time.
         next.attempt_timeout.take_if(|_| execution.attempt_timeout_at() > Some(lease.expires_at));
     }
+    if execution.timeout_on_call().is_some() {
+        // A live worker would have called at the time limit, so nothing shows that the handler was too slow.
+        next.attempt_timeout = None;
+    }
     let vector = next.vector().lease_expired();
     next.transition_of_lease(vector, now);
     next.lease_expired_at = Some(now);
@@ -344,6 +349,9 @@ pub(super) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: Time
 pub(super) fn release(view: &mut View<'_>, next: &mut Execution, reason: &str, now: TimestampMs) {
     tell_lease(view, next, LeaseFact::Released { reason: reason.to_owned() }, now);
     next.lease = None;
+    if next.has_extension::<TimeoutOnCall>() {
+        next.remove_extension::<TimeoutOnCall>();
+    }
     next.lease_expired_at = None;
     next.lease_revoked_at = None;
     next.lease_revoke_reason = None;
@@ -383,7 +391,9 @@ pub(super) fn cut_off(view: &mut View<'_>, next: &mut Execution, cause: &str, pa
 /// Stops the clock of the attempt at the time that it had when its present lease was issued.
 pub(super) fn restore_time(next: &mut Execution) {
     if let (Some(at), Some(lease)) = (next.attempt_timeout_at(), &next.lease) {
-        next.attempt_timeout = Some(AttemptTimeout::Remaining(at.since(lease.acquired_at).max(1)));
+        // A redelivery may have moved the timeout of a marked lease.
+        let limit_ms = next.timeout_on_call().map_or(at.since(lease.acquired_at), |mark| mark.limit_ms);
+        next.attempt_timeout = Some(AttemptTimeout::Remaining(limit_ms.max(1)));
     }
 }
 

@@ -82,6 +82,7 @@ mod trim_log;
 mod verdict;
 mod wait_children;
 mod waiting;
+mod worker_calls;
 mod workers;
 
 pub use crate::mailbox::{FinishMessages, MessagesFinished, ReplayKeepingSteps};

@@ -98,6 +98,7 @@ tags! {
     TotalPart = 203 since SIX,
     Membership = 230 since SIX,
     StartDeadline = 231 since SIX,
+    TimeoutOnCall = 232 since SEVEN,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

@@ -33,6 +33,7 @@ mod start_deadline;
 mod stored_command;
 mod suspend_dedup;
 mod suspension;
+mod timeout_on_call;
 mod timer;
 mod wait;
 mod waitpoint;
@@ -77,6 +78,7 @@ pub use suspension::{
     BoundWaitpoint, BufferedSummary, CloseReason, Closed, Requester, ResumePolicy, ResumeTarget, ResumeTrigger,
     Suspended, Suspension, SuspensionReason, SuspensionTimeout, TimeoutBehavior, Waits, WaitsMark,
 };
+pub(crate) use timeout_on_call::TimeoutOnCall;
 #[doc(hidden)]
 pub use timer::{AT_ONCE, Timer};
 pub use wait::{WaitKey, WaitRecord};

@@ -226,7 +226,11 @@ impl State {
     /// out to be missing is asked for, and nothing is decided then.
     pub(crate) fn decide(&mut self, command: &Command) -> Tried {
         let moment = self.moment();
-        if !self.rebase_for(command, &moment) || !self.grant_grace_for(command, moment.now) {
+        // A grace defers the timeout, so it comes first.
+        if !self.rebase_for(command, &moment)
+            || !self.grant_grace_for(command, moment.now)
+            || !self.time_out_for(command, moment.now)
+        {
             return Tried::Missing;
         }
         // Upkeep draws nothing, so that its timing cannot change the numbers that callers get.
@@ -338,7 +342,7 @@ impl State {
             return None;
         }
         let moment = self.moment();
-        if !self.rebase_for(command, &moment) {
+        if !self.rebase_for(command, &moment) || self.triggered_timeout(command, moment.now).is_some() {
             return None;
         }
         match self.leases.table.renew(id, &fence, args.lease_ttl_ms, moment.now) {

@@ -42,7 +42,9 @@ impl State {
         }
         self.note_standstill();
         let monotonic = env.clock.monotonic();
-        let stall = env.stalls.recent(monotonic);
+        // An older stall no longer delays reports, but the handler has not got the lost time back.
+        let older_stall = || env.stalls.last().filter(|_| execution.times_out_on_call(now));
+        let stall = env.stalls.recent(monotonic).or_else(older_stall);
         let ago = monotonic.saturating_sub(stall.unwrap_or_default().max(self.leases.loaded_at));
         let grant = GrantGrace {
             execution_id: execution.id,

@@ -8,6 +8,7 @@ mod grace;
 mod lanes;
 pub(super) mod table;
 mod tenure;
+mod timeouts;
 
 use crate::apps::tenure::Issued;
 use crate::env::Env;

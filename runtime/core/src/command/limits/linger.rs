@@ -5,6 +5,7 @@
 //! A revoked lease keeps no slot: the operator says that its worker is gone.
 
 use crate::command::flow::{FlowView, Halt, On};
+use crate::command::worker_calls::caller;
 use crate::command::{Command, Reply, Step, Subject};
 use crate::decision::Context;
 use crate::error::EngineError;
@@ -16,31 +17,6 @@ use crate::steps::Linger;
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
-
-/// Returns the lease whose holder gets the answer of a command.
-fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
-    let epoch = match command {
-        Command::RenewLease(args) => args.fence.lease_epoch,
-        Command::UpdateProgress(args) => args.fence.lease_epoch,
-        Command::CompleteExecution(args) => args.fence.lease_epoch,
-        Command::FailExecution(args) => args.fence.lease_epoch,
-        Command::Delay(args) => args.fence.lease_epoch,
-        Command::WaitChildren(args) => args.fence.lease_epoch,
-        Command::CreateWaitpoint(args) => args.fence.lease_epoch,
-        Command::Suspend(args) => args.fence.lease_epoch,
-        Command::CancelExecution(args) if args.source.is_worker() => args.fence.lease_epoch,
-        Command::AppendFrame(args) => Some(args.fence.lease_epoch),
-        Command::AppendSteps(args) => Some(args.write.fence.lease_epoch),
-        Command::FinishMessages(args) => Some(args.fence.lease_epoch),
-        Command::GiveBack(args) => Some(args.fence.lease_epoch),
-        Command::AwaitHandler(args) => Some(args.call.fence.lease_epoch),
-        Command::SettleDelivery(args) if !args.is_delivered => Some(args.fence.lease_epoch),
-        // The holder has learnt of the breach from the answer to its own report.
-        Command::StopLease(stop) => stop.0.lease_epoch,
-        _ => None,
-    }?;
-    if let Subject::Execution(id) = command.subject() { Some((id, epoch)) } else { None }
-}
 
 fn timer_name(id: ExecutionId, lease_epoch: LeaseEpoch) -> Vec<u8> {
     [id.uuid().as_bytes(), b"slot".as_slice(), &lease_epoch.0.to_be_bytes()].concat()

@@ -78,6 +78,7 @@ pub(super) fn begin(
         return Ok(());
     };
     let is_awaited = new.is_message()
+        || (old.gate().seated && view.format() >= Format::SIX)
         || new.journal()?.is_some_and(|journal| journal.last_write.is_some())
         || new.parent()?.is_some_and(|link| !link.is_reported && link.role != ChildRole::Detached);
     if is_awaited && context.lease_is_live(lease) && view.format() >= Format::FIVE {

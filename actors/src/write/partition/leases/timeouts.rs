@@ -1,0 +1,33 @@
+//! Times an attempt out when its worker calls after the time limit (ADR 0092).
+
+use crate::write::partition::parked::Tried;
+use crate::write::partition::state::State;
+use leasehold_core::command::{Command, ExpireExecution, Operation, Subject};
+use leasehold_core::decision::Context;
+use leasehold_core::time::TimestampMs;
+
+impl State {
+    /// Stages the timeout that a command triggers. Returns false while records are missing.
+    ///
+    /// The timeout is a decision of its own, so the command gets the same response as after a timer.
+    pub(crate) fn time_out_for(&mut self, command: &Command, now: TimestampMs) -> bool {
+        let Some(timeout) = self.triggered_timeout(command, now) else { return true };
+        let id = timeout.execution_id;
+
+        // The random number is the jitter of the retry's backoff.
+        match self.decide_at(&timeout.into_command(), now, self.env.entropy.unit()) {
+            Tried::Missing => return false,
+            Tried::Decided(Ok(_), _) => {}
+            Tried::Decided(Err(error), _) => tracing::error!(execution = %id, %error, "could not time out an attempt"),
+        }
+        true
+    }
+
+    /// Returns the timeout that a command triggers, unless a grace defers it first.
+    pub(crate) fn triggered_timeout(&self, command: &Command, now: TimestampMs) -> Option<ExpireExecution> {
+        let Subject::Execution(id) = command.subject() else { return None };
+        let execution = self.commit.hot.execution(id.uuid()).filter(|execution| execution.times_out_on_call(now))?;
+        let context = Context { now, random: 0.0, promised_until: self.leases.table.promised_until(id.uuid()) };
+        ExpireExecution::triggered_by(command, execution, &context).filter(|_| self.env.options.automatic)
+    }
+}

@@ -1,0 +1,57 @@
+//! Recognises the commands that a worker sends under a lease, and the timeout that such a call triggers.
+
+use super::{Command, ExpireExecution, ExpirePhase, Subject};
+use crate::decision::Context;
+use crate::ids::{ExecutionId, LeaseEpoch};
+use crate::record::Execution;
+
+/// Returns the lease whose holder gets the answer of a command.
+pub(super) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
+    let epoch = match command {
+        Command::RenewLease(args) => args.fence.lease_epoch,
+        Command::UpdateProgress(args) => args.fence.lease_epoch,
+        Command::CompleteExecution(args) => args.fence.lease_epoch,
+        Command::FailExecution(args) => args.fence.lease_epoch,
+        Command::Delay(args) => args.fence.lease_epoch,
+        Command::WaitChildren(args) => args.fence.lease_epoch,
+        Command::CreateWaitpoint(args) => args.fence.lease_epoch,
+        Command::Suspend(args) => args.fence.lease_epoch,
+        Command::CancelExecution(args) if args.source.is_worker() => args.fence.lease_epoch,
+        Command::AppendFrame(args) => Some(args.fence.lease_epoch),
+        Command::AppendSteps(args) => Some(args.write.fence.lease_epoch),
+        Command::FinishMessages(args) => Some(args.fence.lease_epoch),
+        Command::GiveBack(args) => Some(args.fence.lease_epoch),
+        Command::AwaitHandler(args) => Some(args.call.fence.lease_epoch),
+        Command::SettleDelivery(args) if !args.is_delivered => Some(args.fence.lease_epoch),
+        // The holder has learnt of the breach from the answer to its own report.
+        Command::StopLease(stop) => stop.0.lease_epoch,
+        _ => None,
+    }?;
+    if let Subject::Execution(id) = command.subject() { Some((id, epoch)) } else { None }
+}
+
+/// Returns true for a call that is no evidence of a running handler.
+fn is_without_handler(command: &Command) -> bool {
+    match command {
+        Command::GiveBack(args) => !args.started,
+        Command::AwaitHandler(_) | Command::SettleDelivery(_) | Command::StopLease(_) => true,
+        _ => false,
+    }
+}
+
+impl ExpireExecution {
+    /// Returns the timeout that the partition must decide before this command (ADR 0092).
+    #[doc(hidden)]
+    pub fn triggered_by(command: &Command, execution: &Execution, context: &Context) -> Option<Self> {
+        let lease = execution.lease.as_ref()?;
+        let is_triggered = execution.times_out_on_call(context.now)
+            && context.lease_is_live(lease)
+            && caller(command) == Some((execution.id, lease.lease_epoch))
+            && !is_without_handler(command);
+        is_triggered.then_some(Self {
+            execution_id: execution.id,
+            phase: ExpirePhase::AttemptTimeout,
+            attempt_index: None,
+        })
+    }
+}
