@@ -17,7 +17,7 @@ from ._blocking import blocking
 from ._values import Duration, Json, encode, ms, present
 from ._worker.lease import Lease, LeaseLost, Reason
 from ._worker.threads import on_loop
-from .errors import BudgetExceeded, Delay
+from .errors import BudgetExceeded, Delay, Interrupted
 from .limits import limit_id
 
 if TYPE_CHECKING:
@@ -65,7 +65,10 @@ class _Facts:
     @property
     def reason(self) -> Reason | None:
         """The cause for which this run must end, if it must. A shielded body sees it after the grace."""
-        return None if self._lease.is_shielded else self._lease.reason
+        reason = None if self._lease.is_shielded else self._lease.reason
+        if reason:
+            self._lease.is_reason_seen = True
+        return reason
 
     @property
     def cancelled(self) -> bool:
@@ -190,7 +193,11 @@ class SyncContext(_Facts):
         self._async, self._loop = context, asyncio.get_running_loop()
 
     def _await(self, work: Coroutine[Any, Any, T]) -> T:
-        return on_loop(self._loop, work)
+        try:
+            return on_loop(self._loop, work)
+        except Interrupted:
+            self._lease.is_reason_seen = True
+            raise
 
     emit = blocking(Context.emit)
     summarize = blocking(Context.summarize)

@@ -3,8 +3,8 @@
 ```text
 pool       starts, replaces and stops the processes
 process    one process as the supervisor sees it: its state, and the rules for killing it
-child      the start of such a process, in a process group of its own
-guard      ends that group if the supervisor is killed
+child      the start of such a process, in a session of its own
+guard      ends that session if the supervisor is killed
 link       the messages between the supervisor and a process
 limits     --max-tasks and --max-memory
 ```

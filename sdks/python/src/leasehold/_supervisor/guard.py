@@ -1,4 +1,4 @@
-"""Ends its process group once the supervisor has died. It runs as a script, because the worker may be frozen.
+"""Ends its session once the supervisor has died. It runs as a script, because the worker may be frozen.
 
 Its argument is the worker's process id. Its input is the seconds that a stop may take, and closes with the supervisor.
 """
@@ -8,6 +8,42 @@ import signal
 import sys
 import time
 from contextlib import suppress
+
+
+def _process_ids() -> list[int]:
+    if os.path.isdir("/proc/self"):
+        return [int(name) for name in os.listdir("/proc") if name.isdecimal()]
+
+    import subprocess
+
+    try:
+        return [int(word) for word in subprocess.check_output(["/bin/ps", "-A", "-o", "pid="]).split()]
+    except (OSError, subprocess.CalledProcessError) as error:
+        print(f"leasehold: subprocesses in other process groups are not killed, because {error}", file=sys.stderr)
+        return []
+
+
+def _members(session: int) -> set[int]:
+    members = set()
+    for pid in _process_ids():
+        with suppress(ProcessLookupError, PermissionError):
+            if pid > 0 and os.getsid(pid) == session:
+                members.add(pid)
+    return members
+
+
+def kill_session(leader: int) -> None:
+    """Kills all processes of a session. Programs such as GNU `timeout` leave the process group, but not the session."""
+    done = {os.getpid()}
+    while members := _members(leader) - done:  # A member may fork until it is killed.
+        for pid in members:
+            with suppress(ProcessLookupError, PermissionError):  # It has ended, or runs as another user.
+                os.kill(pid, signal.SIGKILL)
+        done |= members
+
+    # This comes last, because it ends the guard too.
+    with suppress(ProcessLookupError, PermissionError):  # macOS refuses a group that has only zombies.
+        os.killpg(leader, signal.SIGKILL)
 
 
 def main() -> None:
@@ -21,7 +57,7 @@ def main() -> None:
         os.kill(worker, signal.SIGTERM)
     while os.getppid() == worker and time.monotonic() < end:
         time.sleep(0.1)
-    os.killpg(worker, signal.SIGKILL)
+    kill_session(worker)
 
 
 if __name__ == "__main__":

@@ -5,25 +5,21 @@ from __future__ import annotations
 import logging
 import math
 import multiprocessing
-import os
-import signal
 import socket
 import sys
 from collections.abc import Callable
 from contextlib import suppress
 
 from .._worker.keeper_process import STALL
-from .._worker.retirement import overdue_reason
+from .._worker.retirement import RETURN_TIME, overdue_reason
 from ..worker import Worker
 from . import child
+from .guard import kill_session
 from .limits import Limits
 from .link import RETIRE, Link, Word
 
 EXIT_TIME = 1
 """The seconds for exit hooks in a process whose cancelled handlers still run."""
-
-RETURN_TIME = 10
-"""The seconds after the grace in which a worker whose supervisor has died can give its tasks back."""
 
 log = logging.getLogger("leasehold")
 
@@ -117,14 +113,13 @@ class Process:
         return None
 
     def kill(self) -> None:
-        """Kills its group. The guard is a member, so no other process can have taken that id."""
+        """Kills its session. The guard is a member, so no other process can have taken that id."""
         if self.is_killed:
             return
         self.is_killed = True
-        self._process.kill()  # It may have no group yet.
+        self._process.kill()  # It may have no session yet.
         if sys.platform != "win32":
-            with suppress(ProcessLookupError, PermissionError):  # macOS refuses a group that has only zombies.
-                os.killpg(self.pid, signal.SIGKILL)
+            kill_session(self.pid)
 
     def close(self) -> None:
         """Kills what an ended process has left behind."""

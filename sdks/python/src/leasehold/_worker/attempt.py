@@ -30,12 +30,16 @@ from .lease import Lease, LeaseLost, is_for_content
 from .linger import let_go
 from .outcome import GIVE_BACK, Report, decisive, ever_later, failed, failed_under, later, leaves, raised_steps
 from .slots import Turn
+from .starts import Starts
+from .timing import NotStarted
 
 WAIT_MAX_MS = 1000
 """The time after its claim from which a task is renewed before it starts."""
 
 RETURNS_MAX = 32
 """The tasks without a start that are given back at once. Each needs a connection."""
+
+UNSTARTED = Report("give_back", {"started": False})
 
 PATIENT_STEPS = {"retries": 150, "backoff": Backoff(maximum=600)}
 """The defaults where a failure would pause a mailbox. They last about a day."""
@@ -76,6 +80,12 @@ def _unwind(run: Run, handler: asyncio.Task[Report]) -> None:
     run.close()
 
 
+async def _confirm(lease: Lease) -> None:
+    """Renews a task that has waited, because it may have been cancelled or replaced, or may run elsewhere."""
+    lease.check_start()
+    await lease.call("renew")
+
+
 async def _forget_cancellation() -> None:
     """Takes a cancellation of this task that is still pending, and resets their count."""
     with suppress(asyncio.CancelledError):
@@ -96,6 +106,7 @@ class Attempts:
     on_bug: OnBug | None
     is_closed: bool = field(default=False, init=False)
     """True once the worker has ended, and reports nothing more."""
+    starts: Starts = field(default_factory=Starts)
     _unknown: UnknownKinds = field(default_factory=UnknownKinds)
     _delayed_on: Once = field(default_factory=Once)
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
@@ -103,25 +114,14 @@ class Attempts:
     async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> bool:
         """Returns true if a message must run again under this lease."""
         try:
-            if is_late:
-                await lease.call("renew")
-            has_slot = await turn
-            if has_slot and lease.now() > min(lease.claimed_at + WAIT_MAX_MS, lease.task["lease_expires_at"]):
-                # It may have been cancelled or replaced meanwhile, or may run elsewhere.
-                await lease.call("renew")
-            if has_slot and not lease.reason and not self.settings.is_stopping():
-                report = await self._outcome(lease)
-                free_slot()
-                if report and lease.has_lapsed and lease.reason:
-                    # The lapse has cut the handler off. A task that may run only once must not come back.
-                    report = GIVE_BACK if lease.terms.get("max_reclaim_count") else None
-                if report and not lease.is_lost and not await self._report(lease, report) and not lease.is_lost:
-                    lease.is_ending = False
-                    return True
-            elif not lease.is_lost:
-                free_slot()
+            report = await self._run_in_slot(lease, turn, is_late=is_late)
+            free_slot()
+            if report is UNSTARTED and not lease.is_lost:
                 async with self._returns:
-                    await self._report(lease, Report("give_back", {"started": False}))
+                    await self._report(lease, UNSTARTED)
+            elif report and not lease.is_lost and not await self._report(lease, report) and not lease.is_lost:
+                lease.is_ending = False
+                return True
         except LeaseLost:
             lease.log.debug("%s has ended, or runs elsewhere", lease.id)
         except LeaseholdError as error:
@@ -131,6 +131,29 @@ class Attempts:
         if lease.lingers and not self.is_closed:
             await let_go(lease, self.settings.grace)
         return False
+
+    async def _run_in_slot(self, lease: Lease, turn: Turn, *, is_late: bool) -> Report | None:
+        """Waits for a slot, and runs the handler unless the task must go back."""
+        try:
+            if is_late:
+                await _confirm(lease)
+            if not await turn:
+                return UNSTARTED
+            if lease.now() > min(lease.claimed_at + WAIT_MAX_MS, lease.task["lease_expires_at"]):
+                await _confirm(lease)
+            lease.check_start()
+            if lease.reason or self.settings.is_stopping():
+                return UNSTARTED
+            report = await self._outcome(lease)
+        except NotStarted:
+            return UNSTARTED
+
+        if report is GIVE_BACK and lease.awaits_start:
+            return UNSTARTED
+        if report and lease.has_lapsed and lease.reason:
+            # The lapse has cut the handler off. A task that may run only once must not come back.
+            return GIVE_BACK if lease.terms.get("max_reclaim_count") else None
+        return report
 
     async def _outcome(self, lease: Lease) -> Report | None:
         kind, steps = lease.task["execution_kind"], lease.task.get("steps")
@@ -202,7 +225,7 @@ class Attempts:
                 if lease.lingers or run.late or run.queue or (has_failed and journal.has_undos()):
                     lease.outlast(task)
                     await let_go(lease, self.settings.grace, run)
-                if lease.reason != "parked":
+                if lease.reason != "parked" and not task.done():
                     await asyncio.wait([task])
         finally:
             self.cache.put(lease, None if isinstance(ending, Report) and ending.is_success else journal)
@@ -213,6 +236,7 @@ class Attempts:
         try:
             lease.begin_handler()
             lease.check()
+            await self.starts.wait_for_reports(lease)
             with _tracing.run_span(lease.task):
                 try:
                     report = await handler.report(lease, run, self.middleware, self.handlers)
@@ -220,6 +244,8 @@ class Attempts:
                     lease.end_handler(has_bodies=bool(run and run.bodies))
                     if not lease.reason:
                         await lease.frames.flush()
+        except NotStarted:
+            report = GIVE_BACK
         except BaseException as error:
             if lease.reason or (run and run.is_over):
                 if isinstance(error, Exception):
@@ -243,6 +269,8 @@ class Attempts:
                 self._check_delay(run)
         if run:
             run.end(report)
+            if lease.timing and lease.timing.has_started:
+                self.starts.note_finished_run()
         return report
 
     def _check_delay(self, run: Run) -> None:

@@ -6,12 +6,13 @@ import asyncio
 import inspect
 import logging
 from collections.abc import Iterable
+from functools import partial
 from typing import Any
 
 from .._django import unknown_kind_hint
 from .._once import Once
 from .._options import lanes_of
-from .._transport import Transport, is_outage
+from .._transport import PATIENCE, Transport, is_outage
 from .._values import Json, json_schema, present
 from ..errors import LeaseholdError, Refused, Transient
 from ..task import policy_of
@@ -50,13 +51,14 @@ def _declarations(handler: Handler, polled: list[str], log: logging.Logger) -> l
 
 
 async def _declare(transport: Transport, tasks: list[Json], actors: dict[str, int]) -> Json:
+    declare = partial(transport.call, "declare_tasks", repeat=True, overload_max=PATIENCE)
     if actors:
         try:
-            return dict(await transport.call("declare_tasks", {"tasks": tasks, "actors": actors}, repeat=True))
+            return dict(await declare({"tasks": tasks, "actors": actors}))
         except Refused as refusal:
             if refusal.cause != "unknown_field" or refusal.field != "actors":  # An older server takes only the tasks.
                 raise
-    return dict(await transport.call("declare_tasks", {"tasks": tasks}, repeat=True))
+    return dict(await declare({"tasks": tasks}))
 
 
 async def keep_declared(

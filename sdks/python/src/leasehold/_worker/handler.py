@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, ExitStack
@@ -12,7 +13,7 @@ from .. import _current
 from .._io import drive
 from .._values import Misfit, annotated_types, decode, varying_field
 from ..context import Context, SyncContext
-from ..errors import Permanent
+from ..errors import Permanent, Transient
 from ..steps.api import Steps
 from ..steps.blocking import SyncSteps
 from ..steps.run import Run
@@ -25,8 +26,20 @@ from .threads import in_thread
 Middleware = Callable[[Context | SyncContext], AbstractContextManager[object] | AbstractAsyncContextManager[object]]
 
 
-class Undecodable(Permanent):
-    """The payload does not fit the handler."""
+class Undecodable(Transient):
+    """The payload does not fit the handler. It is retried, because a worker with newer code may decode it."""
+
+
+async def _finish_in_thread(lease: Lease, call: Callable[[], Any]) -> Any:
+    """Runs a blocking handler without steps. If it finishes without noticing a shutdown, its result is kept."""
+    results: list[Any] = []
+    try:
+        await in_thread(lambda: results.append(call()))
+    except asyncio.CancelledError:
+        if not (results and lease.has_missed_shutdown):
+            raise
+        lease.reason = None
+    return results[0]
 
 
 class Handler:
@@ -105,6 +118,7 @@ class Handler:
             )
         self._publish(run, steps, ctx)
         positional, named = self._arguments(payload, steps, ctx)
+        lease.start()
         if not middleware:
             try:
                 return await self._bound(ctx)(*positional, **named)
@@ -125,9 +139,11 @@ class Handler:
         self._publish(run, steps, ctx)
         positional, named = self._arguments(payload, steps, ctx)
         managers = [wrap(ctx) for wrap in middleware]
+        lease = ctx._lease
 
         def call() -> Any:
-            with timing_thread(ctx._lease), ExitStack() as stack:
+            lease.start()  # Another thread may have held the interpreter lock since this one got its job.
+            with timing_thread(lease), ExitStack() as stack:
                 stack.callback(lambda: drive(ctx._end_run()))
                 for manager in managers:
                     if isinstance(manager, AbstractContextManager):
@@ -138,8 +154,9 @@ class Handler:
             stack.push_async_callback(ctx._end_run)  # A middleware may fail before the thread starts.
             for manager in managers:
                 if not isinstance(manager, AbstractContextManager):
+                    lease.start()  # A middleware is part of the run, and may wait on purpose.
                     await stack.enter_async_context(manager)
-            value = await (run.in_thread(call) if run else in_thread(call))
+            value = await (run.in_thread(call) if run else _finish_in_thread(lease, call))
         if inspect.iscoroutine(value):
             value.close()
             raise Permanent(f"the handler of {self.kind!r} returns a coroutine; declare it with async def")

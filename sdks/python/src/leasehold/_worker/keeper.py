@@ -22,10 +22,15 @@ from weakref import WeakKeyDictionary, WeakSet
 
 from .._supervisor.link import Link
 from .._transport import Servers
+from .._values import Json, dumps
 from ..errors import LeaseholdError, Refused
 from . import keeper_process
 from .batch import Batcher
 from .lease import Lease
+from .timing import NotStarted
+
+STAND_IN_PAUSE = 0.25
+"""The seconds between two checks for timeouts while the worker renews by itself."""
 
 _running: WeakSet[subprocess.Popen[bytes]] = WeakSet()
 
@@ -54,6 +59,15 @@ def script_command(module: ModuleType) -> list[str]:
     ]
 
 
+def _is_due(lease: Lease, *, is_round: bool) -> bool:
+    """Returns true if the worker must renew a lease now in place of the keeper process."""
+    if not (timing := lease.timing):
+        return is_round
+    if timing.has_started:
+        return is_round or time.monotonic() >= timing.timeout_at
+    return is_round and time.monotonic() < timing.renew_until
+
+
 class Keeper:
     def __init__(
         self, servers: Servers, lease: float, blocked_max: float, grace: float, link: Link | None, log: logging.Logger
@@ -74,6 +88,8 @@ class Keeper:
         self._lease = lease
         self._arguments = [str(value) for value in (lease, blocked_max, can_signal, grace, descriptor)]
         self._unsent: list[str] = []
+        self._lock = threading.RLock()
+        """Guards the pipe and `_unsent`, because a blocking handler announces its start from its own thread."""
         self._process: subprocess.Popen[bytes] | None = None
         self._lapses: WeakKeyDictionary[Lease, float] = WeakKeyDictionary()
         """The time at which each lease counts as lost, unless a renewal succeeds first."""
@@ -116,17 +132,21 @@ class Keeper:
     async def stand_in(self, batcher: Batcher) -> None:
         """Renews over the worker's connection while the process fails."""
         renewals: dict[Lease, asyncio.Task[None]] = {}
+        period = min(3, self._lease / 6)
+        next_round = 0.0
         async with asyncio.TaskGroup() as group:
             while True:
-                await asyncio.sleep(min(3, self._lease / 6))
+                await asyncio.sleep(min(period, STAND_IN_PAUSE) if self._failure else period)
                 renewals = {lease: task for lease, task in renewals.items() if not task.done()}
                 if not self._failure:
                     continue
                 self._write()
+                if is_round := time.monotonic() >= next_round:
+                    next_round = time.monotonic() + period
                 for lease in [lease for lease in self.held.values() if not (lease.is_lost or lease.has_lapsed)]:
                     if lease in self._lapses and self._lapses[lease] < time.monotonic():
                         lease.lapse()
-                    elif lease not in renewals:
+                    elif lease not in renewals and _is_due(lease, is_round=is_round):
                         renewals[lease] = group.create_task(self._renew(lease, batcher))
 
     async def _renew(self, lease: Lease, batcher: Batcher) -> None:
@@ -148,22 +168,79 @@ class Keeper:
             self._log.warning("the keeper of leases fails (%s); %s", self._failure, consequence)
 
     def _announce(self, lease: Lease) -> None:
-        self._unsent.append(f"+ {lease.key} {lease.id} {lease.handle}")
+        with self._lock:
+            self._unsent.append(f"+ {lease.key} {lease.id} {lease.handle}")
+
+    def _announce_timing(self, lease: Lease) -> None:
+        if (timing := lease.timing) and timing.has_started:
+            self._unsent.append(f"s {lease.key} {timing.timeout_at}")
+        elif timing:
+            self._unsent.append(f"w {lease.key} {timing.held_until} {timing.renew_until}")
 
     def hold(self, leases: list[Lease]) -> None:
         """Returns once the pipe has the leases, so that a handler may block at once."""
-        for lease in leases:
-            self.held[lease.key] = lease
-            self._announce(lease)
-        self._write()
+        with self._lock:
+            for lease in leases:
+                self.held[lease.key] = lease
+                lease.keeper = self
+                self._announce_timing(lease)  # Comes first, so that a late task is not renewed in between.
+                self._announce(lease)
+            self._write()
+
+    def start(self, lease: Lease) -> None:
+        """Takes a task out of those that the keeper may give back, or raises `NotStarted`. Any thread may call it."""
+        timing = lease.timing
+        assert timing
+        with self._lock:
+            timing.check()
+            self._unsent.append(f"s {lease.key} {timing.timeout_at}")
+            self._write(is_alive=False)
+            try:
+                timing.check()  # Only the time after the write proves that the keeper reads it early enough.
+            except NotStarted:
+                self._announce_timing(lease)
+                self._write(is_alive=False)
+                raise
+            timing.has_started = True
+            timing.delivery.started += 1
+
+    def back_up_report(self, lease: Lease, operation: str, arguments: Json) -> None:
+        """Lets the keeper send a report too, once half of the remaining time has passed. The server stores it once."""
+        assert lease.timing
+        due = (time.monotonic() + lease.timing.report_by) / 2
+        item = dumps({operation: arguments}).decode().replace("\n", " ")
+        with self._lock:
+            self._unsent.append(f"r {lease.key} {due} {item}")
+            self._write()
+
+    def withdraw_report(self, lease: Lease) -> None:
+        """Takes effect with the next write."""
+        with self._lock:
+            self._announce_timing(lease)
 
     def drop(self, lease: Lease) -> None:
         """Forgets a lease with the next write. A renewal until then is refused, and does no harm."""
         if self.held.pop(lease.key, None):
-            self._unsent.append(f"- {lease.key}")
+            with self._lock:
+                self._unsent.append(f"- {lease.key}")
 
     def tick(self) -> None:
         """Shows that the event loop runs, and replaces a keeper that has died."""
+        with self._lock:
+            self._replace_if_dead()
+            self._extend_holds()
+            self._write()
+
+    def _extend_holds(self) -> None:
+        for lease in self.held.values():
+            if (timing := lease.timing) and not (timing.has_started or timing.is_late):
+                held_until = timing.held_until
+                timing.extend_hold()
+                self._announce_timing(lease)
+                self._write()
+                timing.is_late |= time.monotonic() > held_until
+
+    def _replace_if_dead(self) -> None:
         if self._process and (code := self._process.poll()) is not None:
             self.close()
             before, self._failure = self._failure, f"it has ended with {code}"
@@ -171,18 +248,20 @@ class Keeper:
             if code < 0 or before != self._failure:
                 self._log.warning("the keeper of leases has ended with %s; starting another", code)
                 self._start()
-        self._write()
 
-    def _write(self) -> None:
-        data, self._unsent = memoryview("\n".join([*self._unsent, "t\n"]).encode()), []
-        with suppress(BrokenPipeError):  # The next tick starts another.
+    def _write(self, *, is_alive: bool = True) -> None:
+        """`is_alive` says that the event loop runs, which a write from a thread does not show."""
+        with self._lock, suppress(BrokenPipeError):  # The next tick starts another.
+            data = memoryview("\n".join([*self._unsent, "t\n" if is_alive else ""]).encode())
+            self._unsent = []
             while data and self._process and self._process.stdin:
                 data = data[self._process.stdin.write(data) :]
 
     def close(self) -> None:
         if process := self._process:
             assert process.stdin
-            self._process = None
-            process.stdin.close()
-            process.kill()
+            process.kill()  # Comes first, so that no thread holds the lock while it waits for a full pipe.
+            with self._lock:
+                self._process = None
+                process.stdin.close()
             process.wait()

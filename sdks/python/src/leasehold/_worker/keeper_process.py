@@ -1,10 +1,21 @@
 """Renews the leases of its parent. It runs as a script on the standard library alone.
 
-    input    the settings as JSON, then `+ LEASE EXECUTION HANDLE`, `- LEASE`, and `t` as a sign of life
+    input    the settings as JSON, and then these lines, with times on the monotonic clock:
+             `+ LEASE EXECUTION HANDLE`        the parent holds this lease
+             `w LEASE HELD_UNTIL RENEW_UNTIL`  its task has a time limit, and waits for its start
+             `s LEASE TIMEOUT_AT`              that task has started
+             `r LEASE DUE ITEM`                it has finished, and this batch item is its report
+             `- LEASE`                         the parent has dropped it
+             `t`                               the parent's event loop runs
     output   `LEASE ANSWER` for each lost lease, where ANSWER is the refusal as JSON, or `{}` after a lapse;
              `! CAUSE` when requests begin to fail, and `!` when they begin to succeed
 
-Under a supervisor it also acts for a frozen parent: it reports overdue handlers, and keeps their leases lingering.
+It renews a started task at its timeout, because the server applies a timeout only at a call of the worker.
+It also acts for a frozen parent: it gives waiting tasks back, sends finished reports, keeps the leases of cancelled
+handlers lingering, and tells a supervisor about overdue handlers.
+
+A task is never both started and given back. The parent starts it only if it has written `s` before HELD_UNTIL.
+The keeper gives it back only if it has read all that was written until then, and has found no `s`.
 
 It imports little before its first renewal, so it starts quickly.
 """
@@ -12,6 +23,7 @@ It imports little before its first renewal, so it starts quickly.
 from __future__ import annotations
 
 import os
+import select
 import signal
 import sys
 import threading
@@ -19,16 +31,34 @@ import time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from typing import Any
 
 STALL = 5
 SILENCE_MIN = 3
 """The seconds without a sign of life after which the parent counts as frozen."""
+CHECK_PAUSE = 0.05
+"""The seconds between two checks of the time limits."""
+READ_PAUSE = 0.005
+"""The seconds for which input gathers, so that a busy parent does not wake this process with each write."""
+READ_BYTES = 1 << 16
+RETRY_PAUSE = 0.2
+ADVICE_MAX = 2
+"""The longest pause on the server's advice. A report must arrive within the grace that follows an outage."""
 BATCH_MAX = 512
 LINGER_MS_MAX = 3_600_000
 LAST_SEQUENCE = 2**32 - 1
 """Follows every write of the parent. The server does not store the number of an empty write that lingers."""
 LEASE_LOST = ("stale_lease", "lease_expired", "lease_revoked", "execution_not_active", "execution_not_found")
+
+
+def capped_advice(seconds: float, lease: float) -> float:
+    """Shortens the server's `Retry-After`, so that several tries fit into one lease."""
+    return min(seconds, ADVICE_MAX, lease / 6)
+
+
+def is_retryable(item: dict[str, Any]) -> bool:
+    return bool(item["outcome"] == "refused" and (item["answer"]["status"] >= 500 or item["answer"]["status"] == 429))
 
 
 class Keeper:
@@ -42,7 +72,18 @@ class Keeper:
         """The execution of each lease that the parent has not dropped, even if it is lost."""
         self.refused: dict[str, float] = {}
         self.lingering: dict[str, tuple[str, str]] = {}
-        self.settings = sys.stdin.readline()
+        self.waiting: dict[str, tuple[float, float]] = {}
+        self.timeouts: dict[str, float] = {}
+        self.reports: dict[str, tuple[float, str]] = {}
+        self.finished: set[str] = set()
+        """The leases whose handlers have returned."""
+        self.has_limits = threading.Event()
+        self.read_until = 0.0
+        """All that the parent has written before this time has been read."""
+        self.retry_at = 0.0
+        """The time that the last `Retry-After` has advised."""
+        self.output = threading.Lock()
+        self.settings = ""
         self.held: dict[str, tuple[str, str]] = {}
         self.renewed: dict[str, float] = {}
         self.heard = time.monotonic()
@@ -50,18 +91,60 @@ class Keeper:
         self.failure: str | None = None
 
     def listen(self) -> None:
+        unread = bytearray()
         try:
-            for line in sys.stdin:
-                self.heard = time.monotonic()
-                match line.split():
-                    case ["+", lease, execution, handle]:
-                        self.renewed[lease], self.held[lease] = self.heard, (execution, handle)
-                        self.running[lease] = execution
-                    case ["-", lease]:
-                        for leases in self.running, self.held, self.renewed, self.refused, self.lingering:
-                            leases.pop(lease, None)
+            while data := self.read():
+                unread += data
+                if b"\n" in data:
+                    *lines, unread = unread.split(b"\n")
+                    for line in lines:
+                        self.learn(line.decode())
+                if len(data) < READ_BYTES // 16 and self.has_limits.is_set():
+                    time.sleep(READ_PAUSE)
         finally:
             os._exit(0)
+
+    def read(self) -> bytes:
+        """Waits for input. Windows cannot show that a pipe is empty, so there the leases of waiting tasks expire."""
+        while self.waiting and sys.platform != "win32":
+            now = time.monotonic()
+            if select.select([0], [], [], CHECK_PAUSE)[0]:
+                break
+            self.read_until = now
+        return os.read(0, READ_BYTES)
+
+    def learn(self, line: str) -> None:
+        match line.split(" ", 3):
+            case _ if not self.settings:
+                self.settings = line
+            case ["t"]:
+                self.heard = time.monotonic()
+            case ["+", lease, execution, handle]:
+                self.renewed[lease] = time.monotonic()
+                self.held[lease] = (execution, handle)
+                self.running[lease] = execution
+            case ["-", lease]:
+                self.forget(lease)
+            case ["w", lease, held_until, renew_until]:
+                self.waiting[lease] = (float(held_until), float(renew_until))
+                self.timeouts.pop(lease, None)
+                self.has_limits.set()
+            case ["s", lease, timeout_at]:
+                self.timeouts[lease] = float(timeout_at)
+                self.waiting.pop(lease, None)
+                self.reports.pop(lease, None)
+                self.finished.discard(lease)
+                self.has_limits.set()
+            case ["r", lease, due, item]:
+                self.reports[lease] = (float(due), item)
+                self.finished.add(lease)
+
+    def forget(self, lease: str) -> None:
+        for leases in self.running, self.held, self.renewed, self.refused, self.lingering:
+            leases.pop(lease, None)
+        for limits in self.waiting, self.timeouts, self.reports:
+            limits.pop(lease, None)
+        self.finished.discard(lease)
 
     def run(self) -> None:
         period, reported = min(3, self.lease / 3), 0.0
@@ -73,14 +156,55 @@ class Keeper:
             if silence > STALL and reported != self.heard:
                 reported = self.heard
                 self.report_stall(list(self.running.copy().values()), silence)
-            batches = [held[at : at + BATCH_MAX] for at in range(0, len(held), BATCH_MAX)]
-            is_done = silence > self.blocked_max or all([self.renew(batch) for batch in batches])  # noqa: C419
+            is_done = self.renew_all([lease for lease, _ in held])
             self.linger()
             # A frozen parent cannot act on a lapse, and only a refusal lets its supervisor kill it.
             for lease, _ in () if self.is_supervised and self.is_frozen() else held:
                 if self.renewed.get(lease, began) < began - self.lease:
                     self.lose(lease, "{}")
-            pause = max(began + period - time.monotonic(), 0) if is_done else min(period, 0.2)
+            pause = max(began + period - time.monotonic(), 0) if is_done else min(period, self.retry_pause())
+
+    def retry_pause(self) -> float:
+        return max(self.retry_at - time.monotonic(), RETRY_PAUSE)
+
+    def repeat(self, check: Callable[[], bool]) -> None:
+        """Runs a check of the time limits for ever. The check returns false if a request has failed."""
+        self.has_limits.wait()
+        while True:
+            time.sleep(CHECK_PAUSE if check() else self.retry_pause())
+
+    def renew_timed_out(self) -> bool:
+        now = time.monotonic()
+        due = []
+        for lease, timeout_at in self.timeouts.copy().items():
+            # After an outage the server defers the timeout, so the renewals slow down to one a second.
+            renewed = self.renewed.get(lease, now)
+            if now >= max(timeout_at, renewed + min(renewed - timeout_at, 1)):
+                due.append(lease)
+        return self.renew_all(due)
+
+    def give_back_waiting(self) -> bool:
+        read_until = self.read_until  # Comes first, so that `waiting` is at least as recent.
+        for lease, (held_until, _) in self.waiting.copy().items():
+            if held_until < read_until and (held := self.held.get(lease)):
+                import json
+
+                body = json.dumps({"handle": held[1], "started": False})
+                if self.request(f"/v1/executions/{held[0]}/give-back", body, refusals=(404, 409)) is None:
+                    return False
+                self.forget(lease)
+        return True
+
+    def send_reports(self) -> bool:
+        is_done = True
+        for lease, (due, item) in self.reports.copy().items():
+            if (due <= time.monotonic() or self.is_frozen()) and lease in self.reports:
+                items = self.post_text(f'{{"items":[{item}]}}')
+                if not items or is_retryable(items[0]):
+                    is_done = False
+                else:  # The parent sends the report too, and handles a refusal.
+                    self.reports.pop(lease, None)
+        return is_done
 
     def is_frozen(self) -> bool:
         return time.monotonic() - self.heard > SILENCE_MIN
@@ -100,7 +224,8 @@ class Keeper:
 
     def linger(self) -> None:
         """Holds back the retries, successors and undos of refused leases while their handlers may still run."""
-        if not (batch := list(self.lingering.copy().items())[:BATCH_MAX]):
+        batch = [(lease, held) for lease, held in self.lingering.copy().items() if self.must_linger(lease)][:BATCH_MAX]
+        if not batch:
             return
         # Less than a whole lease makes up for the time that the refusal took to arrive.
         linger_ms = min(int(self.lease * 1000 * 5 / 6), LINGER_MS_MAX)
@@ -112,11 +237,18 @@ class Keeper:
             if item["answer"].get("code") in LEASE_LOST:  # Nothing waits for this lease.
                 self.lingering.pop(lease, None)
 
+    def must_linger(self, lease: str) -> bool:
+        """Without a supervisor nothing kills the handler, so a blocked parent's lease lingers only for the grace."""
+        now = time.monotonic()
+        is_silent = now - self.heard > min(SILENCE_MIN, self.lease / 3)
+        return self.is_supervised or (is_silent and now - self.refused.get(lease, now) < self.grace)
+
     def note_refusal(self, lease: str, details: dict[str, Any]) -> None:
-        if details.get("terminal_outcome") == "success" and details.get("lease_epoch") == 1:
-            # No other worker has had it, so the parent has completed it and has not read the answer yet.
+        # If no other worker has had it, the parent has completed it and has not read the response yet.
+        is_completed = details.get("terminal_outcome") == "success" and details.get("lease_epoch") == 1
+        if is_completed or lease in self.finished:
             self.running.pop(lease, None)
-        elif self.is_supervised and (held := self.held.get(lease)):
+        elif held := self.held.get(lease):
             self.refused[lease] = time.monotonic()
             self.lingering[lease] = held
 
@@ -136,12 +268,23 @@ class Keeper:
     def lose(self, lease: str, answer: str) -> None:
         self.renewed.pop(lease, None)
         if self.held.pop(lease, None):
-            print(lease, answer, flush=True)
+            with self.output:
+                print(lease, answer, flush=True)
 
     def report(self, failure: str) -> None:
-        if failure != self.failure:
-            self.failure = failure
-            print("!", failure, flush=True)
+        with self.output:
+            if failure != self.failure:
+                self.failure = failure
+                print("!", failure, flush=True)
+
+    def renew_all(self, leases: list[str]) -> bool:
+        now = time.monotonic()
+        if now - self.heard > self.blocked_max:
+            return True
+
+        spared = {lease for lease, (_, renew_until) in self.waiting.copy().items() if now >= renew_until}
+        due = [(lease, held) for lease in leases if lease not in spared and (held := self.held.get(lease))]
+        return all([self.renew(due[at : at + BATCH_MAX]) for at in range(0, len(due), BATCH_MAX)])  # noqa: C419
 
     def renew(self, batch: list[tuple[str, tuple[str, str]]]) -> bool:
         """Returns false if a lease needs another try."""
@@ -161,7 +304,19 @@ class Keeper:
         return is_done and bool(items)
 
     def post(self, items: list[Any]) -> list[Any]:
-        """Returns the answers, or none if this address fails. The parent then tries its own connection."""
+        import json
+
+        return self.post_text(json.dumps({"items": items}))
+
+    def post_text(self, body: str) -> list[Any]:
+        """Sends a batch. Returns its responses, or an empty list if the request fails."""
+        return self.request("/v1/batch", body) or []
+
+    def request(self, route: str, body: str, refusals: tuple[int, ...] = ()) -> list[Any] | None:
+        """Returns the items of the response, or none if this address fails. The parent then tries its own connection.
+
+        The statuses in `refusals` are final responses, and not failures.
+        """
         import http.client
         import json
         import ssl
@@ -179,16 +334,19 @@ class Keeper:
                     connection.set_tunnel(url.netloc, headers=login)
             elif settings["proxy"]:
                 path, headers = url.geturl(), headers | login
-            connection.request("POST", f"{path}/v1/batch", json.dumps({"items": items}), headers)
-            if (response := connection.getresponse()).status != 200:
-                raise OSError(f"POST /v1/batch is answered with {response.status}")
-            answers = list(json.load(response)["items"])
+            connection.request("POST", path + route, body.encode(), headers)
+            response = connection.getresponse()
+            if (advice := response.getheader("Retry-After", "")).isdecimal():
+                self.retry_at = time.monotonic() + capped_advice(int(advice), self.lease)
+            if response.status not in (200, *refusals):
+                raise OSError(f"POST {route} is answered with {response.status}")
+            answers = list(json.load(response)["items"]) if route == "/v1/batch" else []
             self.report("")
             return answers
         except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError) as error:
             self.report(ascii(str(error) or type(error).__name__)[1:-1])
             self.preferred = (self.preferred + 1) % len(settings["urls"])
-            return []
+            return None
         finally:
             connection.close()
 
@@ -199,6 +357,8 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     keeper = Keeper(float(sys.argv[1]), float(sys.argv[2]), sys.argv[3] == "True", float(sys.argv[4]), int(sys.argv[5]))
     threading.Thread(target=keeper.listen, daemon=True).start()
+    for check in keeper.renew_timed_out, keeper.give_back_waiting, keeper.send_reports:
+        threading.Thread(target=keeper.repeat, args=[check], daemon=True).start()
     if keeper.is_supervised:
         threading.Thread(target=keeper.report_overdue, daemon=True).start()
     keeper.run()

@@ -9,11 +9,11 @@ import logging
 import math
 import random
 import time
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from .._once import Once
 from .._transport import advised_pause, is_outage
@@ -24,19 +24,22 @@ from ..steps.awaits import thread_of
 from . import coding
 from .batch import Batcher
 from .frames import Frames
-from .keeper_process import LEASE_LOST
+from .keeper_process import LEASE_LOST, capped_advice
+from .timing import Timing
+
+if TYPE_CHECKING:
+    from .keeper import Keeper
 
 Reason = Literal["cancelled", "timeout", "lease_lost", "parked", "shutdown"]
-
-ADVICE_MAX = 2
-"""The longest pause on the server's advice. A report must arrive within the grace that follows an outage."""
 
 OVERDUE_PAUSE = 0.5
 
 _OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint")
 """The calls that fail at the lapse, because a running handler waits for them."""
 
-_REPORTS = ("complete", "finish_messages", "fail", "delay", "give_back")
+_OUTCOMES = ("complete", "finish_messages", "fail")
+
+_REPORTS = (*_OUTCOMES, "delay", "give_back")
 
 _keys = itertools.count()
 
@@ -83,7 +86,12 @@ class Lease:
         """Names it to the keeper."""
         self.handle: str = task["handle"]
         self.claimed_at: int = task["lease_expires_at"] - task["lease_ttl_ms"]
+        self.timing: Timing | None = None
+        """Set if it has a time limit."""
+        self.keeper: Keeper | None = None
         self.reason: Reason | None = None
+        self.is_reason_seen = False
+        """True once a blocking handler has learnt that it must end, so that it may have skipped work."""
         self.on_interrupt: Callable[[], object] = lambda: None
         self.hold: Callable[[], AbstractContextManager[None]] = nullcontext
         """Keeps the run from parking during a call of `ctx`."""
@@ -96,6 +104,11 @@ class Lease:
         """The calls in flight that outlast a lapse."""
         self._has_returned = False
         self._returned_at = 0
+        self._calls = 0
+        self._calling_since = 0
+        self._calling_ms = 0
+        """The time during which at least one of its calls was waiting for the server."""
+        self._excused_ms = 0
         self.lingers = False
         """True from a cancellation or a timeout until the worker lets go. Undos, retries and successors wait."""
         self.work: set[asyncio.Future[Any]] = set()
@@ -167,6 +180,16 @@ class Lease:
             self.reason = reason
             self.on_interrupt()
 
+    def shut_down(self) -> None:
+        """Cancels the handler at the end of the grace period, unless it has finished and is only being reported."""
+        if not self._has_returned:
+            self.interrupt("shutdown")
+
+    @property
+    def has_missed_shutdown(self) -> bool:
+        """True if a blocking handler has not noticed the shutdown. If it returns now, it has done all its work."""
+        return self.reason == "shutdown" and not (self.is_reason_seen or self.is_lost)
+
     def lose(self, details: Mapping[str, Any]) -> None:
         has_ended = details.get("terminal_outcome") in ("cancelled", "expired")
         self.lingers |= not self.is_lost and (has_ended or self._holds_up_retry(details))
@@ -204,6 +227,21 @@ class Lease:
         if self.has_lapsed and not (self.is_ending or self._has_returned):
             self.interrupt("lease_lost")
 
+    @property
+    def awaits_start(self) -> bool:
+        """True for a task with a time limit whose handler has not been called."""
+        return self.timing is not None and not self.timing.has_started
+
+    def check_start(self) -> None:
+        """Raises `NotStarted` if the task has waited too long to start."""
+        if self.timing:
+            self.timing.check()
+
+    def start(self) -> None:
+        """Comes directly before the call of the handler, in the same thread. Raises `NotStarted`."""
+        if self.keeper and self.awaits_start:
+            self.keeper.start(self)
+
     def begin_handler(self) -> None:
         self._has_returned = False
         self._interrupt_if_lapsed()
@@ -212,13 +250,16 @@ class Lease:
         """Keeps the time that an outcome takes to be stored from counting against it."""
         self._has_returned = not has_bodies
         self._returned_at = self.now()
+        self._excused_ms = self._calling_ms
 
     async def check_in_time(self) -> None:
         """Raises `LeaseLost` if the handler has returned after its time limit, which an outage hides from the server.
 
         The server's clock decides. The lease is renewed until the server ends the attempt, or shows that time is left.
+        The time that the handler's own calls took is not counted, or a server restart would time out healthy work.
         """
-        limit = min(self.terms.get("attempt_timeout_at", math.inf), self.terms.get("deadline_at", math.inf))
+        timeout_at = self.terms.get("attempt_timeout_at", math.inf) + self._excused_ms
+        limit = min(timeout_at, self.terms.get("deadline_at", math.inf))
         while self._returned_at > limit:
             answer = await self.call("renew")
             renewed = answer.get("Renewed", answer)  # In a batch the answer has no tag.
@@ -245,15 +286,37 @@ class Lease:
         is_patient = operation not in _OF_HANDLER
         self.open_calls += is_patient
         try:
-            return await self._repeat(operation, arguments, size, is_patient=is_patient)
+            if not self.timing:
+                return await self._repeat(operation, arguments, size, is_patient=is_patient)
+            with self._timed_call(operation, arguments):
+                return await self._repeat(operation, arguments, size, is_patient=is_patient)
         finally:
             self.open_calls -= is_patient
+
+    @contextmanager
+    def _timed_call(self, operation: str, arguments: Json) -> Iterator[None]:
+        """Measures a call, and leaves a copy of an outcome with the keeper in case a neighbour blocks the process."""
+        keeper = self.keeper if operation in _OUTCOMES and not self.awaits_start else None
+        if keeper:
+            keeper.back_up_report(self, operation, arguments)
+        if not self._calls:
+            self._calling_since = self.now()
+        self._calls += 1
+        try:
+            yield
+        finally:
+            self._calls -= 1
+            if not self._calls:
+                self._calling_ms += self.now() - self._calling_since
+            if keeper:
+                keeper.withdraw_report(self)
 
     async def _repeat(self, operation: str, arguments: Json, size: int, *, is_patient: bool) -> Any:
         pause = 0.02
         while True:
             # One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
             is_last = (self.is_lost and not self.lingers) if is_patient else (self.is_lost or self.has_lapsed)
+            began = time.monotonic()
             try:
                 if operation in Batcher.OPERATIONS:
                     return await self._batcher.call(operation, lambda: arguments, size)
@@ -273,8 +336,12 @@ class Lease:
                 if is_last or lacks_room or not is_outage(error):
                     error._lease_call = operation
                     raise
-                advice = min(advised_pause(error), ADVICE_MAX)
+                advice = capped_advice(advised_pause(error), self.task["lease_ttl_ms"] / 1000)
             await asyncio.sleep(max(random.uniform(pause / 2, pause), advice))
             if self._batcher.is_closed:
                 raise LeaseLost
+            if self.timing and operation not in _REPORTS and not (self.reason or self.is_lost):
+                # Before the start, a retry that arrived after the limit would time out a task that never ran.
+                self.timing.waited += time.monotonic() - began
+                self.timing.check()
             pause = min(pause * 2, 1)

@@ -41,9 +41,11 @@ async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
     if run and (lost := [entry.members["name"] for entry in run.queue if "undo" in entry.members]):
         lease.log.warning("%s has lost its lease, so the effects of these steps may have no undo: %s", lease.id, lost)
     if lease.lingers:
+        # While it lingers the call is retried, so a 429 does not keep its successors waiting until it expires.
+        with suppress(LeaseLost, LeaseholdError, TimeoutError):  # Nothing waits for this lease, or it expires.
+            async with asyncio.timeout(lease.task["lease_ttl_ms"] / 1000):
+                await lease.call("give_back", {"started": True})
         lease.lingers = False
-        with suppress(LeaseLost, LeaseholdError):  # Nothing waits for this lease, or it lapses.
-            await lease.call("give_back", {"started": True})
 
 
 async def _keep(lease: Lease, run: Run | None) -> bool:

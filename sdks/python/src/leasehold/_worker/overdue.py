@@ -55,6 +55,11 @@ class Overdue:
         if probe := self._work.pop(end).probe:
             probe.cancel()
 
+    def overdue_for(self, seconds: float) -> Lease | None:
+        """Returns a lease whose work has been overdue for longer than this."""
+        due_before = time.monotonic() - seconds
+        return next((work.lease for work in self._work.values() if work.due_at < due_before), None)
+
     def look(self) -> tuple[set[Lease], set[Lease]]:
         """Returns the leases with overdue work, and those with work that still has time."""
         now = time.monotonic()

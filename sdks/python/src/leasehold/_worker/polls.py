@@ -8,7 +8,7 @@ from contextlib import suppress
 from uuid import UUID
 
 from .._transport import Transport
-from ..errors import LeaseholdError, Refused
+from ..errors import LeaseholdError, OutcomeUnknown, Refused
 
 VERSION_PAUSE = 60
 
@@ -16,6 +16,11 @@ VERSION_PAUSE = 60
 def refuses_prefetch(error: Exception) -> bool:
     """Returns true if a node is too old for a poll's `prefetch`. Nothing of that request has taken effect."""
     return isinstance(error, Refused) and error.cause == "unknown_field" and error.field == "prefetch"
+
+
+def may_have_claimed(error: Exception) -> bool:
+    """Returns true if a failed poll may have claimed tasks, which its retry then recovers."""
+    return isinstance(error, OutcomeUnknown) or (isinstance(error, Refused) and error.status >= 500)
 
 
 class PollIds:

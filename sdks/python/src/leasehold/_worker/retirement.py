@@ -16,6 +16,9 @@ from .slots import CREDITS_MAX, Slots, Turn
 
 LOOK_PAUSE = 0.2
 
+RETURN_TIME = 10
+"""The seconds after the grace period in which a stopping worker gives its tasks back and ends."""
+
 
 @dataclass(frozen=True)
 class Supervision:
@@ -37,6 +40,8 @@ class Retirement:
         self._is_replacement = supervision.is_replacement
         self._slots = slots
         self._blocked_max = blocked_max
+        self._grace = grace
+        self._is_stopped = False
         self._overdue = Overdue(grace)
         self._claimed = 0
 
@@ -62,7 +67,7 @@ class Retirement:
         if self.reason:
             return False
         lease.on_work = self._overdue.watch
-        lease.kill_wait = self._blocked_max
+        lease.kill_wait = self._blocked_max + self._grace + RETURN_TIME
         self._claimed += 1
         if not self.tasks_left:
             self._retire(f"it has reached --max-tasks {self._claimed}")
@@ -93,7 +98,7 @@ class Retirement:
                 self._retire_now("a cancelled handler has outlasted its grace")
         stop()
 
-    async def watch(self, held: Collection[Lease], on_drained: Callable[[], None]) -> None:
+    async def watch(self, held: Collection[Lease], on_drained: Callable[[], None], stop: Callable[[], None]) -> None:
         """Reports the worker's state. Calls `on_drained` while it retires and has no healthy work."""
         while True:
             self.check_memory()
@@ -101,6 +106,7 @@ class Retirement:
             spent = {lease for lease in overdue if lease.reason and not lease.open_calls}
             if overdue:
                 self._ask_to_retire(min(lease.id for lease in overdue), spent)
+                self._stop_if_stuck(stop)
             elif not self.reason:
                 self.link.send(Word.WORKING)
             if self.reason:
@@ -114,6 +120,15 @@ class Retirement:
         self.link.send(Word.OVERDUE, execution_id)
         if self.reason or all(slots.running <= spent for slots in self._slots):
             self._retire_now(overdue_reason(execution_id))
+
+    def _stop_if_stuck(self, stop: Callable[[], None]) -> None:
+        """Ends the wait for healthy handlers, because they may be waiting for a lock that the overdue one holds."""
+        if not self._is_stopped and (lease := self._overdue.overdue_for(self._blocked_max)):
+            self._is_stopped = True
+            text = "a cancelled handler of %s has outlasted blocked_max (%g s), so this process shuts down"
+            lease.log.warning(f"{text} and its other tasks run again elsewhere", lease.id, self._blocked_max)
+            self._retire_now(overdue_reason(lease.id))
+            stop()
 
     @property
     def leaves_work(self) -> bool:

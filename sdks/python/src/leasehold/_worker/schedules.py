@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from .._transport import Transport, is_outage
+from .._transport import PATIENCE, Transport, is_outage
 from .._values import Json, present
 from ..codec.calls import encode_request
 from ..errors import LeaseholdError, Refused
@@ -34,7 +34,9 @@ class Schedules:
             try:
                 codec, store_id = self._worker._codec, self._transport.store_id
                 declaration = await encode_request(codec, store_id, "declare_schedules", declaration)
-                answer = await self._transport.call("declare_schedules", declaration, repeat=True, deadline=10)
+                answer = await self._transport.call(
+                    "declare_schedules", declaration, repeat=True, deadline=10, overload_max=PATIENCE
+                )
                 warnings = _schedule_warnings(owner, answer)
                 for warning in warnings:
                     if warning not in self._declared.get((owner, namespace), ()):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import secrets
 import socket
@@ -12,7 +13,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from .._once import Once
-from .._transport import Transport, advised_pause, is_outage
+from .._transport import PATIENCE, Transport, advised_pause, is_outage
 from .._values import Json, present
 from ..errors import LeaseholdError
 from ..steps.cache import Cache
@@ -22,16 +23,21 @@ from .batch import Batcher
 from .catalogue import keep_declared
 from .earning import Earning
 from .keeper import Keeper
-from .keeper_process import STALL
-from .lease import ADVICE_MAX, Lease
-from .polls import PollIds, refuses_prefetch
+from .keeper_process import STALL, capped_advice
+from .lease import Lease
+from .polls import PollIds, may_have_claimed, refuses_prefetch
 from .retirement import Retirement
 from .schedules import Schedules
 from .slots import CREDITS_MAX, Credits, Slots, Turn
+from .starts import Throttle
 from .suspects import Suspects
+from .timing import Delivery
 
 if TYPE_CHECKING:
     from ..worker import Worker
+
+TIMEOUTS_CAPABILITY = "leasehold.timeouts"
+"""Promises to renew a running task at its timeout. The server then sets no timer, so a crash times nothing out."""
 
 POLL_WAIT = 2
 """The seconds of one poll. A stop reads the open poll to its end, because a proxy may hide a hang-up."""
@@ -73,6 +79,8 @@ class Service:
             for has_actors, prefetch in ((False, self._prefetch()), (True, 0))
             if (lanes := worker._lanes_of(actors=has_actors)) is not None
         }
+        self._starts = self.attempts.starts
+        self._throttles = {slots: Throttle(self._starts, slots.count) for slots in self._slots}
         self._retirement: Retirement | None = None
         if worker._supervision:
             self._retirement = Retirement(worker._supervision, self._slots, worker._grace, worker._blocked_max)
@@ -118,11 +126,12 @@ class Service:
         self._keeper = Keeper(self._transport.servers(), *times, retirement.link if retirement else None, self._log)
         chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
         chores.append(self._chore(self._poll_ids.watch_version(self._transport)))
+        chores.append(self._chore(self._starts.stalls.watch()))
         try:
             if retirement:
                 retirement.check_idle_memory()
                 chores.append(self._chore(retirement.obey(self.stop)))
-                chores.append(self._chore(retirement.watch(self._keeper.held.values(), self._end_retired)))
+                chores.append(self._chore(retirement.watch(self._keeper.held.values(), self._end_retired, self.stop)))
             lanes = worker._lanes_of(actors=False) or []
             chores.append(self._chore(keep_declared(self._transport, worker._handlers.values(), lanes, self._log)))
             for lane in {*lanes} & {*(worker._lanes_of(actors=True) or ())}:
@@ -183,7 +192,7 @@ class Service:
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=self._grace)
         for lease in self._running():
-            lease.interrupt("shutdown")
+            lease.shut_down()
         await asyncio.wait(polling, timeout=max(poll_end - time.monotonic(), 0))
         for poll in polling:
             poll.cancel()
@@ -204,11 +213,14 @@ class Service:
     async def _poll(self, slots: Slots, *, waits: bool) -> None:
         """Sends one poll after another. The loop that does not wait for work rests without a backlog."""
         room_min, is_busy, is_full, joins = 1, False, False, False
+        throttle = self._throttles[slots]
         while self._claims:
-            if not (waits or is_busy):
+            if not waits and (throttle.is_on or not is_busy):
                 slots.backlog.clear()
                 is_busy = is_full = await slots.backlog.wait()
                 continue
+            if throttle.is_on:
+                await throttle.wait()
             if (pause := self._suspects.pause) or not slots.has_room(room_min, was_full=is_full):
                 slots.freed.clear()
                 with suppress(TimeoutError):
@@ -234,13 +246,20 @@ class Service:
         """Repeats one poll until it is answered, and begins its tasks. If it `joins`, it travels with the reports."""
         lease_ms, batcher = self._worker._lease_ms, self._batcher
         fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
+        if not self.attempts.settings.skips_time:  # Only the server's timer follows a clock that skips.
+            fixed["capabilities"] = [*fixed.get("capabilities", ()), TIMEOUTS_CAPABILITY]
         at_most = self._retirement.tasks_left if self._retirement else CREDITS_MAX
         slots.ask(credits, is_busy=is_busy, at_most=at_most)
         id = self._poll_ids.first()
         outages = 0
+        stalls = self._starts.stalls
+        stalled_before = 0.0
+        unanswered_since = math.inf
 
         def request() -> Json:
-            slots.ask(credits, is_busy=is_busy, at_most=at_most)
+            nonlocal stalled_before
+            stalled_before = stalls.total()
+            slots.ask(credits, is_busy=is_busy, at_most=min(at_most, self._throttles[slots].credits))
             # A poll with a prefetch must not wait, because the next task may be one that it cannot take.
             wait_ms = POLL_WAIT * 1000 if waits and not credits.prefetch else 0
             asked = {"max_wait_ms": wait_ms, "credits": credits.total, "prefetch": credits.prefetch or None}
@@ -262,21 +281,28 @@ class Service:
                 if waits and not outages:
                     self._log.warning("%s. The worker keeps trying", error)
                 outages += 1
+                if may_have_claimed(error):
+                    unanswered_since = min(unanswered_since, sent)
                 is_busy = joins = False
                 backoff = min(0.02 * 2 ** min(outages, 10), 1)
-                await asyncio.sleep(max(backoff, min(advised_pause(error), ADVICE_MAX)))
+                await asyncio.sleep(max(backoff, capped_advice(advised_pause(error), lease_ms / 1000)))
                 id = self._poll_ids.repeat(id)
                 continue
             slots.release(credits)
             if waits and outages:
                 self._log.info("the server answers again")
+
             # An answer may have lain unread while the loop was blocked.
-            return self._begin(slots, answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
+            took = time.monotonic() - sent
+            is_late = took > lease_ms / 3000
+            delay = max(sent - unanswered_since, took - POLL_WAIT if is_late else 0, 0)
+            return self._begin(slots, answer["tasks"], Delivery(stalls, stalled_before, delay), is_late=is_late)
         return []
 
-    def _begin(self, slots: Slots, tasks: list[Json], *, is_late: bool) -> list[Lease]:
+    def _begin(self, slots: Slots, tasks: list[Json], delivery: Delivery, *, is_late: bool) -> list[Lease]:
         leases = [Lease(task, self._batcher, self._log, self._warned, self._worker._codec) for task in tasks]
         if leases:
+            self._starts.enter(leases, delivery)
             self._keeper.hold(leases)
         admitted, no_slot = list(filter(self._admits, leases)), self._loop.create_future()
         turns = dict(zip(admitted, slots.enter(admitted, self._is_limited), strict=True))
@@ -296,6 +322,10 @@ class Service:
     def _free_slot(self, slots: Slots, lease: Lease) -> None:
         if self._retirement and lease in slots.running:
             self._retirement.check_memory()
+        if lease.timing and lease.timing.is_late and lease in slots.running:
+            lease.log.debug("%s goes back to its queue, because it has waited too long for its time limit", lease.id)
+            self._starts.note_return(lease)
+            self._throttles[slots].note_return(lease.timing)
         slots.leave(lease)
 
     def _is_limited(self, lease: Lease) -> bool:
@@ -315,6 +345,7 @@ class Service:
             lease.log.exception("%s cannot be run, so its lease lapses", lease.id)
         finally:
             self._keeper.drop(lease)
+            self._starts.leave(lease)
             for paused in self._slots if self._suspects.pause else ():
                 paused.freed.set()
             self._suspects.leave(lease)
@@ -341,7 +372,7 @@ class Service:
         entry = present(**offer, kinds=kinds, slots=worker._slots * len(self._slots), version=worker._version)
         while True:
             try:
-                await self._transport.call("register_worker", entry, repeat=True)
+                await self._transport.call("register_worker", entry, repeat=True, overload_max=PATIENCE)
             except LeaseholdError as error:
                 self._log.debug("the worker is not listed, and works all the same: %s", error)
             await asyncio.sleep(10)
