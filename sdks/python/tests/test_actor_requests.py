@@ -14,7 +14,7 @@ from leasehold._io import drive
 from leasehold.codec import Codec, Encryption
 from leasehold.testing import Engine
 
-FULL = {"status": 429, "code": "resource_exhausted", "error": "the mailbox is full"}
+FULL = {"status": 429, "code": "resource_exhausted", "error": "the mailbox is full", "facts": {"subject": "mailbox"}}
 
 
 class Log(Actor, name="log"):

@@ -17,7 +17,7 @@ from leasehold.testing import Engine
 def test_a_send_that_finds_no_room_fails_those_behind_it(mock_server, is_actor):
     def full(path, body):
         requests.append(body)
-        return 429, {"code": "resource_exhausted", "error": "the mailbox is full"}
+        return 429, {"code": "resource_exhausted", "error": "the mailbox is full", "facts": {"subject": "mailbox"}}
 
     async def flood():
         def send(n):

@@ -1,4 +1,5 @@
 // The package `leasehold/browser`: a page follows one execution, or watches one actor, with a read token.
+import { rateLimited, retryAfterMs } from "./api/overload.js";
 import { fetchTransport, type Reply } from "./api/transport.js";
 import type { Wire } from "./api/types.js";
 import {
@@ -66,6 +67,21 @@ export function watchActor<State = Record<string, unknown>>(options: WatchOption
   }>;
 }
 
+/** Throws for a proxy's own page, unless that is a 429. */
+async function refusalOf(url: string, reply: Reply): Promise<Refused> {
+  const body = new TextDecoder().decode(await reply.bytes());
+  const isLimited = reply.status === 429;
+  try {
+    const { code, message, error, fault, retry_after_ms } = JSON.parse(body) as Wire["Envelope"];
+    if (isLimited && !code) return rateLimited(url, reply);
+    const adviceMs = retry_after_ms ?? (isLimited ? retryAfterMs(reply) : undefined);
+    return new Refused(message ?? error, code, reply.status, undefined, adviceMs, fault);
+  } catch (error) {
+    if (isLimited) return rateLimited(url, reply);
+    throw error;
+  }
+}
+
 function source({ url, token, signal }: WatchOptions, pathOf: (token: Token) => string): Source {
   const send = fetchTransport((input, init) => fetch(input, init));
   let held: Token | undefined;
@@ -81,9 +97,7 @@ function source({ url, token, signal }: WatchOptions, pathOf: (token: Token) => 
     try {
       const reply = await send({ url: address + query, method: "GET", headers, timeoutMs: SILENCE_MS, signal });
       if (reply.status === 200) return reply;
-      const body = new TextDecoder().decode(await reply.bytes());
-      const { code, message, error, fault } = JSON.parse(body) as Wire["Envelope"];
-      refusal = new Refused(message ?? error, code, reply.status, undefined, undefined, fault);
+      refusal = await refusalOf(url, reply);
     } catch (cause) {
       // A proxy's own page allows no foreign origin, so a page cannot tell it from a broken network.
       throw new Unreachable(`No answer from ${url} (${messageOf(cause)}); check the server and its proxy.`, { cause });

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ._overload import is_overload
 from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, advised_pause, is_outage
 from .errors import LeaseholdError, Refused, StillRunning
 
@@ -50,10 +51,12 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
             heard = time.monotonic()
         except LeaseholdError as error:
             is_early = execution._is_in_inbox and isinstance(error, Refused) and error.code == "execution_not_found"
-            patience = PATIENCE if is_early else OUTAGE_MAX * (is_outage(error) and transport.servers().is_proven)
-            if time.monotonic() >= min(heard + patience, end):
+            is_temporary = is_overload(error) or (is_outage(error) and transport.servers().is_proven)
+            patience = PATIENCE if is_early else OUTAGE_MAX * is_temporary
+            left = min(heard + patience, end) - time.monotonic()
+            if left <= 0:
                 raise
-            await transport.io().sleep(max(min(advised_pause(error), end - time.monotonic()), 0.1))
+            await transport.io().sleep(max(min(advised_pause(error), left), 0.1))
             continue
         if time.monotonic() >= end:
             cause = ""
@@ -69,7 +72,7 @@ def _seconds_until(end: float) -> float:
 
 async def _without_result(execution: AsyncExecution[Any], seconds: float) -> Ending | None:
     wait = {"timeout_ms": math.ceil(seconds * 1000)}
-    answer = await execution._call("wait_terminal", wait, deadline=DEADLINE + seconds)
+    answer = await execution._call("wait_terminal", wait, deadline=DEADLINE + seconds, overload_max=seconds)
     return Ending(answer["public_state"], None) if answer else None
 
 
@@ -80,7 +83,12 @@ async def _with_result(execution: AsyncExecution[Any], seconds: float) -> Ending
     headers: list[Mapping[str, str]] = []
     try:
         data = await execution._call(
-            "get_execution_result", wait, deadline=DEADLINE + seconds, read=bytes, on_headers=headers.append
+            "get_execution_result",
+            wait,
+            deadline=DEADLINE + seconds,
+            overload_max=seconds,
+            read=bytes,
+            on_headers=headers.append,
         )
     except Refused as refusal:
         if is_outage(refusal):

@@ -30,9 +30,10 @@ async def _round(transport: Transport, arguments: Json) -> Json:
         try:
             return dict(await transport.call("cancel_group", arguments, repeat=True, deadline=DEADLINE + ROUND))
         except LeaseholdError as error:
-            if not is_outage(error) or not transport.servers().is_proven or time.monotonic() >= end:
+            pause = max(advised_pause(error), 0.1)
+            if not is_outage(error) or not transport.servers().is_proven or time.monotonic() + pause >= end:
                 raise
-            await transport.io().sleep(max(advised_pause(error), 0.1))
+            await transport.io().sleep(pause)
 
 
 def warn_of_own_group(creates: list[Json]) -> None:

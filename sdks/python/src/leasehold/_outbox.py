@@ -11,12 +11,16 @@ from functools import partial
 from itertools import groupby
 
 from ._io import Event
+from ._overload import is_overload, send_batch
 from ._placement import Placement
 from ._transport import Transport, is_outage
 from ._values import Json
-from .errors import OutcomeUnknown, Refused, Unreachable
+from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
 BYTES_MAX = 512 << 10
+
+REQUESTS_MAX = 4
+"""The requests that are open at once. Further creates wait, so that a burst goes at the server's pace."""
 
 TOKEN_PAUSE = 60
 """The seconds for which no token is sent after a server has refused one."""
@@ -38,10 +42,18 @@ class Create:
     """True for a message that a shared request has not stored. It is sent again with those of its key alone."""
     is_withdrawn: bool = False
     """True once its caller has left."""
+    may_be_stored: bool = False
+    """True once the response to a bulk request with this create was lost."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    keys: set[Hashable]
+    responses_before: int
 
 
 class Outbox:
-    """The creates of one process or event loop. They are sent in the order of their calls."""
+    """The creates of one process or event loop. Those with the same key or mailbox arrive in call order."""
 
     creates_max = 500
 
@@ -49,7 +61,11 @@ class Outbox:
         self._transport, self._placement = transport, Placement(transport)
         self._lock = threading.Lock()
         self._queue: deque[Create] = deque()
-        self._is_sending = False
+        self._open: dict[Create, _Request] = {}
+        """The open requests, by their first create."""
+        self._responses = 0
+        self._waits_for_key = False
+        """Saves each waiting caller from comparing the keys again."""
         self._tokens_from = 0.0
         self._waiting: dict[Create, Event] = {}
         """Each event is set when its create has an answer, or when its caller must send the next request."""
@@ -84,11 +100,26 @@ class Outbox:
     def _take(self, own: Create) -> list[Create] | Event:
         """Returns the next request, or the event for which `own` has to wait."""
         with self._lock:
-            if self._is_sending:
-                return self._waiting.setdefault(own, self._transport.io().event()) if own.answer is None else []
+            if own.answer is not None:
+                return []
+            if not self._may_send():
+                return self._waiting.setdefault(own, self._transport.io().event())
             batch = [self._queue.popleft() for _ in self._fitting(self._queue)]
-            self._is_sending = bool(batch)
+            self._open[batch[0]] = _Request(_keys(batch), self._responses)
+            has_more = self._may_send()
+        if has_more:
+            self._pass_turn()
         return batch
+
+    def _may_send(self) -> bool:
+        """Beside open requests, only a full one may start, and only if it has none of their keys."""
+        if not self._open:
+            return bool(self._queue)
+        if self._waits_for_key or len(self._open) >= REQUESTS_MAX or len(self._queue) < self.creates_max:
+            return False
+        keys = _keys(self._fitting(self._queue))
+        self._waits_for_key = any(keys & request.keys for request in self._open.values())
+        return not self._waits_for_key
 
     def _fitting(self, creates: Iterable[Create]) -> list[Create]:
         """Returns as many of the first creates as one request holds."""
@@ -102,8 +133,20 @@ class Outbox:
 
     def _release(self, batch: list[Create]) -> list[Create]:
         """Notes the end of a request, under the lock. Returns the creates that are not sent again."""
-        self._is_sending = False
-        return batch
+        request = self._open.pop(batch[0])
+        self._waits_for_key = False
+        error = batch[0].answer
+        if not isinstance(error, Exception) or not all(_is_server_down(create.answer) for create in batch):
+            self._responses += 1
+            return batch
+        if self._responses > request.responses_before:
+            return batch
+
+        # Nothing gets through. Otherwise each waiting batch would take its own 30 seconds to find that out.
+        waiting = list(self._queue)
+        self._queue.clear()
+        fail(waiting, _unsent(error))
+        return batch + waiting
 
     async def _send(self, batch: list[Create]) -> None:
         try:
@@ -134,9 +177,7 @@ class Outbox:
         behind = [create for create in self._queue if create.mailbox in errors]
         self._queue = deque(create for create in self._queue if create.mailbox not in errors)
         for create in behind:
-            error = errors[create.mailbox]
-            is_unknown = isinstance(error, OutcomeUnknown)
-            create.answer = Unreachable(f"it was not sent, because an earlier {error}") if is_unknown else error
+            create.answer = _unsent(errors[create.mailbox])
         return behind
 
     def _pass_turn(self) -> None:
@@ -155,30 +196,48 @@ class Outbox:
                 create.body["delay_until"] += now
 
     async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
-        items: list[Json] = [{}] * len(batch)
         if len(batch) > 1:
-            try:
-                bodies = [_body(create, repeat) for create in batch]
-                may_repeat = partial(self._placement.may_repeat, bodies)
-                items = await self._transport.call(
-                    "create_executions", {"executions": bodies}, repeat=repeat, may_repeat=may_repeat
-                )
-            except Exception as error:
-                # One malformed create spoils the request. Each then gets its own answer below.
-                if concerns_all(error):
-                    return fail(batch, error)
-        for create, item in zip(batch, items, strict=True):
-            if item and "Error" not in item:
-                create.answer = item
-        doubted = [create for create, item in zip(batch, items, strict=True) if _is_in_doubt(create, item)]
-        if not await self._placement.may_repeat([create.body for create in doubted]):
-            fail(doubted, OutcomeUnknown("the server could not confirm the submit, which may have taken effect"))
+            await self._answer_together(batch, repeat=repeat)
         for create in batch:
             try:
                 create.answer = create.answer or await self._alone(create, repeat=repeat)
             except Exception as error:
                 fail(batch if concerns_all(error) else [create], error)
-        return None
+
+    async def _answer_together(self, batch: list[Create], *, repeat: bool) -> None:
+        """Leaves the creates without an answer that must be sent alone."""
+        try:
+            results = await send_batch(self._transport.io(), batch, partial(self._bulk, repeat=repeat))
+        except Exception as error:
+            # One malformed create spoils the request. Sent alone, it fails alone.
+            if concerns_all(error):
+                fail(batch, error)
+            return
+
+        unknown = OutcomeUnknown("the server could not confirm the submit, which may have taken effect")
+        doubted = []
+        for create, result in zip(batch, results, strict=True):
+            if is_overload(result) or isinstance(result, Unreachable):
+                create.answer = unknown if create.may_be_stored else result
+            elif not isinstance(result, Refused):
+                create.answer = result
+            elif result.status >= 500 and "execution_id" in create.body:
+                doubted.append(create)
+        if not await self._placement.may_repeat([create.body for create in doubted]):
+            fail(doubted, unknown)
+
+    async def _bulk(self, batch: list[Create], *, repeat: bool) -> list[Json | LeaseholdError]:
+        bodies = [_body(create, repeat) for create in batch]
+
+        async def may_repeat() -> bool:
+            for create in batch:
+                create.may_be_stored = True
+            return await self._placement.may_repeat(bodies)
+
+        items = await self._transport.call(
+            "create_executions", {"executions": bodies}, repeat=repeat, may_repeat=may_repeat
+        )
+        return [Refused(item["Error"].get("status", 500), item["Error"]) if "Error" in item else item for item in items]
 
     async def _alone(self, create: Create, *, repeat: bool) -> Json:
         body = _body(create, repeat)
@@ -201,9 +260,19 @@ def _body(create: Create, repeat: bool) -> Json:
     return body | {"policy": body["policy"] | {"submit_token": create.token}} if repeat and create.token else body
 
 
-def _is_in_doubt(create: Create, item: Json) -> bool:
-    """Returns true for a create with an id, if its error in a bulk answer leaves open whether it is stored."""
-    return "execution_id" in create.body and "Error" in item and item["Error"].get("status", 500) >= 500
+def _keys(batch: list[Create]) -> set[Hashable]:
+    """Returns the mailboxes and idempotency keys, whose creates must keep their order."""
+    return {key for create in batch for key in (create.mailbox, create.body.get("idempotency_key")) if key}
+
+
+def _is_server_down(answer: object) -> bool:
+    """A full mailbox or a moving partition does not count, because other creates may succeed."""
+    return isinstance(answer, Unreachable | OutcomeUnknown) or is_overload(answer)
+
+
+def _unsent(error: Exception) -> Exception:
+    """Returns the error for a create that has waited behind a failed one."""
+    return Unreachable(f"it was not sent, because an earlier {error}") if isinstance(error, OutcomeUnknown) else error
 
 
 def concerns_all(error: Exception) -> bool:

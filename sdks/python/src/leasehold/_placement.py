@@ -51,11 +51,12 @@ class Placement:
         if self._count + len(free) >= RUN and time.monotonic() >= self._fresh_until:
             await self._learn()
         now_ms, engine = self._now_ms(), self._transport.servers().urls[0]
+        partitions = self._partitions  # The thread of another request may replace them.
         for body in free:
-            if self._partitions and self._count % RUN == 0:
-                self._partition = secrets.choice(self._partitions)
+            if partitions and self._count % RUN == 0:
+                self._partition = secrets.choice(partitions)
             self._count += 1
-            if not self._partitions:
+            if not partitions:
                 _give_key(body)
             elif now_ms is None or _needs_key(body):
                 _give_key(body)
@@ -88,9 +89,10 @@ class Placement:
     def _now_ms(self) -> int | None:
         """Returns the server's time while creates may get ids."""
         now = time.monotonic()
-        if self._clock_lead_ms is None or now >= self._fresh_until:
+        lead_ms = self._clock_lead_ms
+        if lead_ms is None or now >= self._fresh_until:
             return None
-        return int(now * 1000 + self._clock_lead_ms)
+        return int(now * 1000 + lead_ms)
 
     async def _learn(self) -> None:
         try:

@@ -14,7 +14,9 @@ from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
 from . import _older
-from ._io import AsyncIo, BlockingIo, Io, Proxy, Unanswered, tls
+from ._io import AsyncIo, BlockingIo, Io, Proxy, Response, Unanswered, tls
+from ._overload import OVERLOAD_MAX, Backoff, is_overload, retry_after_ms, subject_of
+from ._overload import advised_pause as advised_pause
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
@@ -24,7 +26,7 @@ DEADLINE = 30
 """The seconds that one address has to answer."""
 
 PATIENCE = 10
-"""The seconds for which a call goes on while partitions move, or the store has too many reads."""
+"""The seconds for which a call goes on while partitions move."""
 
 BREAKS_MAX = 4
 """The rounds over all addresses that a call makes while connections break."""
@@ -72,11 +74,6 @@ def is_outage(error: BaseException) -> bool:
     return isinstance(error, Unreachable | OutcomeUnknown)
 
 
-def advised_pause(error: BaseException) -> float:
-    """Returns the seconds of the server's `Retry-After`, or 0."""
-    return (error.envelope.get("retry_after_ms") or 0) / 1000 if isinstance(error, Refused) else 0
-
-
 class Servers:
     """The addresses of one engine, with its token."""
 
@@ -113,6 +110,9 @@ def _address(url: str) -> str:
 
 class Transport:
     """Sends calls. It reads the environment and opens connections only then, and anew after a fork."""
+
+    overload_max: float = 0
+    """The seconds for which a call retries a 429. A worker retries in its own loops, which know its leases."""
 
     def __init__(
         self,
@@ -169,6 +169,7 @@ class Transport:
         repeat: bool = False,
         may_repeat: Callable[[], Awaitable[bool]] | None = None,
         deadline: float = DEADLINE,
+        overload_max: float | None = None,
         read: Callable[[bytes], Any] = json.loads,
         on_headers: Callable[[Mapping[str, str]], object] | None = None,
     ) -> Any:
@@ -179,9 +180,11 @@ class Transport:
         method, path, body = _request(operation, arguments)
         servers, began = self.servers(), time.monotonic()
         unknown: LeaseholdError | None = None
+        backoff = Backoff(min(self.overload_max, deadline) if overload_max is None else overload_max)
         rounds = 0
         while True:
             pause, first = None, servers.preferred
+            overload: Refused | None = None
             for step in range(len(servers.urls)):
                 index = (first + step) % len(servers.urls)
                 url, error = servers.urls[index], None
@@ -194,18 +197,28 @@ class Transport:
                     if cause.was_sent and not cause.is_late and rounds + 1 < BREAKS_MAX:
                         pause = 0.05 * rounds
                 except Refused as refusal:
-                    if not (_is_a_move(refusal) or (_is_surplus(refusal) and (repeat or method == "GET"))):
+                    error = refusal
+                    if _is_a_move(refusal):
+                        pause = max(advised_pause(refusal), 0.05)
+                    elif is_overload(refusal):
+                        overload = refusal
+                    elif unknown and (is_outage(refusal) or refusal.status == 401):
                         # Such an answer does not judge the call, so an earlier try may still have taken effect.
-                        if unknown and (is_outage(refusal) or refusal.status == 401):
-                            raise unknown from None
+                        raise unknown from None
+                    else:
                         raise await self._explained(operation, url, refusal) from None
-                    error, pause = refusal, max(advised_pause(refusal), 0.05)
                 if servers.preferred == index:
                     servers.preferred = (index + 1) % len(servers.urls)
                 if isinstance(error, OutcomeUnknown):
                     unknown = error
                     if not repeat:
                         raise error
+
+            if overload:
+                if not await backoff.wait(self.io(), advised_pause(overload)):
+                    raise unknown or overload
+                began = time.monotonic()  # A long overload must not use up the retries for a restart.
+                continue
             if pause is None or time.monotonic() + pause > began + PATIENCE + max(deadline - DEADLINE, 0):
                 assert error
                 raise unknown or error
@@ -229,7 +242,7 @@ class Transport:
         async with self.io().request(method, url + path, headers, body, deadline) as response:
             status, data = response.status, await response.read()
         if not 200 <= status < 300:
-            raise _refusal(url, status, data, has_route=servers.is_proven and name not in _OPTIONAL)
+            raise _refusal(url, response, data, has_route=servers.is_proven and name not in _OPTIONAL)
         try:
             answer = None if status == 204 else read(data)
         except ValueError as error:
@@ -260,6 +273,7 @@ class Transport:
     async def events(self, operation: str, arguments: Json) -> AsyncGenerator[Json]:
         """Yields server-sent events. After an interruption it goes on from the last `cursor`, if they have one."""
         servers, heard = self.servers(), time.monotonic()
+        backoff: Backoff | None = None
         while True:
             url = servers.urls[servers.preferred]
             method, path, _ = _request(operation, arguments)
@@ -268,7 +282,7 @@ class Transport:
                     if response.status == 204:
                         return
                     if response.status != 200:
-                        raise _refusal(url, response.status, await response.read(), has_route=servers.is_proven)
+                        raise _refusal(url, response, await response.read(), has_route=servers.is_proven)
                     rest = b""
                     while chunk := await response.read_some():
                         *lines, rest = (rest + chunk).split(b"\n")
@@ -282,11 +296,17 @@ class Transport:
                                 yield event
                             if line.startswith((b"data:", b":")):  # A colon opens a sign of life.
                                 servers.is_proven, heard = True, time.monotonic()
+                                backoff = None
                 raise Unanswered(EOFError("the stream has ended early"), was_sent=True)
             except (Unanswered, Refused) as cause:
                 if isinstance(cause, Refused) and not is_outage(cause):
                     raise await self._explained(operation, url, cause) from None
                 servers.preferred = (servers.preferred + 1) % len(servers.urls)
+                if is_overload(cause):
+                    backoff = backoff or Backoff(OUTAGE_MAX if servers.is_proven else OVERLOAD_MAX)
+                    if not await backoff.wait(self.io(), advised_pause(cause)):
+                        raise
+                    continue
                 if time.monotonic() > heard + (OUTAGE_MAX if servers.is_proven else 1):
                     raise _unanswered(operation, url, cause, is_write=False) from None
                 await self.io().sleep(max(advised_pause(cause), 0.1))
@@ -317,11 +337,21 @@ def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
     return method, path, dumps(rest) if has_body else None
 
 
-def _refusal(url: str, status: int, data: bytes, *, has_route: bool) -> Refused | Unanswered:
+def _refusal(url: str, response: Response, data: bytes, *, has_route: bool) -> Refused | Unanswered:
+    status = response.status
     envelope: Json = {}
     with suppress(ValueError, TypeError):
         envelope = dict(json.loads(data))
-    if "code" in envelope and "error" in envelope:
+    is_own = "code" in envelope and "error" in envelope
+
+    if status == 429:
+        if not is_own:
+            message = f"a proxy at {url} answered 429; send fewer requests, or raise its rate limit"
+            envelope = {"code": "resource_exhausted", "message": message}
+        if envelope.get("retry_after_ms") is None:
+            envelope["retry_after_ms"] = retry_after_ms(response.headers)
+        return Refused(status, envelope)
+    if is_own:
         return Refused(status, envelope)
     # A proxy's own page is not repeated, because it may echo the token.
     if status >= 500 or (status == 404 and has_route and "error" not in envelope):
@@ -338,13 +368,7 @@ def _foreign(url: str, status: int) -> Refused:
 
 def _is_a_move(refusal: Refused) -> bool:
     """Returns true if a node did nothing, and another node or a later try may answer better."""
-    subject = (refusal.envelope.get("facts") or {}).get("subject")
-    return refusal.code in ("partition_unavailable", "too_many_connections") or subject in ("draining", "server")
-
-
-def _is_surplus(refusal: Refused) -> bool:
-    """Returns true if a node has refused a read for which its store has no capacity."""
-    return refusal.status == 429 and (refusal.envelope.get("facts") or {}).get("subject") == "read queue"
+    return refusal.code in ("partition_unavailable", "too_many_connections") or subject_of(refusal) == "draining"
 
 
 def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_write: bool) -> LeaseholdError:

@@ -2,9 +2,10 @@
 import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
+import { isOverload, sendBatch } from "../api/overload.js";
 import type { Answer, Wire } from "../api/types.js";
 import { withValue } from "../core/codec.js";
-import { hasFault, isOutage, OutcomeUnknown } from "../core/errors.js";
+import { hasFault, isOutage, OutcomeUnknown, Refused } from "../core/errors.js";
 
 const ITEMS_MAX = 128;
 
@@ -84,14 +85,16 @@ export class Sends {
     try {
       answers = await this.#request(name, turns);
     } catch (error) {
-      if (error instanceof OutcomeUnknown) throw error;
+      if (error instanceof OutcomeUnknown || isOverload(error)) throw error;
       if (hasFault(error, "unknown_field", "key")) this.#severalKeys.noteLack();
       return turns.map(() => undefined);
     }
     return turns.map(({ items }) => {
       const own = answers.splice(0, items.length);
       // Alone, the request of a key whose partition moves is repeated until that is over.
-      return own.every(isOutage) ? undefined : own;
+      return own.every((answer) => answer instanceof Refused && isOutage(answer) && !isOverload(answer))
+        ? undefined
+        : own;
     });
   }
 
@@ -102,9 +105,11 @@ export class Sends {
       actorKey === key ? items : items.map((item) => `{"key":${JSON.stringify(actorKey)},${item.slice(1)}`),
     );
     const wait_ms = Math.max(...turns.map(({ waitMs }) => waitMs));
-    const body = withValue({ key, namespace, wait_ms }, `[${texts.join()}]`, "items", "");
-    const call = { ...route("send_to_actor", { name }), body, repeatable: true };
-    const { items } = await connection.send(call, jsonOf<Answer<"send_to_actor">>);
-    return items.map((item) => ("error" in item ? refusal(connection.settings.urls.join(), item.error) : item));
+    return sendBatch<string, Sent>(texts, async (some) => {
+      const body = withValue({ key, namespace, wait_ms }, `[${some.join()}]`, "items", "");
+      const call = { ...route("send_to_actor", { name }), body, repeatable: true };
+      const { items } = await connection.send(call, jsonOf<Answer<"send_to_actor">>);
+      return items.map((item) => ("error" in item ? refusal(connection.settings.urls.join(), item.error) : item));
+    });
   }
 }

@@ -1,11 +1,19 @@
 // Lets calls that are ready together share one request. No timer fills a batch.
 import { isDenied, isOutage, OutcomeUnknown, Unreachable } from "../core/errors.js";
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
+import type { RequestWindow } from "./window.js";
 
 const ITEMS_MAX = 256;
 
 /** In characters. At three bytes each, a batch stays below the server's limit. */
 const LENGTH_MAX = 400_000;
+
+/** Returns the error for a call that has waited behind a failed one. */
+function unsent(error: unknown): Error {
+  return error instanceof OutcomeUnknown
+    ? new Unreachable("It was not sent, because an earlier request has no answer.", { cause: error })
+    : (error as Error);
+}
 
 /** The open calls to one mailbox. Once one finds no room or is given up, those behind it must not overtake it. */
 export class Line {
@@ -13,11 +21,7 @@ export class Line {
   open = 0;
 
   note(error: unknown): void {
-    if (!isOutage(error)) return;
-    const isUnknown = error instanceof OutcomeUnknown;
-    this.error ??= isUnknown
-      ? new Unreachable("It was not sent, because an earlier message has no answer.", { cause: error })
-      : (error as Error);
+    if (isOutage(error)) this.error ??= unsent(error);
   }
 }
 
@@ -88,12 +92,15 @@ export function serializer(): <T>(key: string | undefined, work: () => Promise<T
 
 export class Batcher<T extends Item, Answer> {
   #queue: [T, Deferred<Answer>][] = [];
+  /** The calls that wait for room in the window. It is empty unless the window is full. */
+  #backlog: [T, Deferred<Answer>][] = [];
   /** The keys of the requests under way, each with the later calls that wait for it. */
   readonly #held = new Map<string | undefined, [T, Deferred<Answer>][]>();
 
   constructor(
     private readonly sender: Sender<T, Answer>,
     private readonly itemsMax = ITEMS_MAX,
+    private readonly window?: RequestWindow,
   ) {}
 
   add(item: T): Promise<Answer> {
@@ -108,10 +115,12 @@ export class Batcher<T extends Item, Answer> {
   }
 
   #flush(calls: [T, Deferred<Answer>][]): void {
+    if (this.window?.isFull) return calls.forEach((call) => this.#backlog.push(call));
+
     let batch: (Ready<T> & Deferred<Answer>)[] = [];
     let length = 0;
     let count = 0;
-    for (const [item, answer] of calls) {
+    for (const [at, [item, answer]] of calls.entries()) {
       if (item.line?.error) {
         answer.reject(item.line.error);
         continue;
@@ -122,6 +131,10 @@ export class Batcher<T extends Item, Answer> {
       const isSecond = item.isSingle && batch.some((other) => other.item.isSingle);
       if (isSecond || count + ownCount > this.itemsMax || (batch.length > 0 && length + own > LENGTH_MAX)) {
         void this.#sendHolding(batch);
+        if (this.window?.isFull) {
+          this.#backlog = calls.slice(at);
+          return;
+        }
         batch = [];
         length = 0;
         count = 0;
@@ -138,28 +151,46 @@ export class Batcher<T extends Item, Answer> {
   async #sendHolding(calls: (Ready<T> & Deferred<Answer>)[]): Promise<void> {
     const keys = [...new Set(calls.flatMap(({ item }) => item.key ?? []))];
     for (const key of keys) this.#held.set(key, []);
-    await this.#send(calls);
-    const later = keys.flatMap((key) => this.#held.get(key)!);
+    const close = this.window?.open(calls.length);
+    const results = await this.#send(calls);
+    const outage = close?.(results);
+
+    // The held calls are older than those of the same key in the backlog.
+    const later = keys.flatMap((key) => this.#held.get(key)!).concat(this.#backlog);
+    this.#backlog = [];
     for (const key of keys) this.#held.delete(key);
-    this.#flush(later);
+    if (!outage) return this.#flush(later);
+
+    const error = unsent(outage);
+    for (const [item, answer] of later) {
+      item.line?.note(error);
+      answer.reject(error);
+    }
   }
 
-  async #send(calls: (Ready<T> & Deferred<Answer>)[]): Promise<void> {
+  /** Settles the calls. The returned list has the error of each call that has failed. */
+  async #send(calls: (Ready<T> & Deferred<Answer>)[]): Promise<unknown[]> {
+    const fail = (call: Deferred<Answer>, error: unknown) => {
+      call.reject(error);
+      return error;
+    };
     try {
       if (calls.length > 1) {
         const answers = await this.sender.many(calls);
-        return calls.forEach((call, at) =>
-          (answers[at] instanceof Error ? call.reject : call.resolve)(answers[at] as Answer),
+        return calls.map((call, at) =>
+          answers[at] instanceof Error ? fail(call, answers[at]) : call.resolve(answers[at] as Answer),
         );
       }
     } catch (error) {
-      if (isOutage(error) || isDenied(error)) return calls.forEach((call) => call.reject(error));
+      if (isOutage(error) || isDenied(error)) return calls.map((call) => fail(call, error));
       // One malformed call has the whole batch refused. Sent alone, it fails alone.
     }
     const inOrder = serializer();
-    await Promise.all(
+    return Promise.all(
       calls.map((call) =>
-        inOrder(call.item.key, () => inLine(call.item, () => this.sender.one(call))).then(call.resolve, call.reject),
+        inOrder(call.item.key, () => inLine(call.item, () => this.sender.one(call))).then(call.resolve, (error) =>
+          fail(call, error),
+        ),
       ),
     );
   }

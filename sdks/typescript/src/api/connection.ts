@@ -1,10 +1,11 @@
 // Chooses the address of a call, and decides if the call may be sent again.
-import { LeaseholdError, messageOf, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
+import { advisedMs, LeaseholdError, messageOf, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
 import { builtin, env, isNode } from "../core/node.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { olderCode, olderFault } from "./older.js";
 import { namespaceHolders, type Route, routes } from "./operations.js";
+import { Backoff, isOverload, rateLimited, retryAfterMs } from "./overload.js";
 import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
 import type { Answer, Arguments, Operation, Wire } from "./types.js";
@@ -29,6 +30,8 @@ export interface CallOptions {
   repeatable?: boolean;
   /** The time for which the server may hold the request. */
   waitMs?: number;
+  /** Overrides how long this call retries a 429. */
+  overloadMs?: number;
   signal?: AbortSignal;
 }
 
@@ -70,6 +73,8 @@ export async function jsonOf<T>(reply: Reply): Promise<T> {
 export class Connection {
   /** True once a call has succeeded, so the address leads to a server. */
   isProven = false;
+  /** How long a call retries a 429. A worker retries in its own loops, which know its leases. */
+  protected readonly overloadMs: number = 0;
   readonly #options: ConnectionOptions;
   #settings?: ReturnType<typeof readSettings>;
   #preferred = 0;
@@ -93,10 +98,12 @@ export class Connection {
   /** Tries each address in turn, and returns what `read` makes of the first success. */
   async send<T>(call: Call, read: (reply: Reply) => T | Promise<T>): Promise<T> {
     const { urls } = this.settings;
-    const begun = performance.now();
+    const backoff = new Backoff(call.overloadMs ?? this.overloadMs);
+    let begun = performance.now();
     let unknown: OutcomeUnknown | undefined;
     for (let round = 0, repeats = 0; ; round++) {
       let failure: Failure | undefined;
+      let overload: LeaseholdError | undefined;
       let isBroken = false;
       let adviceMs: number | undefined;
       for (let tried = 0, first = this.#preferred; tried < urls.length; tried++) {
@@ -114,6 +121,14 @@ export class Connection {
         }
         isBroken ||= failure.mayHaveRun;
         adviceMs ??= failure.adviceMs;
+        if (isOverload(failure.error)) overload = failure.error;
+      }
+
+      if (overload) {
+        if (!(await backoff.wait(advisedMs(overload), call.signal))) throw unknown ?? overload;
+        // A long overload must not use up the retries for a restart.
+        begun = performance.now();
+        continue;
       }
       const isPatient = performance.now() - begun + (adviceMs ?? 0) < PATIENCE_MS + (call.waitMs ?? 0);
       if (!isPatient || (adviceMs === undefined && !(isBroken && repeats++ < REPEATS))) throw unknown ?? failure!.error;
@@ -134,8 +149,14 @@ export class Connection {
         signal,
         timeoutMs: DEADLINE_MS + waitMs,
       });
-      if (reply.status >= 300)
-        return this.#judge(url, call, reply.status, envelopeOf(reply.status, await textOf(reply)));
+      if (reply.status >= 300) {
+        const envelope = envelopeOf(reply.status, await textOf(reply));
+        if (reply.status === 429) {
+          if (!envelope) return { error: rateLimited(url, reply), mayHaveRun: false };
+          envelope.retry_after_ms ??= retryAfterMs(reply);
+        }
+        return this.#judge(url, call, reply.status, envelope);
+      }
       const value = await read(reply);
       this.isProven = true;
       return { value };
@@ -162,7 +183,7 @@ export class Connection {
       return { error, mayHaveRun, isFinal: !mayHaveRun };
     }
     // A proxy's own page is not repeated: it may echo the request's headers.
-    const isPassing = [200, 408, 429].includes(status) || (status === 404 && !call.isOptional);
+    const isPassing = [200, 408].includes(status) || (status === 404 && !call.isOptional);
     if (status >= 500 || (this.isProven && isPassing)) {
       const error = new Unreachable(`A proxy at ${url} answered ${status}; check that a server runs behind it.`);
       return { error, mayHaveRun: true };

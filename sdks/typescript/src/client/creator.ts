@@ -1,10 +1,12 @@
 // Sends creates, concurrent ones together. An id, a key or a token lets the server recognise a repeat.
 import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
-import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
+import { type Call, type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
+import { isOverload, sendBatch } from "../api/overload.js";
 import type { Wire } from "../api/types.js";
+import { RequestWindow } from "../api/window.js";
 import { type Encoded, valueMember } from "../core/codec.js";
-import { hasFault, isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
+import { hasFault, isOutage, isRefused, OutcomeUnknown, Unreachable } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
 import { generatedKey } from "./ids.js";
 import { isMisplaced, type Placed, Placement } from "./placement.js";
@@ -43,6 +45,12 @@ const refusesToken = (error: unknown) =>
 
 const isUnknown = (error: unknown) => isRefused(error, ...UNKNOWN_OUTCOMES);
 
+/** Returns true for an outage that has had its retries, or gets none. Sending each create alone would only add load. */
+const isFinal = (error: unknown) =>
+  error instanceof Unreachable ||
+  isOverload(error) ||
+  (isRefused(error, "resource_exhausted") && error.details?.subject === "store");
+
 /** Returns the JSON of a create without its first brace. Cutting that off later would copy the payload. */
 function membersOf(create: Create, payload: Encoded): string {
   return `${JSON.stringify(create).slice(1, -1)}${valueMember(payload, "payload", "input_payload")}}`;
@@ -65,10 +73,14 @@ function repeatable(create: Create): Create {
 
 export class Creator {
   readonly #inCallOrder = serializer();
-  readonly #batcher = new Batcher<Submit, Created>({
-    one: ({ item }) => this.#sendOne(item),
-    many: (calls) => this.#sendMany(calls.map(({ item }) => item)),
-  });
+  readonly #batcher = new Batcher<Submit, Created>(
+    {
+      one: ({ item }) => this.#sendOne(item),
+      many: (calls) => this.#sendMany(calls.map(({ item }) => item)),
+    },
+    undefined,
+    new RequestWindow(),
+  );
   readonly #lines = new Lines();
   readonly #placement: Placement;
   readonly #tokens = new Feature();
@@ -141,34 +153,48 @@ export class Creator {
     const isSafe = ({ needsToken }: Submit) => hasTokens || !needsToken;
     const again = (submit: Submit) =>
       inOrder(submit.key, () => inLine(submit, () => this.#sendOne(submit))).catch((error: Error) => error);
-    const body = `{"executions":[${submits.map(bodyOf).join()}]}`;
+    const repeatable = submits.every(isSafe);
+    let hasLostResponse = false;
     let isHalted = false;
     const mayRepeat = async () => {
+      hasLostResponse = true;
       isHalted = !(await this.#mayRepeat(submits));
       return !isHalted;
     };
-    const call = { ...route("create_executions", {}), body, repeatable: submits.every(isSafe), mayRepeat };
     const afterUnknown = async (submit: Submit, error: OutcomeUnknown) => {
       const isRepeatable = submit.id === undefined ? isSafe(submit) : !isHalted && (await this.#mayRepeat([submit]));
       return isRepeatable ? again(submit) : error;
     };
-    let items: Wire["CreatedItem"][];
+
+    let results: (Created | Error)[];
     try {
-      items = await this.connection.send(call, jsonOf<typeof items>);
+      results = await sendBatch(submits, (some) =>
+        // A later request may have lost its tokens, if another one has met an older node meanwhile.
+        this.#bulk(some, { repeatable: repeatable && hasTokens === this.#tokens.isUsable, mayRepeat }),
+      );
     } catch (error) {
-      if (!(error instanceof OutcomeUnknown) || (call.repeatable && !isHalted)) throw error;
+      if (!(error instanceof OutcomeUnknown) || (repeatable && !isHalted)) throw error;
       return Promise.all(submits.map((submit) => afterUnknown(submit, error)));
     }
-    if (!items.some((item) => "Error" in item)) return items as Created[];
-    const outcomes = items.map(async (item, at) => {
-      if (!("Error" in item)) return item;
+    if (!results.some((result) => result instanceof Error)) return results;
+
+    const outcomes = results.map(async (result, at) => {
+      if (!(result instanceof Error) || result instanceof OutcomeUnknown) return result;
       const submit = submits[at]!;
-      const error = refusal(this.connection.settings.urls.join(), item.Error);
-      if (isUnknown(error)) return afterUnknown(submit, new OutcomeUnknown(error.message, { cause: error }));
-      return isOutage(error) || isMisplaced(error) || (submit.needsToken && refusesToken(error))
+      const unknown = () => new OutcomeUnknown(result.message, { cause: result });
+      if (isFinal(result)) return hasLostResponse ? unknown() : result;
+      if (isUnknown(result)) return afterUnknown(submit, unknown());
+      return isOutage(result) || isMisplaced(result) || (submit.needsToken && refusesToken(result))
         ? again(submit)
-        : error;
+        : result;
     });
     return Promise.all(outcomes);
+  }
+
+  async #bulk(submits: Submit[], options: Pick<Call, "repeatable" | "mayRepeat">): Promise<(Created | Error)[]> {
+    const body = `{"executions":[${submits.map(bodyOf).join()}]}`;
+    const call = { ...route("create_executions", {}), body, ...options };
+    const items = await this.connection.send(call, jsonOf<Wire["CreatedItem"][]>);
+    return items.map((item) => ("Error" in item ? refusal(this.connection.settings.urls.join(), item.Error) : item));
   }
 }

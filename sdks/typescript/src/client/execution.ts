@@ -1,5 +1,6 @@
 // The handle of one execution.
 import { segment } from "../api/connection.js";
+import { isOverload } from "../api/overload.js";
 import type { Wire } from "../api/types.js";
 import type { CodedConnection } from "../codec/connection.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
@@ -93,8 +94,10 @@ export class Execution<Out = unknown> {
         const end = await this.#link.results[request](this.id, waitMs, signal);
         if (end) return end;
       } catch (error) {
-        if (!isOutage(error) || !this.#api.isProven || performance.now() >= until) throw error;
-        await pause(Math.max(backoffMs(failures++), advisedMs(error)), signal);
+        const isTemporary = isOverload(error) || (isOutage(error) && this.#api.isProven);
+        const leftMs = until - performance.now();
+        if (!isTemporary || leftMs <= 0) throw error;
+        await pause(Math.min(Math.max(backoffMs(failures++), advisedMs(error)), leftMs), signal);
         continue;
       }
       if (performance.now() >= until) {

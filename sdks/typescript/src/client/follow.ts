@@ -1,7 +1,7 @@
 // Follows the output of an execution or the state of an actor, across broken connections.
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
-import { isOutage, Unreachable } from "../core/errors.js";
+import { advisedMs, isOutage, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 
@@ -59,7 +59,7 @@ export async function* events<T extends object>(source: Source, id: string, opti
   const { signal } = options;
   let { cursor } = options;
   let lostAt: number | undefined;
-  for (let failures = 0; ; await pause(backoffMs(failures++), signal)) {
+  for (let failures = 0; ;) {
     try {
       const reply = await source.open(cursor === undefined ? "" : `?cursor=${encodeURIComponent(cursor)}`);
       for await (const line of lines(reply.chunks)) {
@@ -79,7 +79,9 @@ export async function* events<T extends object>(source: Source, id: string, opti
     } catch (error) {
       signal?.throwIfAborted();
       lostAt ??= performance.now();
-      if (!isOutage(error) || !source.isProven() || performance.now() - lostAt > PATIENCE_MS) throw error;
+      const nextTryAt = performance.now() + advisedMs(error);
+      if (!isOutage(error) || !source.isProven() || nextTryAt - lostAt > PATIENCE_MS) throw error;
+      await pause(Math.max(backoffMs(failures++), advisedMs(error)), signal);
     }
   }
 }

@@ -48,7 +48,7 @@ async function round(connection: Connection, args: Arguments<"cancel_group">, si
     try {
       return await connection.call("cancel_group", args, { waitMs: ROUND_MS, signal });
     } catch (error) {
-      if (!isOutage(error) || !connection.isProven || performance.now() >= until) throw error;
+      if (!isOutage(error) || !connection.isProven || performance.now() + advisedMs(error) >= until) throw error;
       await pause(Math.max(backoffMs(failures), advisedMs(error)), signal);
     }
   }

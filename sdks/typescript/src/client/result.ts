@@ -31,7 +31,11 @@ export class Results {
 
   /** Returns none if the execution has not ended within `waitMs`. */
   async end(execution_id: string, waitMs: number, signal?: AbortSignal): Promise<End | undefined> {
-    const end = await this.connection.call("wait_terminal", { execution_id, timeout_ms: waitMs }, { waitMs, signal });
+    const end = await this.connection.call(
+      "wait_terminal",
+      { execution_id, timeout_ms: waitMs },
+      { waitMs, overloadMs: waitMs, signal },
+    );
     return end && { state: end.public_state };
   }
 
@@ -40,7 +44,14 @@ export class Results {
     if (!this.#wait.isUsable) return this.end(id, waitMs, signal);
     const begun = performance.now();
     try {
-      const call = { method: "GET", path: `${pathOf(id)}?wait_ms=${waitMs}`, repeatable: true, waitMs, signal };
+      const call = {
+        method: "GET",
+        path: `${pathOf(id)}?wait_ms=${waitMs}`,
+        repeatable: true,
+        waitMs,
+        overloadMs: waitMs,
+        signal,
+      };
       const { state, bytes } = await this.connection.send(call, read);
       if (state) return { state, stored: { bytes } };
       if (bytes) this.#wait.noteLack();

@@ -1,5 +1,6 @@
 // Passes all calls of a client through its codec.
 import { type Call, Connection, type ConnectionOptions } from "../api/connection.js";
+import { OVERLOAD_MAX_MS } from "../api/overload.js";
 import type { Reply } from "../api/transport.js";
 import type { FollowItem } from "../client/follow.js";
 import { fromBase64 } from "../core/codec.js";
@@ -28,6 +29,7 @@ interface Sent {
 
 export class CodedConnection extends Connection {
   readonly codec: Codec;
+  protected override readonly overloadMs = OVERLOAD_MAX_MS;
 
   constructor(options: ConnectionOptions, codec: Codec | undefined) {
     super(options);

@@ -12,9 +12,10 @@ from collections.abc import Hashable
 
 from .._io import Event
 from .._outbox import Create, Outbox, concerns_all, fail
+from .._overload import is_overload, send_batch
 from .._transport import Transport, is_outage
 from .._values import Json
-from ..errors import OutcomeUnknown, Refused
+from ..errors import LeaseholdError, OutcomeUnknown, Refused
 
 WAIT_MS = 100
 """The time for which a request waits for results. A slow ask must not hold later sends back."""
@@ -96,24 +97,25 @@ class Sends(Outbox):
     async def _answer_keys(self, batch: list[Create]) -> None:
         """Sets messages apart that may fare better with their key alone, where an outage also gets its retries."""
         try:
-            answers = await self._call(batch)
-        except OutcomeUnknown as error:
-            fail(batch, error)
+            answers = await send_batch(self._transport.io(), batch, self._call)
         except Exception as error:
+            if isinstance(error, OutcomeUnknown) or is_overload(error):
+                fail(batch, error)
+                return
             if isinstance(error, Refused) and error.cause == "unknown_field" and error.field == "key":
                 self._transport.servers().note_lack(_SEVERAL_KEYS)
             for one in batch:
                 one.is_apart = True
         else:
             for one, answer in zip(batch, answers, strict=True):
-                if isinstance(answer, Refused) and is_outage(answer):
+                if isinstance(answer, Refused) and is_outage(answer) and not is_overload(answer):
                     one.is_apart = True
                 else:
                     one.answer = answer
 
     async def _answer_key(self, batch: list[Create]) -> None:
         try:
-            answers = await self._call(batch)
+            answers = await send_batch(self._transport.io(), batch, self._call)
         except Exception as error:
             if len(batch) == 1 or concerns_all(error):
                 return fail(batch, error)
@@ -126,7 +128,7 @@ class Sends(Outbox):
                 one.answer = answer
         return None
 
-    async def _call(self, batch: list[Create]) -> list[Json | Refused]:
+    async def _call(self, batch: list[Create]) -> list[Json | LeaseholdError]:
         key = batch[0].mailbox
         body = {
             "key": key,

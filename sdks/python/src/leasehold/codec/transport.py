@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from uuid import uuid4
 
 from .._io import BlockingIo
+from .._overload import OVERLOAD_MAX
 from .._transport import Transport
 from .._values import Json, dumps
 from ..errors import CodecError, LeaseholdError, Refused
@@ -25,6 +26,8 @@ T = TypeVar("T")
 
 
 class CodedTransport(Transport):
+    overload_max = OVERLOAD_MAX
+
     def __init__(self, codec: Codec | None, *arguments: Any) -> None:
         super().__init__(*arguments)
         self.codec = checked(codec)

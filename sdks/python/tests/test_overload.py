@@ -1,0 +1,149 @@
+"""A client retries a 429, and sends a burst of submits through a bounded window."""
+
+import asyncio
+import json
+import threading
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from conftest import PATIENCE, forward, working
+
+from leasehold import AsyncClient, Client, OutcomeUnknown, Refused, Unreachable, Worker
+from leasehold._io import AsyncIo, BlockingIo
+
+VECTORS = json.loads((Path(__file__).parents[3] / "tests/sdks/vectors/overload.json").read_text())
+BUSY = {"status": 429, **VECTORS[0]["body"]}
+
+
+@pytest.fixture
+def pauses(monkeypatch):
+    """Records the pauses of clients, and moves the clock of their retries instead of sleeping."""
+    pauses = []
+
+    async def sleep(io, seconds):
+        if seconds:
+            pauses.append(seconds)
+        if isinstance(io, AsyncIo):
+            await asyncio.sleep(0)
+
+    monkeypatch.setattr(AsyncIo, "sleep", sleep)
+    monkeypatch.setattr(BlockingIo, "sleep", sleep)
+    monkeypatch.setattr("leasehold._overload.time", SimpleNamespace(monotonic=lambda: sum(pauses), time=lambda: 1e9))
+    return pauses
+
+
+def payloads(body):
+    return [one["payload"] for one in body.get("executions") or body["items"]]
+
+
+def created(number):
+    return {"Created": {"id": str(number)}}
+
+
+def burst(url, count, send):
+    async def run():
+        client = AsyncClient(url)
+        return await asyncio.gather(*(send(client, number) for number in range(count)), return_exceptions=True)
+
+    return asyncio.run(run())
+
+
+@pytest.mark.parametrize("case", VECTORS, ids=lambda case: case["name"])
+def test_the_shared_vectors(mock_server, run_with, pauses, monkeypatch, case):
+    # The mock must add no Date header of its own.
+    monkeypatch.setattr("http.server.BaseHTTPRequestHandler.send_response", lambda self, n: self.send_response_only(n))
+    replies = [(429, case["body"], case["headers"]), (200, {})]
+    url = mock_server(lambda *_: replies.pop(0))
+
+    def cancel(client):  # This write is not repeated after a lost response.
+        return client.execution("e").cancel()
+
+    if case["is_retried"]:
+        run_with(cancel, url)
+        assert (replies, pauses) == ([], [pytest.approx(case["advice_ms"] / 1000, abs=0.05)])
+    else:
+        with pytest.raises(Refused, match="busy"):
+            run_with(cancel, url)
+        assert pauses == []
+
+
+@pytest.mark.parametrize(("headers", "total"), [({}, 30), ({"Retry-After": "7"}, 28), ({"Retry-After": "3600"}, 0)])
+def test_retries_end_within_the_deadline(mock_server, pauses, headers, total):
+    with pytest.raises(Refused, match="rate limit") as refused:
+        Client(mock_server(lambda *_: (429, b"", headers))).submit("t")
+    assert refused.value.code == "resource_exhausted"
+    assert total - 1 <= sum(pauses) <= total
+    assert len(pauses) < 70
+
+
+def test_a_wait_keeps_its_own_timeout(mock_server, pauses):
+    with pytest.raises(Refused):
+        Client(mock_server(lambda *_: (429, BUSY))).execution("e").result(0)
+    assert pauses == []
+
+
+def test_a_feed_waits_as_advised(mock_server, pauses):
+    replies = [(429, b"", {"Retry-After": "5"}), (429, BUSY), (204, b"")]
+    assert list(Client(mock_server(lambda *_: replies.pop(0))).execution("e").follow()) == []
+    assert pauses == [5, 2]
+
+
+@pytest.mark.parametrize("option", ["ordered_by", "replacing", "idempotency_key", "actor"])
+def test_refused_items_are_resent_together_and_keep_their_order(mock_server, pauses, option):
+    stored = []
+
+    def accept_20(_, body):
+        numbers = payloads(body)
+        stored.extend(numbers[:20])
+        if option == "actor":
+            return 200, {"items": [{"execution_id": "e"} if n in stored else {"error": BUSY} for n in numbers]}
+        return 200, [created(n) if n in stored else {"Error": BUSY} for n in numbers]
+
+    def send(client, n):
+        return client.actor("log", "k").tell("add", n) if option == "actor" else client.submit("t", n, **{option: "k"})
+
+    results = burst(mock_server(accept_20), 1000, send)
+    assert [result for result in results if isinstance(result, Exception)] == []
+    assert (stored, set(pauses)) == (list(range(1000)), {2})
+
+
+def test_a_refusal_after_a_lost_response_leaves_the_outcome_unknown(mock_server, pauses):
+    replies = [(502, b"")]
+    url = mock_server(lambda *_: replies.pop() if replies else (200, [{"Error": BUSY}] * 2))
+    with pytest.raises(OutcomeUnknown):
+        Client(url).submit_many("t", range(2))
+
+
+def test_four_requests_overlap_and_an_outage_fails_the_waiting_submits_unsent(mock_server, pauses):
+    together = threading.Barrier(4)
+    seen = set()
+
+    def down(_, body):
+        if (first := payloads(body)[0]) not in seen:
+            seen.add(first)
+            together.wait(PATIENCE)
+        return 502, b""
+
+    results = burst(mock_server(down), 4000, lambda client, number: client.submit("t", number))
+    assert seen == {0, 500, 1000, 1500}
+    assert [type(result) for result in results] == [OutcomeUnknown] * 2000 + [Unreachable] * 2000
+
+
+def test_a_long_retry_after_does_not_hold_a_report(leasehold, mock_server, pauses):
+    refusals = [(429, b"", {"Retry-After": "25"})]
+    reported = threading.Event()
+
+    def relay(path, body):
+        if path.endswith("/complete") or '"complete"' in json.dumps(body):
+            if refusals:
+                return refusals.pop()
+            reported.set()
+        return forward(leasehold.url, path, body)
+
+    worker = Worker(url=mock_server(relay), lease=6)
+    worker.on("t")(lambda: None)
+    leasehold.client.submit("t")
+    with working(worker):
+        assert reported.wait(24)
+    assert 25 not in pauses

@@ -1,0 +1,39 @@
+// Limits the open requests of a batcher, so that a burst goes at the server's pace and over few connections.
+import { OutcomeUnknown, Unreachable } from "../core/errors.js";
+import { isOverload } from "./overload.js";
+
+/** Four full requests keep the SDK, the node and the store busy at the same time. */
+const ITEMS_MAX = 1024;
+
+/** Submits that arrive one by one make small requests, and each of those needs a connection too. */
+const REQUESTS_MAX = 8;
+
+/** A full mailbox or a moving partition does not count, because other calls may succeed. */
+const isServerDown = (result: unknown) =>
+  result instanceof Unreachable || result instanceof OutcomeUnknown || isOverload(result);
+
+export class RequestWindow {
+  #requests = 0;
+  #items = 0;
+  #responses = 0;
+
+  get isFull(): boolean {
+    return this.#requests >= REQUESTS_MAX || this.#items >= ITEMS_MAX;
+  }
+
+  /**
+   * Counts a request as open. The returned function ends it with the result of each item. If nothing has got through
+   * meanwhile, it returns the error for the waiting calls, so that they do not each wait for a timeout of their own.
+   */
+  open(items: number): (results: unknown[]) => unknown {
+    const responsesBefore = this.#responses;
+    this.#requests++;
+    this.#items += items;
+    return (results) => {
+      this.#requests--;
+      this.#items -= items;
+      if (!results.every(isServerDown)) this.#responses++;
+      return this.#responses === responsesBefore ? results[0] : undefined;
+    };
+  }
+}
