@@ -49,7 +49,7 @@ usage: cargo xtask <command>
   ci fast [--no-tests]       formatting, lints, tidiness, dependencies, tests of the core
   test [--all [STAGE...]]    the engine, the Rust SDK and the binary, on memory and SQLite; installs nothing.
                              --all adds every other test, and fetches the servers and tools that they need
-  sdks [--programs FOLDER] [python | typescript | interop | scenarios [ARGS...]]
+  sdks [--programs FOLDER] [python | typescript | interop | scenarios [ARGS...] | matrix [ARGS...]]
                              linters, tests and examples of both SDKs; the scenarios with all drivers
   browser [--programs FOLDER] [readme | FILE]
                              the dashboard and `leasehold/browser` in Chromium; saves a picture of each page

@@ -25,6 +25,7 @@ const STAGES: &[Stage] = &[
     ("interop", sdks::run, "interop"),
     ("django", sdks::run, "django"),
     ("s3", sdks::run, "s3"),
+    ("matrix", sdks::run, "matrix"),
     ("programs", sdks::run, "programs --count 1000 --on-cluster 100 --first SEED"),
     ("soak", sdks::run, "scenarios soak"),
     ("full-size", at_full_size, "--test access --test dashboard"),

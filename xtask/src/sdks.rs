@@ -1,4 +1,4 @@
-//! `cargo xtask sdks`: the checks of the Python and TypeScript SDKs, and the scenarios and programs with all drivers.
+//! `cargo xtask sdks`: the checks of the Python and TypeScript SDKs, and the scenarios, the matrix and the programs.
 //!
 //! It uses the debug programs that `cargo xtask test --all` has built. The two languages are checked side by side.
 
@@ -15,7 +15,7 @@ use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
 
 const USAGE: &str =
-    "sdks [--programs FOLDER] [python | typescript | interop | django | s3 | scenarios [ARGS...] | programs [ARGS...]]";
+    "sdks [--programs FOLDER] [python | typescript | interop | django | s3 | (scenarios | matrix | programs) [ARGS...]]";
 
 /// The folder of a language, and the commands that run in it, in order.
 type Lane<'a> = (&'a str, &'a [&'a str]);
@@ -93,7 +93,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         ["python"] => (&[PYTHON, SITE, TWINS], None),
         ["typescript"] => (&[TYPESCRIPT, PEERS, REQUESTS], None),
         ["interop"] => (&[INTEROP, AGENTS], None),
-        ["programs", ..] | ["django" | "s3"] => (&[], None),
+        ["matrix" | "programs", ..] | ["django" | "s3"] => (&[], None),
         ["scenarios", args @ ..] => (&[], Some(args)),
         _ => return Err(Failure::usage(USAGE)),
     };
@@ -117,6 +117,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if let Some(args) = scenarios {
         let mut runner = tools.command("", "sdks");
         steps.push(Step::new("scenarios", move || execute(runner.args(args))));
+    }
+    if let ["matrix", args @ ..] | args @ [] = part {
+        let mut runner = tools.command("", if part.is_empty() { "sdks matrix --sample" } else { "sdks matrix" });
+        steps.push(Step::new("matrix", move || execute(runner.args(args))));
     }
     if let ["programs", args @ ..] | args @ [] = part {
         let mut runner = tools.command("", "sdks programs");

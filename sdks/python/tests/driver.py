@@ -12,17 +12,12 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
-from driver_handler import IS_ASYNC, Interpreter, answers, braced, done, native, policy, say, span, start_times, styled
-from pydantic import BaseModel, StrictInt
+from driver_handler import IS_ASYNC, Count, Interpreter, answers, braced, done, native, options_of, say, span, styled
 
 import leasehold
 from leasehold import Debounce, Schedule, Task, Worker
 
 workers = {}
-
-
-class Count(BaseModel):
-    count: StrictInt
 
 
 def actors():
@@ -61,6 +56,9 @@ def start_worker(start):
     async def other(steps):
         pass
 
+    async def older(payload, steps):
+        pass
+
     handlers = {
         "all": {
             "scenario": scenario,
@@ -72,26 +70,24 @@ def start_worker(start):
         "without_steps": {"scenario": stranger},
         "with_a_plain_handler": {"scenario": stranger, "other": other},
         "without_the_handler": {"other": other},
+        "with_an_older_payload": {Task("scenario", Count): older, Task("plain", Count, int): typed},
     }
     for task, handler in handlers[start["handlers"]].items():
         worker.on(task)(styled(handler))
     if start.get("actors"):
-        worker.actor(actors().define(start))
+        worker.actor(actors().define(start) if start["handlers"] == "all" else actors().define_older(start))
     if declared := start.get("schedules"):
         worker.schedules(declared["owner"], map(schedule, declared["schedules"]))
     workers[start["worker"]] = worker, asyncio.run_coroutine_threadsafe(worker.serve(), worker_loop)
 
 
 def schedule(given):
-    options = {name: given.get(name) for name in ("cron", "time_zone", "overlap")}
+    options = {name: given.get(name) for name in ("cron", "time_zone", "overlap")} | options_of(given)
     return Schedule(given["name"], "scenario", given["payload"], every=span(given.get("every_ms")), **options)
 
 
 def submission(given):
-    same = ("lane", "priority", "tags", "idempotency_key", "keep_key", "quota", "quota_key", "singleton", "replacing")
-    same += ("ordered_by", "fair_key", "after_failure", "group")
-    options = {name: given[name] for name in same if name in given} | policy(given.get("policy") or {})
-    options |= start_times(given)
+    options = options_of(given)
     if "budget" in given:
         options["budgets"] = [given["budget"]]
     if "debounce" in given:

@@ -3,7 +3,7 @@
 import asyncio
 from typing import Any
 
-from driver_handler import IS_ASYNC, Interpreter, braced, done, span, styled
+from driver_handler import IS_ASYNC, Count, Interpreter, braced, done, options_of, span, styled
 from pydantic import Field
 
 from leasehold import Actor, Address, Permanent, method
@@ -38,6 +38,23 @@ def define(start):
         @styled
         async def holding(self, lines, steps):
             return await interpret(start, self, lines, steps)
+
+    return List
+
+
+def define_older(start):
+    """Returns a version whose method `plain` takes another type, or does not exist yet."""
+
+    class List(Actor, name="list"):
+        items: list[Any] = Field(default_factory=list)
+
+        def other(self):
+            pass
+
+        if start["handlers"] == "with_an_older_payload":
+
+            def plain(self, payload: Count):
+                pass
 
     return List
 
@@ -88,7 +105,8 @@ async def serve(client, call):
             key = {name: call[name] for name in ["idempotency_key"] if name in call}
             return braced(await done(actor.tell(to, call["payload"], **key)))
         case "submit":
-            return braced((await done(client.actor("list", call["actor"]).submit(to, call["payload"]))).id)
+            sent = client.actor("list", call["actor"]).submit(to, call["payload"], **options_of(call))
+            return braced((await done(sent)).id)
         case "submit_many":
             tells = [actor.tell(to, lines) for lines in call["payloads"]]
             return [braced(id) for id in (await asyncio.gather(*tells) if IS_ASYNC else tells)]

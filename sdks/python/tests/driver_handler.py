@@ -12,13 +12,14 @@ import os
 import re
 import sys
 import threading
+import time
 from concurrent.futures import Future, wait
 from contextlib import AsyncExitStack, suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
-from pydantic import StrictInt
+from pydantic import BaseModel, StrictInt
 
 import leasehold
 from leasehold import Child, Permanent, StepFailed, Transient, Wait
@@ -29,6 +30,10 @@ output, numbers, answers = threading.Lock(), itertools.count(1), {}
 
 class Returned(Exception):
     pass
+
+
+class Count(BaseModel):
+    count: StrictInt
 
 
 def say(line):
@@ -89,16 +94,28 @@ def policy(given):
     return {name: value for name, value in options.items() if value is not None}
 
 
+def options_of(given):
+    """Returns the options of a submission, a message or a schedule."""
+    same = ("lane", "priority", "tags", "idempotency_key", "keep_key", "quota", "quota_key", "singleton", "replacing")
+    same += ("ordered_by", "fair_key", "after_failure", "group")
+    options = {name: given[name] for name in same if name in given}
+    return options | policy(given.get("policy") or {}) | start_times(given)
+
+
 class Interpreter:
     def __init__(self, start, ctx):
         self.worker, self.version, self.ctx = start["worker"], str(start["version"]), ctx
 
-    async def ask(self, watches=False, **question):
+    def send(self, question):
         number, answer = next(numbers), Future()
         answer.set_running_or_notify_cancel()
         answers[number] = answer
         question |= {"ask": number, "worker": self.worker, "execution": braced(self.ctx.id)}
         say(question)
+        return answer
+
+    async def ask(self, watches=False, **question):
+        answer = self.send(question)
         if IS_ASYNC:
             try:
                 return await asyncio.wrap_future(answer)
@@ -112,14 +129,16 @@ class Interpreter:
 
     async def gate(self, line):
         try:
-            await self.ask(gate=line["gate"], watches=True)
+            await self.ask(gate=line["gate"], watches=not line.get("ignores_cancel"))
         except (asyncio.CancelledError, leasehold.Interrupted):
             if "on_cancel" in line:
                 await self.ask(effect=line["on_cancel"])
+            if line.get("returns_early"):
+                raise Returned("unfinished") from None
             raise
 
     def fail(self, line, effect, count):
-        for word, error in ("refuses", Permanent), ("fails", Transient), ("throws", RuntimeError):
+        for word, error in ("refuses", Permanent), ("fails", Transient), ("throws", RuntimeError), ("typo", NameError):
             if count <= line.get(word, 0):
                 pause = {"retry_after": line["retry_after_ms"] / 1000} if "retry_after_ms" in line else {}
                 raise error(f"{effect}#{count} {word}", **pause)
@@ -227,6 +246,12 @@ class Interpreter:
                 while (opened := ctypes.PyDLL(None).open(os.fsencode(path), os.O_RDONLY)) < 0:
                     assert os.path.exists(path)
                 os.close(opened)
+            case {"stall": effect, "ms": ms}:
+                self.send({"effect": effect})
+                time.sleep(ms / 1000)
+            case {"crash": effect, "times": times}:
+                if await self.ask(effect=effect) <= times:
+                    os._exit(1)
             case {"emit": text}:
                 await done(ctx.emit(text))
             case {"info": name}:
@@ -277,7 +302,7 @@ class Interpreter:
                 asked = Wait.quorum(line["quorum"], line["of"], **options) if "of" in line else Wait.approval(**options)
                 return [(await done(steps.wait(name, asked))).is_approved]
             case {"close": name, "topic": topic}:
-                return [await done(steps.close(name, topic))]
+                return [await done(steps.close(name, topic, returns=StrictInt if line.get("as_number") else Any))]
             case {"busy": lines, "explicit": True}:
                 with steps.busy():
                     return await self.lines(lines, steps)

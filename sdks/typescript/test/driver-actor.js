@@ -4,9 +4,11 @@ import { z } from "zod";
 
 const { actor, method, Permanent } = leasehold;
 
+const State = z.object({ items: z.array(z.any()).default([]) });
+
 const define = (schema) =>
   actor("list", {
-    state: z.object({ items: z.array(z.any()).default([]) }),
+    state: State,
     schema,
     migrate: (from, state) => ({ ...state, items: [...state.items, `from ${from}`] }),
     methods: {
@@ -68,13 +70,18 @@ export function registerActor(worker, version, interpreterOf) {
   worker.actor(define(version), { pure: plain, plain, back, stepped, holding: stepped });
 }
 
-export async function callActor(call, client, canonical) {
+/** Registers a version that has only one method. */
+export function registerOlderActor(worker, name, input) {
+  worker.actor(actor("list", { state: State, methods: { [name]: method({ input }) } }), { [name]() {} });
+}
+
+export async function callActor(call, client, canonical, options) {
   const list = client.actor(define(1), call.actor);
   const to = methodOf(call);
   switch (call.call) {
     case "submit":
       if (call.tell) return canonical(await list.tell[to](call.payload, { idempotencyKey: call.idempotency_key }));
-      return canonical((await client.actor("list", call.actor).submit(to, call.payload)).id);
+      return canonical((await client.actor("list", call.actor).submit(to, call.payload, options)).id);
     case "submit_many":
       return (await Promise.all(call.payloads.map((lines) => list.tell[to](lines)))).map(canonical);
     case "ask":

@@ -3,11 +3,12 @@ import { openSync, closeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import * as leasehold from "leasehold";
 import { z } from "zod";
-import { at, callActor, methodOf, registerActor } from "./driver-actor.js";
+import { at, callActor, methodOf, registerActor, registerOlderActor } from "./driver-actor.js";
 
 const { bytes, child, Client, fairLanes, Permanent, schedule, StepFailed, task, Transient, Wait, Worker } = leasehold;
 
 const KIND = "scenario";
+const Count = z.object({ count: z.int() });
 const ms = (milliseconds) => (milliseconds == null ? undefined : { milliseconds });
 const canonical = (id) => id.replace(/^fp(\d+)-/, "{fp:$1}:");
 const write = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
@@ -33,10 +34,11 @@ class Return {
   }
 }
 
-function judge({ refuses = 0, fails = 0, throws = 0, retry_after_ms }, effect, count) {
+function judge({ refuses = 0, fails = 0, throws = 0, typo = 0, retry_after_ms }, effect, count) {
   if (count <= refuses) throw new Permanent(`${effect}#${count} refuses`);
   if (count <= fails) throw new Transient(`${effect}#${count} fails`, { retryAfter: ms(retry_after_ms) });
   if (count <= throws) throw new RangeError(`${effect}#${count} throws`);
+  if (count <= typo) throw new ReferenceError(`${effect}#${count} typo`);
 }
 
 function retries({ max_retries, backoff, retryable_categories } = {}) {
@@ -105,14 +107,21 @@ const LINES = {
   async effect(line) {
     judge(line, line.effect, await this.ask({ effect: line.effect, attempt: this.ctx.attempt }));
   },
-  async gate({ gate, on_cancel }) {
-    await this.ask({ gate }, this.ctx.signal).catch(async (error) => {
+  async gate({ gate, on_cancel, ignores_cancel, returns_early }) {
+    await this.ask({ gate }, ignores_cancel ? undefined : this.ctx.signal).catch(async (error) => {
       if (on_cancel) await this.ask({ effect: on_cancel });
-      throw error;
+      throw returns_early ? new Return("unfinished") : error;
     });
   },
   async block({ block }) {
     closeSync(openSync(await this.ask({ block })));
+  },
+  stall(line) {
+    void this.ask({ effect: line.stall });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, line.ms);
+  },
+  async crash({ crash, times }) {
+    if ((await this.ask({ effect: crash })) <= times) process.kill(process.pid, "SIGKILL");
   },
   async emit({ emit }) {
     await this.ctx.emit(emit);
@@ -182,8 +191,8 @@ const LINES = {
   join({ join }, steps) {
     return this.lines(steps, [{ parallel: join }]);
   },
-  async close({ close, topic }, steps) {
-    return [await steps.close(close, topic)];
+  async close({ close, topic, as_number }, steps) {
+    return [await steps.close(close, topic, { returns: as_number ? z.int() : undefined })];
   },
   busy({ busy }, steps) {
     return steps.busy(this.lines(steps, busy));
@@ -224,18 +233,24 @@ const LINES = {
 };
 
 function register(worker, { worker: name, version, handlers, actors }) {
-  if (actors) registerActor(worker, version, (ctx) => new Interpreter(name, version, ctx));
   if (handlers === "all") {
+    if (actors) registerActor(worker, version, (ctx) => new Interpreter(name, version, ctx));
     worker.on(KIND, (lines, steps, ctx) => new Interpreter(name, version, ctx).handle(steps, lines));
     worker.on("plain", (lines, _steps, ctx) => new Interpreter(name, version, ctx).handle(undefined, lines), {
       steps: false,
     });
-    worker.on(task("typed", { input: z.object({ count: z.int() }) }), ({ count }) => count + 1);
+    worker.on(task("typed", { input: Count }), ({ count }) => count + 1);
     worker.on("hook", async ({ kind, outcome, replays, undos_failed }, _steps, ctx) => {
       const effect = `${kind} ${outcome} ${replays} ${undos_failed}`;
       await ask({ worker: name, execution: canonical(ctx.id), effect });
     });
     worker.on(task("echo", { input: bytes, output: bytes }), (payload) => payload);
+    return;
+  }
+  if (actors) registerOlderActor(worker, handlers === "with_an_older_payload" ? "plain" : "other", Count);
+  if (handlers === "with_an_older_payload") {
+    worker.on(task(KIND, { input: Count }), () => {}, { steps: true });
+    worker.on(task("plain", { input: Count }), () => {}, { steps: false });
     return;
   }
   const plain = async (_lines, _steps, ctx) =>
@@ -244,8 +259,14 @@ function register(worker, { worker: name, version, handlers, actors }) {
   if (handlers !== "without_steps") worker.on("other", () => {}, { steps: true });
 }
 
-function toSchedule({ name, payload, every_ms, cron, time_zone, overlap }) {
-  return schedule(name, KIND, payload, { every: ms(every_ms), cron, timeZone: time_zone, overlap });
+function toSchedule({ name, payload, every_ms, cron, time_zone, overlap, ...given }) {
+  return schedule(name, KIND, payload, {
+    every: ms(every_ms),
+    cron,
+    timeZone: time_zone,
+    overlap,
+    ...optionsOf(given),
+  });
 }
 
 const payloadOf = (given) => ("bytes" in given ? Buffer.from(given.bytes, "base64") : given.payload);
@@ -269,17 +290,24 @@ function policyOf({ lane, priority, tags, budget, quota, quota_key, policy = {} 
   };
 }
 
-async function submit(client, given) {
-  const { idempotency_key, singleton, replacing, debounce, fair_by } = given;
-  const run = await client.submit(given.kind, payloadOf(given), {
+/** Returns the options that a submission, a message and a schedule share. */
+function optionsOf(given) {
+  return {
     ...policyOf(given),
-    ...{ idempotencyKey: idempotency_key, singleton, replacing, fairBy: fair_by },
-    debounce: debounce && { key: debounce.key, wait: ms(debounce.ms), ...option("afterEnd", debounce.after_end) },
     ...startOptions(given),
-    ...option("keepKey", given.keep_key),
     ...option("orderedBy", given.ordered_by),
     ...option("fairKey", given.fair_key),
     ...option("afterFailure", given.after_failure),
+  };
+}
+
+async function submit(client, given) {
+  const { idempotency_key, singleton, replacing, debounce, fair_by } = given;
+  const run = await client.submit(given.kind, payloadOf(given), {
+    ...optionsOf(given),
+    ...{ idempotencyKey: idempotency_key, singleton, replacing, fairBy: fair_by },
+    debounce: debounce && { key: debounce.key, wait: ms(debounce.ms), ...option("afterEnd", debounce.after_end) },
+    ...option("keepKey", given.keep_key),
   });
   return canonical(run.id);
 }
@@ -367,7 +395,7 @@ async function serve(call) {
   try {
     if (!clients.has(call.url)) clients.set(call.url, new Client({ url: call.url }));
     const client = clients.get(call.url);
-    if ("actor" in call) return write({ id: call.id, ok: await callActor(call, client, canonical) });
+    if ("actor" in call) return write({ id: call.id, ok: await callActor(call, client, canonical, optionsOf(call)) });
     write({ id: call.id, ok: (await CALLS[call.call](call, client, client.execution(call.execution))) ?? null });
   } catch (error) {
     const { name, message, code, state, reason } = error;

@@ -1,4 +1,4 @@
-//! The program `sdks`. It runs the scenarios, the drawn programs or the soak, and is also the Rust driver.
+//! The program `sdks`. It runs the scenarios, the matrix, the drawn programs or the soak, and is also the Rust driver.
 
 #![expect(clippy::print_stderr, reason = "a command-line tool reports to its terminal")]
 
@@ -28,6 +28,8 @@ enum Mode {
         /// Its server, keys and store, as JSON.
         settings: String,
     },
+    /// Runs healthy work through deploys, crashes and restarts, and checks that its outcome does not change.
+    Matrix(runner::Selection),
     /// Runs programs that are drawn from seeds, with faults, and judges their effects.
     Programs(runner::Plan),
     /// Runs many executions while connections break, workers are killed and the server restarts.
@@ -44,6 +46,7 @@ fn main() -> ExitCode {
     let verdict = match mode {
         Some(Mode::Driver) => driver::serve(runtime.handle()),
         Some(Mode::Codec { settings }) => runtime.block_on(codec::serve(&settings)).map_err(|error| error.to_string()),
+        Some(Mode::Matrix(selection)) => runtime.block_on(runner::matrix(options, selection)),
         Some(Mode::Programs(plan)) => runtime.block_on(runner::programs(options, plan)),
         Some(Mode::Soak { executions }) => runtime.block_on(runner::soak(options, executions)),
         None => runtime.block_on(runner::scenarios(options, &filters)),

@@ -2,9 +2,12 @@
 
 use super::handler::Driver;
 use super::lines::Line;
+use super::worker::Counted;
 use super::{Answer, client, member};
 use futures::future::try_join_all;
-use leasehold_sdk::{AskError, DurableActor, HandlerError, Me, Method, Remind, RemoteClient, RemoteWorker, Steps};
+use leasehold_sdk::{
+    AskError, Child, DurableActor, HandlerError, Me, Method, Remind, RemoteClient, RemoteWorker, Steps,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -40,6 +43,13 @@ pub fn register<const V: u32>(worker: RemoteWorker) -> RemoteWorker {
         .method(method(Some("back")), back::<V>)
         .method_with_steps(method(Some("stepped")), stepped::<V>)
         .method_with_steps(method(Some("holding")).holds_key(), stepped::<V>)
+}
+
+/// Registers a version that has only one method, which does not accept a list of lines.
+pub fn register_older(worker: RemoteWorker, name: &str) -> RemoteWorker {
+    worker.method(Method::<List, Counted, ()>::named(name), async |_: &mut Me<List>, _: Counted| {
+        Ok::<_, HandlerError>(())
+    })
 }
 
 fn pure<const V: u32>(me: &mut Me<List<V>>, lines: Lines) -> Outcome {
@@ -125,7 +135,10 @@ pub async fn call(client: &RemoteClient, call: &Value) -> Answer {
             };
             Ok(json!(id.map_err(client::error)?))
         }
-        "submit" => Ok(json!(actor.submit(to(), member(call, "payload")).await.map_err(client::error)?.id())),
+        "submit" => {
+            let sent = actor.submit(to(), member(call, "payload")).options(|message| with_options(message, call));
+            Ok(json!(sent.await.map_err(client::error)?.id()))
+        }
         "submit_many" => {
             let tells = member::<Vec<Lines>>(call, "payloads").into_iter().map(|lines| actor.tell(to(), lines));
             let tells: Vec<_> = tells.collect();
@@ -148,6 +161,17 @@ pub async fn call(client: &RemoteClient, call: &Value) -> Answer {
         }
         unknown => panic!("there is no call {unknown:?} of an actor"),
     }
+}
+
+fn with_options(message: Child, call: &Value) -> Child {
+    call.as_object().into_iter().flatten().fold(message, |message, (name, value)| match name.as_str() {
+        "policy" => message.policy_json(value.to_string()),
+        "quota" => message.quota(member(call, name)),
+        "quota_key" => message.quota_key(member::<String>(call, name)),
+        "start_within_ms" => message.start_within(Duration::from_millis(member(call, name))),
+        "after_failure" => message.after_failure(member::<String>(call, name).as_str()),
+        _ => message,
+    })
 }
 
 fn error(error: AskError) -> Value {

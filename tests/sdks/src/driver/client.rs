@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use leasehold_sdk::contract::{DeliverApproval, Suspension, WaitpointName};
 use leasehold_sdk::ids::{ExecutionId, LaneId};
+use leasehold_sdk::policy::{ExecutionPolicy, RetryPolicy};
 use leasehold_sdk::time::TimestampMs;
 use leasehold_sdk::{
     DEFAULT_LANE, EngineError, FollowItem, OnSatisfied, RemoteClient, RemoteError, Schedule, Submission, Transcript,
@@ -164,7 +165,24 @@ pub fn schedule(members: &Value) -> Schedule {
     if let Some(overlap) = member(members, "overlap") {
         schedule = schedule.overlap(overlap);
     }
-    schedule.submit(KIND, &members["payload"])
+
+    let bare = schedule.submit(KIND, &members["payload"]);
+    members.as_object().into_iter().flatten().fold(bare, |schedule, (name, value)| match name.as_str() {
+        "policy" => schedule.policy(&typed_policy(value)),
+        "group" => schedule.group(member::<String>(members, name)),
+        "start_within_ms" => schedule.start_within(Duration::from_millis(member(members, name))),
+        "after_failure" => schedule.after_failure(member::<String>(members, name).as_str()),
+        _ => schedule,
+    })
+}
+
+fn typed_policy(policy: &Value) -> ExecutionPolicy {
+    let retries = member::<Option<u32>>(policy, "max_retries");
+    ExecutionPolicy {
+        retry_policy: retries.map(|max_retries| RetryPolicy { max_retries, ..RetryPolicy::default() }),
+        timeout_policy: member(policy, "timeout_policy"),
+        ..ExecutionPolicy::default()
+    }
 }
 
 #[expect(clippy::disallowed_methods, reason = "the id only has to differ from all others")]

@@ -39,7 +39,6 @@ pub struct Deployment {
 /// The reason for which the remaining lines do not run.
 enum Stop {
     Return(Value),
-    Cancelled,
     Step(StepFailed),
     Handler(HandlerError),
 }
@@ -56,12 +55,22 @@ fn failed(error: impl Into<HandlerError>) -> Stop {
 
 /// Interprets the payload with steps.
 pub async fn handler(Payload(lines): Payload<Vec<Line>>, steps: Steps, driver: Driver) -> HandlerOutcome {
-    driver.outcome(driver.lines(Some(steps), &lines).await)
+    outcome(driver.lines(Some(steps), &lines).await)
 }
 
 /// Interprets the payload without steps.
 pub async fn plain(Payload(lines): Payload<Vec<Line>>, driver: Driver) -> HandlerOutcome {
-    driver.outcome(driver.lines(None, &lines).await)
+    outcome(driver.lines(None, &lines).await)
+}
+
+fn outcome(values: Result<Vec<Value>, Stop>) -> HandlerOutcome {
+    let result = match values {
+        Ok(values) => Ok(values.into()),
+        Err(Stop::Return(value)) => Ok(value),
+        Err(Stop::Step(failed)) => Err(failed.into()),
+        Err(Stop::Handler(error)) => Err::<Value, HandlerError>(error),
+    };
+    result.map(Json).into_outcome()
 }
 
 /// The other arguments of a handler.
@@ -109,22 +118,10 @@ impl Driver {
         self.ask(json!({"effect": effect, "now": now, "attempt": self.task.claimed.attempt_index})).await;
     }
 
-    fn outcome(&self, values: Result<Vec<Value>, Stop>) -> HandlerOutcome {
-        let result = match values {
-            Ok(values) => Ok(values.into()),
-            Err(Stop::Return(value)) => Ok(value),
-            Err(Stop::Cancelled) => return HandlerOutcome::Delay(self.task.created_at),
-            Err(Stop::Step(failed)) => Err(failed.into()),
-            Err(Stop::Handler(error)) => Err::<Value, HandlerError>(error),
-        };
-        result.map(Json).into_outcome()
-    }
-
     /// Runs lines that cannot end their handler.
     pub(super) async fn inner(&self, steps: Option<Steps>, lines: &[Line]) -> Result<Vec<Value>, HandlerError> {
         self.lines(steps, lines).await.or_else(|stop| match stop {
             Stop::Return(value) => Ok(vec![value]),
-            Stop::Cancelled => Err(HandlerError::transient("cancelled")),
             Stop::Step(failed) => Err(failed.into()),
             Stop::Handler(error) => Err(error),
         })
@@ -150,17 +147,32 @@ impl Driver {
             Plain::Effect { effect, refuses, fails, throws } => {
                 judge(effect, self.record(effect, None).await, [*refuses, *fails, *throws]).map_err(failed)?;
             }
-            Plain::Gate { gate, on_cancel: None } => _ = self.ask(json!({"gate": gate})).await,
-            Plain::Gate { gate, on_cancel: Some(effect) } => {
+            Plain::Gate { gate, on_cancel: None, .. } => _ = self.ask(json!({"gate": gate})).await,
+            Plain::Gate { gate, on_cancel: Some(effect), returns_early, .. } => {
                 if self.cancel.run_until_cancelled(self.ask(json!({"gate": gate}))).await.is_none() {
                     self.record(effect, None).await;
-                    return Err(Stop::Cancelled);
+                    if *returns_early {
+                        return Err(Stop::Return("unfinished".into()));
+                    }
+                    return Err(failed(HandlerError::transient("cancelled")));
                 }
             }
             Plain::Load { load } => self.loaded.set(self.record(load, None).await).expect("a run loads once"),
             Plain::Block { block } => {
                 let path = self.ask(json!({"block": block})).await;
-                tokio::task::block_in_place(|| std::fs::File::open(path.as_str().expect("a path"))).map_err(failed)?;
+                std::fs::File::open(path.as_str().expect("a path")).map_err(failed)?;
+            }
+            #[expect(clippy::disallowed_methods, reason = "this line stands for a handler that blocks its thread")]
+            Plain::Stall { stall, ms } => {
+                // The first poll sends the effect. Waiting for the response would let other handlers start.
+                self.record(stall, None).now_or_never();
+                // tidy: sleep because blocking is the behaviour under test
+                std::thread::sleep(Duration::from_millis(*ms));
+            }
+            Plain::Crash { crash, times } => {
+                if self.record(crash, None).await <= *times {
+                    std::process::exit(1);
+                }
             }
             Plain::Emit { emit } => _ = self.frames.send(emit.clone()).await.map_err(failed)?,
             Plain::Info { info: Info::Kind } => values.push(json!(self.task.execution_kind)),
@@ -227,10 +239,11 @@ impl Driver {
                     all.iter().map(|(name, child)| steps.spawn(name, Child::json(KIND, child))).collect();
                 values.push(Value::Array(steps.all(children).await?));
             }
-            Stepped::Receive { receive, topic, timeout_ms: None } => values.push(steps.receive(receive, topic).await?),
-            Stepped::Receive { receive, topic, timeout_ms: Some(ms) } => {
-                let message: Option<Value> = steps.receive_within(receive, topic, time(ms)).await?;
-                values.push(message.unwrap_or_else(|| json!("timed out")));
+            Stepped::Receive { receive, topic, timeout_ms, as_number: true } => {
+                values.push(message::<i64>(steps, receive, topic, *timeout_ms).await?)
+            }
+            Stepped::Receive { receive, topic, timeout_ms, as_number: false } => {
+                values.push(message::<Value>(steps, receive, topic, *timeout_ms).await?)
             }
             Stepped::First { first, of } => {
                 let branches: Vec<_> =
@@ -257,7 +270,10 @@ impl Driver {
                 let branches: Vec<_> = parallel.iter().map(|lines| self.lines(Some(steps.clone()), lines)).collect();
                 values.push(try_join_all(branches).await?.into());
             }
-            Stepped::Close { close, topic } => values.push(Value::Array(steps.close(close, topic).await?)),
+            Stepped::Close { close, topic, as_number: true } => {
+                values.push(steps.close::<i64>(close, topic).await?.into())
+            }
+            Stepped::Close { close, topic, .. } => values.push(Value::Array(steps.close(close, topic).await?)),
             Stepped::Busy { busy, .. } => values.extend(steps.busy(nested(busy)).await?),
             Stepped::Join { join } => {
                 let branches: Vec<_> = join.iter().map(|lines| self.lines(Some(steps.clone()), lines)).collect();
@@ -340,9 +356,24 @@ impl Driver {
         self.inner(Some(steps.clone()), &body.inner).await?;
         let pause = Duration::from_millis(body.retry_after_ms);
         judge(effect, count, [body.refuses, body.fails, body.throws]).map_err(|error| error.with_retry_after(pause))?;
+        assert!(count > body.typo, "{effect}#{count} typo");
         let text = || body.bytes.map_or_else(|| format!("{effect}#{count}"), |bytes| "x".repeat(bytes)).into();
         Ok(serde_json::from_value(body.value.clone().unwrap_or_else(text))?)
     }
+}
+
+/// Receives a message that must decode as `T`.
+async fn message<T: DeserializeOwned + Into<Value> + Send + 'static>(
+    steps: &Steps,
+    name: &str,
+    topic: &str,
+    timeout_ms: Option<u64>,
+) -> Result<Value, StepFailed> {
+    let message: Option<T> = match timeout_ms {
+        Some(ms) => steps.receive_within(name, topic, Duration::from_millis(ms)).await?,
+        None => Some(steps.receive(name, topic).await?),
+    };
+    Ok(message.map_or_else(|| json!("timed out"), Into::into))
 }
 
 fn child_with(lines: &Value, delay_ms: Option<u64>, start_within_ms: Option<u64>, group: Option<&Value>) -> Child {

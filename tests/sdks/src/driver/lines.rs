@@ -20,9 +20,12 @@ pub enum Line {
 #[rustfmt::skip]
 pub enum Plain {
     Effect { effect: String, #[serde(default)] refuses: u64, #[serde(default)] fails: u64, #[serde(default)] throws: u64 },
-    Gate { gate: String, on_cancel: Option<String> },
+    Gate { gate: String, on_cancel: Option<String>, #[serde(default)] returns_early: bool,
+           #[serde(default, rename = "ignores_cancel")] _ignores_cancel: bool },
     Load { load: String },
     Block { block: String },
+    Stall { stall: String, ms: u64 },
+    Crash { crash: String, times: u64 },
     Emit { emit: String },
     Info { info: Info },
     Spend { spend: BudgetId, tokens: u64, key: Option<String> },
@@ -46,12 +49,12 @@ pub enum Stepped {
     Ask { ask: String, key: String, method: Option<String>, r#do: Vec<Value>, #[serde(default)] undo: bool },
     Tell { tell: String, key: String, method: Option<String>, r#do: Vec<Value> },
     All { all: BTreeMap<String, Value> },
-    Receive { receive: String, topic: String, timeout_ms: Option<u64> },
+    Receive { receive: String, topic: String, timeout_ms: Option<u64>, #[serde(default)] as_number: bool },
     First { first: String, of: BTreeMap<String, Rival> },
     Approval { approval: String, quorum: Option<u32>, #[serde(default)] of: Vec<String>, timeout_ms: Option<u64> },
     RestartUntil { restart_until: usize },
     Parallel { parallel: Vec<Vec<Line>> },
-    Close { close: String, topic: String },
+    Close { close: String, topic: String, #[serde(default)] as_number: bool },
     Busy { busy: Vec<Line>, #[serde(default, rename = "explicit")] _explicit: bool },
     Join { join: Vec<Vec<Line>> },
     Parity { parity: Vec<Line>, then: [Vec<Line>; 2] },
@@ -78,6 +81,8 @@ pub struct Body {
     pub fails: u64,
     #[serde(default)]
     pub throws: u64,
+    #[serde(default)]
+    pub typo: u64,
     #[serde(default)]
     pub retry_after_ms: u64,
     #[serde(default, deserialize_with = "present")]

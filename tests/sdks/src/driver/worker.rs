@@ -23,7 +23,7 @@ struct Running {
 
 /// The payload of the kind `typed`.
 #[derive(Deserialize)]
-struct Counted {
+pub struct Counted {
     count: i64,
 }
 
@@ -57,7 +57,12 @@ impl Workers {
             worker = worker.schedules(member::<String>(set, "owner"), schedules.iter().map(schedule));
         }
         if call["actors"] == true {
-            worker = if call["version"] == 1 { actor::register::<1>(worker) } else { actor::register::<2>(worker) };
+            worker = match call["handlers"].as_str() {
+                Some("all") if call["version"] == 1 => actor::register::<1>(worker),
+                Some("all") => actor::register::<2>(worker),
+                Some("with_an_older_payload") => actor::register_older(worker, "plain"),
+                _ => actor::register_older(worker, "other"),
+            };
         }
         let stop = CancellationToken::new();
         let ended = tokio::spawn(with_handlers(worker, &member::<String>(call, "handlers")).run(stop.clone()));
@@ -93,6 +98,9 @@ fn with_handlers(worker: RemoteWorker, handlers: &str) -> RemoteWorker {
         "without_steps" => worker.on(KIND, stranger),
         "with_a_plain_handler" => worker.on(KIND, stranger).on("other", other),
         "without_the_handler" => worker.on("other", other),
+        "with_an_older_payload" => {
+            worker.on(KIND, |_: Payload<Counted>, _: Steps| async {}).on("plain", |_: Payload<Counted>| async {})
+        }
         unknown => panic!("there are no handlers {unknown:?}"),
     }
 }

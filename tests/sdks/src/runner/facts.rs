@@ -3,12 +3,13 @@
 use super::server::{Server, items};
 use super::stage::Stage;
 use super::table::{Expected, Members};
+use super::world::State;
 use super::{Verdict, brief};
 use leasehold_client::encoded;
 use leasehold_sdk::category;
 use serde::Serialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The executions that the script has submitted.
 #[derive(Default)]
@@ -22,6 +23,25 @@ impl Executions {
     pub fn add(&mut self, name: &str, id: &Value) {
         id.as_str().unwrap_or_default().clone_into(&mut self.current);
         self.named.insert(name.to_owned(), self.current.clone());
+    }
+
+    /// Names the run that a schedule has just created, which must be the only execution without a name.
+    pub async fn name_run(&mut self, name: &str, server: &Server) -> Verdict {
+        let page = server.get("/v1/search").await?;
+        let ids = items(&page["items"]).iter().map(|item| &item["execution_id"]);
+        let unnamed: Vec<_> = ids.filter(|id| !self.named.values().any(|named| *id == named)).collect();
+        same("executions without a name", 1, unnamed.len())?;
+        self.add(name, unnamed[0]);
+        Ok(())
+    }
+
+    async fn have_ended(&self, server: &Server) -> Verdict<bool> {
+        for id in self.named.values() {
+            if server.about(id, "").await?["completed_at_ms"].is_null() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Makes a named execution the current one, or else the current one's child or undo of that name.
@@ -38,13 +58,16 @@ impl Executions {
 pub async fn compare(stage: &Stage<'_>, executions: &Executions, expected: &Expected) -> Verdict {
     let (server, id) = (&stage.server, executions.current.as_str());
     let state = async |id: &str| Ok::<_, String>(server.about(id, "").await?["public_state"].take());
-    compare_effects(stage, expected)?;
+    if let Some(expected) = expected.all_ended {
+        same("all_ended", expected, executions.have_ended(server).await?)?;
+    }
     if let Some(expected) = &expected.state {
         same("state", expected, state(id).await?)?;
     }
     for (name, expected) in expected.states.iter().flatten() {
         same(name, expected, state(executions.named.get(name).ok_or("an unknown name")?).await?)?;
     }
+    compare_effects(&stage.world.state.borrow(), expected)?;
     if let Some(part) = &expected.reason {
         let reason = server.about(id, "").await?["failure_reason"].take();
         if !reason.as_str().is_some_and(|reason| reason.contains(part)) {
@@ -102,12 +125,37 @@ pub async fn compare(stage: &Stage<'_>, executions: &Executions, expected: &Expe
     Ok(())
 }
 
-fn compare_effects(stage: &Stage, expected: &Expected) -> Verdict {
-    let state = stage.world.state.borrow();
+/// Compares the facts that need no call to the server.
+pub fn compare_effects(state: &State, expected: &Expected) -> Verdict {
     same_if("effects", expected.effects.as_ref(), &state.effects)?;
     for (effect, count) in expected.counts.iter().flatten() {
         same(effect, count, state.counts.get(effect).unwrap_or(&0))?;
     }
+
+    if let Some(only) = &expected.only {
+        for effect in state.effects.iter().chain(only.keys()) {
+            let count = state.counts.get(effect).copied().unwrap_or_default();
+            let [least, most] = only.get(effect).copied().unwrap_or_default();
+            if !(least..=most).contains(&count) {
+                return Err(format!("only: {effect:?} happened {count} times, expected {least} to {most}"));
+            }
+        }
+    }
+
+    if let Some([earlier, later]) = &expected.order
+        && state.effects.iter().skip_while(|effect| *effect != later).any(|effect| effect == earlier)
+    {
+        return Err(format!("order: {later:?} happened before {earlier:?}"));
+    }
+
+    for (part, most) in expected.most_at_gates.iter().flatten() {
+        let is_too_many = |gates: &&Vec<String>| gates.iter().filter(|gate| gate.contains(part)).count() > *most;
+        if let Some(gates) = state.overlaps.iter().find(is_too_many) {
+            return Err(format!("most_at_gates: {gates:?} ran at once, but the limit for {part:?} is {most}"));
+        }
+    }
+
+    same_if("distinct_keys", expected.distinct_keys, state.keys.iter().collect::<BTreeSet<_>>().len())?;
     same_if("keys", expected.keys.as_ref(), numbered(&state.keys))
 }
 

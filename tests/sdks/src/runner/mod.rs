@@ -10,6 +10,7 @@
 #![expect(clippy::print_stdout, reason = "the runner reports to its terminal")]
 
 mod facts;
+mod matrix;
 mod process;
 mod programs;
 mod proxy;
@@ -18,14 +19,16 @@ mod server;
 mod soak;
 mod stage;
 mod table;
+mod throttle;
 mod waits;
 mod world;
 
+pub use matrix::{Selection, matrix};
 pub use programs::{Plan, programs};
 pub use soak::soak;
 
 use futures::stream::{self, StreamExt};
-use process::{Language, Pool};
+use process::{Driver, Language, Pool};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -50,6 +53,9 @@ pub struct Options {
     /// The root of the repository.
     #[arg(long, global = true, default_value = ".")]
     root: PathBuf,
+    /// The source tree of an earlier release. Runs only the cases that mix its workers with ours.
+    #[arg(long, global = true)]
+    older: Option<PathBuf>,
     /// The scenarios that run at once.
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..))]
     jobs: u16,
@@ -57,7 +63,7 @@ pub struct Options {
     #[arg(long, global = true, default_value_t = 60)]
     patience: u64,
     /// Names each case that passes, with its time.
-    #[arg(long)]
+    #[arg(long, global = true)]
     verbose: bool,
 }
 
@@ -70,26 +76,38 @@ impl Options {
 /// A scenario with its drivers. Only a mixed one has two.
 struct Case<'a> {
     scenario: &'a Scenario,
-    languages: Vec<Language>,
+    drivers: Vec<Driver>,
 }
 
 impl Case<'_> {
-    fn drivers(&self) -> String {
-        self.languages.iter().map(|language| language.name()).collect::<Vec<_>>().join(" then ")
+    async fn play(&self, pool: &Pool<'_>, options: &Options) -> Outcome {
+        let drivers: Vec<_> = self.drivers.iter().map(Driver::to_string).collect();
+        let name = format!("{}: {}", drivers.join(" then "), self.scenario.name);
+        let group = if self.scenario.is_mixed() { "mixed" } else { self.drivers[0].language.name() };
+        Outcome::of(group, name, options, script::play(self.scenario, &self.drivers, pool, options)).await
     }
 }
 
-fn cases<'a>(scenarios: &'a [Scenario], languages: &[Language]) -> Vec<Case<'a>> {
+fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
+    let mut drivers: Vec<_> = options.driver.iter().copied().map(Driver::from).collect();
+    if options.older.is_some() {
+        drivers.extend(options.driver.iter().copied().map(Driver::older));
+    }
+
     let mut cases = Vec::new();
-    for &first in languages {
+    for &first in &drivers {
         for scenario in scenarios {
             if scenario.is_mixed() {
-                let others = languages.iter().filter(|second| **second != first);
-                cases.extend(others.map(|&second| Case { scenario, languages: vec![first, second] }));
+                let others = drivers.iter().filter(|second| **second != first);
+                cases.extend(others.map(|&second| Case { scenario, drivers: vec![first, second] }));
             } else {
-                cases.push(Case { scenario, languages: vec![first] });
+                cases.push(Case { scenario, drivers: vec![first] });
             }
         }
+    }
+
+    if options.older.is_some() {
+        cases.retain(|case| matches!(case.drivers[..], [first, second] if first.is_older != second.is_older));
     }
     cases
 }
@@ -97,33 +115,55 @@ fn cases<'a>(scenarios: &'a [Scenario], languages: &[Language]) -> Vec<Case<'a>>
 /// Plays each scenario whose name contains one of the filters, or all if there is none.
 pub async fn scenarios(options: Options, filters: &[String]) -> Verdict {
     let mut scenarios = table::read(&options.root.join("tests/sdks/scenarios"))?;
-    scenarios.retain(|scenario| filters.is_empty() || filters.iter().any(|part| scenario.name.contains(part)));
-    let cases = cases(&scenarios, &options.driver);
+    scenarios.retain(|scenario| is_selected(&scenario.name, filters));
+    let cases = cases(&scenarios, &options);
     if cases.is_empty() {
         return Err("no scenario is chosen; a mixed one needs two drivers".to_owned());
     }
+
     let pool = Pool::new(&options);
-    let plays = stream::iter(&cases).map(|case| async {
+    let plays = stream::iter(&cases).map(|case| case.play(&pool, &options));
+    summarise(plays.buffer_unordered(options.jobs.into()).collect().await)
+}
+
+fn is_selected(name: &str, filters: &[String]) -> bool {
+    filters.is_empty() || filters.iter().any(|part| name.contains(part))
+}
+
+/// The result of one case.
+struct Outcome {
+    /// The line of the summary that counts it.
+    group: &'static str,
+    name: String,
+    has_failed: bool,
+}
+
+impl Outcome {
+    /// Runs a case, and prints a failure immediately.
+    async fn of(group: &'static str, name: String, options: &Options, case: impl Future<Output = Verdict>) -> Self {
         let begun = Instant::now();
-        let verdict = script::play(case.scenario, &case.languages, &pool, &options).await;
-        let name = format!("{}: {}", case.drivers(), case.scenario.name);
+        let verdict = case.await;
         match &verdict {
             Ok(()) if options.verbose => println!("ok {:5.2} s  {name}", begun.elapsed().as_secs_f64()),
             Ok(()) => {}
             Err(report) => println!("\nFAILED {name}\n{report}"),
         }
-        let group = if case.scenario.is_mixed() { "mixed" } else { case.languages[0].name() };
-        (group, verdict.is_err().then_some(name))
-    });
-    let outcomes: Vec<_> = plays.buffer_unordered(options.jobs.into()).collect().await;
+        Self { group, name, has_failed: verdict.is_err() }
+    }
+}
+
+/// Prints the counts, and fails if any case has failed.
+fn summarise(outcomes: Vec<Outcome>) -> Verdict {
     let mut counts = BTreeMap::<_, [usize; 2]>::new();
-    for (group, failure) in &outcomes {
-        counts.entry(group).or_default()[usize::from(failure.is_some())] += 1;
+    for outcome in &outcomes {
+        counts.entry(outcome.group).or_default()[usize::from(outcome.has_failed)] += 1;
     }
     for (group, [passed, failed]) in counts {
         println!("{group:<10} {passed:>4} passed {failed:>4} failed");
     }
-    let failed: Vec<_> = outcomes.into_iter().filter_map(|(_, failure)| failure).collect();
+
+    let failed: Vec<_> =
+        outcomes.into_iter().filter(|outcome| outcome.has_failed).map(|outcome| outcome.name).collect();
     if failed.is_empty() { Ok(()) } else { Err(format!("these cases failed:\n{}", failed.join("\n"))) }
 }
 

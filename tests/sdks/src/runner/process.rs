@@ -5,6 +5,7 @@ use super::{Options, Verdict};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::collections::HashMap;
+use std::fmt;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -18,7 +19,7 @@ const LOG_LINES: usize = 60;
 /// The most characters that a log keeps of a line.
 const LINE_CHARS: usize = 1_000;
 
-/// A driver.
+/// An SDK, or one of the two styles of the Python SDK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, clap::ValueEnum)]
 pub enum Language {
     Rust,
@@ -36,18 +37,50 @@ impl Language {
             Self::Typescript => "typescript",
         }
     }
+}
+
+/// A driver program, from this source tree or from that of `--older`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Driver {
+    pub language: Language,
+    pub is_older: bool,
+}
+
+impl Driver {
+    pub const fn older(language: Language) -> Self {
+        Self { language, is_older: true }
+    }
 
     fn command(self, options: &Options) -> std::io::Result<Command> {
-        let python = options.root.join("sdks/python/tests/driver.py");
-        let (program, args) = match self {
-            Self::Rust => (std::env::current_exe()?, vec!["driver".into()]),
-            Self::Python => (options.python.clone(), vec![python, "blocking".into()]),
-            Self::Asyncio => (options.python.clone(), vec![python, "asyncio".into()]),
-            Self::Typescript => ("node".into(), vec![options.root.join("sdks/typescript/test/driver.js")]),
+        let root = options.older.as_ref().filter(|_| self.is_older).unwrap_or(&options.root);
+        let python = root.join("sdks/python/tests/driver.py");
+        let (program, args) = match self.language {
+            Language::Rust if self.is_older => (root.join("target/debug/sdks"), vec!["driver".into()]),
+            Language::Rust => (std::env::current_exe()?, vec!["driver".into()]),
+            Language::Python => (options.python.clone(), vec![python, "blocking".into()]),
+            Language::Asyncio => (options.python.clone(), vec![python, "asyncio".into()]),
+            Language::Typescript => ("node".into(), vec![root.join("sdks/typescript/test/driver.js")]),
         };
+
         let mut command = Command::new(program);
-        command.args(args);
+        // With a thread for each core, blocking Rust handlers would delay nothing on a large machine.
+        command.args(args).env("TOKIO_WORKER_THREADS", "2");
+        if self.is_older {
+            command.env("PYTHONPATH", root.join("sdks/python/src"));
+        }
         Ok(command)
+    }
+}
+
+impl From<Language> for Driver {
+    fn from(language: Language) -> Self {
+        Self { language, is_older: false }
+    }
+}
+
+impl fmt::Display for Driver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.is_older { "older " } else { "" }, self.language.name())
     }
 }
 
@@ -95,7 +128,7 @@ pub type Answer = Result<Value, Value>;
 
 /// A driver's process. Dropping it kills it.
 pub struct Process {
-    pub language: Language,
+    pub driver: Driver,
     pub log: Log,
     child: Child,
     link: Arc<Link>,
@@ -110,19 +143,20 @@ struct Link {
 }
 
 impl Process {
-    pub fn start(language: Language, options: &Options, world: Arc<dyn Outside>) -> Verdict<Self> {
+    pub fn start(driver: impl Into<Driver>, options: &Options, world: Arc<dyn Outside>) -> Verdict<Self> {
+        let driver = driver.into();
         let spawn = |mut command: Command| {
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()
         };
-        let child = language.command(options).and_then(spawn);
-        let mut child = child.map_err(|error| format!("the driver {} does not start: {error}", language.name()))?;
+        let child = driver.command(options).and_then(spawn);
+        let mut child = child.map_err(|error| format!("the driver {driver} does not start: {error}"))?;
         let (log, (input, lines)) = (Log::default(), mpsc::unbounded_channel());
         let open = Mutex::new(Some(HashMap::new()));
         let link = Arc::new(Link { input, next: AtomicU64::default(), open, world: Mutex::new(world) });
         log.collect(child.stderr.take().expect("it is piped"));
         tokio::spawn(write(child.stdin.take().expect("it is piped"), lines));
         tokio::spawn(read(child.stdout.take().expect("it is piped"), link.clone(), log.clone()));
-        Ok(Self { language, log, child, link })
+        Ok(Self { driver, log, child, link })
     }
 
     /// Sends a call at once, and returns the wait for its answer.
@@ -140,6 +174,11 @@ impl Process {
 
     pub fn has_ended(&self) -> bool {
         self.link.open.lock().unwrap().is_none()
+    }
+
+    /// Waits until the process ends by itself.
+    pub async fn exit(&mut self) -> Verdict {
+        self.child.wait().await.map(drop).map_err(|error| format!("waiting for the driver failed: {error}"))
     }
 
     pub async fn kill(&mut self) -> Verdict {
@@ -186,7 +225,7 @@ async fn read(output: ChildStdout, link: Arc<Link>, log: Log) {
 /// The processes that no scenario uses now. A start costs more than most scenarios.
 pub struct Pool<'a> {
     options: &'a Options,
-    idle: Mutex<HashMap<Language, Vec<Process>>>,
+    idle: Mutex<HashMap<Driver, Vec<Process>>>,
 }
 
 impl<'a> Pool<'a> {
@@ -195,15 +234,15 @@ impl<'a> Pool<'a> {
     }
 
     /// Returns a process whose questions go to this world.
-    pub fn take(&self, language: Language, world: &Arc<World>) -> Verdict<Process> {
-        let idle = self.idle.lock().unwrap().get_mut(&language).and_then(Vec::pop);
-        let Some(process) = idle else { return Process::start(language, self.options, world.clone()) };
+    pub fn take(&self, driver: Driver, world: &Arc<World>) -> Verdict<Process> {
+        let idle = self.idle.lock().unwrap().get_mut(&driver).and_then(Vec::pop);
+        let Some(process) = idle else { return Process::start(driver, self.options, world.clone()) };
         *process.link.world.lock().unwrap() = world.clone();
         process.log.take();
         Ok(process)
     }
 
     pub fn put(&self, process: Process) {
-        self.idle.lock().unwrap().entry(process.language).or_default().push(process);
+        self.idle.lock().unwrap().entry(process.driver).or_default().push(process);
     }
 }

@@ -5,6 +5,7 @@
 
 use super::server::items;
 use super::table::Fault;
+use super::throttle::Throttler;
 use super::world::{Phase, State, World};
 use super::{Verdict, brief};
 use bytes::Bytes;
@@ -214,12 +215,21 @@ impl Relay {
             let reply = self.send(&asked, asked.bytes.clone()).await?.map(Either::Right);
             return if roll == 1 { Err("the answer is lost".into()) } else { Ok(reply) };
         }
+        if let Some(throttler) = self.throttler(&asked) {
+            self.note(&asked, format!("429 from the {throttler:?}"));
+            return Ok(throttler.response()?.map(Either::Left));
+        }
         match self.take_fault(&asked, false) {
             Some(Fault::Refuse(_, status)) => refusal(status),
             Some(_) => Err("the request is lost".into()),
             None if asked.routes == [POLL] => self.poll(&asked).await,
             None => Ok(self.forward(&asked, asked.bytes.clone()).await?.0),
         }
+    }
+
+    /// Returns the source of the 429 that this request gets, if any.
+    fn throttler(&self, asked: &Asked) -> Option<Throttler> {
+        self.world.state.borrow().throttle.as_ref()?.refuses(&asked.routes)
     }
 
     /// Removes the first fault that concerns this request, or its answer.
@@ -300,7 +310,12 @@ impl Relay {
         let is_lost = fault.is_some();
         if let Some(name) = &self.worker {
             self.world.change(|state| {
-                state.worker(name).renewals += u64::from(is_good && !is_lost && asked.has("POST renew"));
+                let renewals = asked.routes.iter().filter(|route| *route == "POST renew").count();
+                if is_good && !is_lost {
+                    state.worker(name).renewals += renewals;
+                }
+                state.worker(name).has_refused_renewal |=
+                    renewals > 0 && String::from_utf8_lossy(&bytes).contains(r#""code":"#);
                 state.has_errors |= String::from_utf8_lossy(&bytes).contains(r#""kind":"error""#);
                 for task in &tasks {
                     claimed(state, name, task, is_lost);

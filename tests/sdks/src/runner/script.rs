@@ -1,12 +1,13 @@
 //! Follows the script of a scenario.
 
 use super::facts::{self, Executions, contains};
-use super::process::{Answer, Pool};
+use super::process::{Answer, Driver, Pool};
 use super::server::items;
 use super::stage::Stage;
 use super::table::{Action, Call, Expected, Members, Scenario};
+use super::throttle::Throttle;
 use super::world::Phase;
-use super::{Language, Options, Verdict, brief};
+use super::{Options, Verdict, brief};
 use crate::driver::KIND;
 use futures::future::{BoxFuture, FutureExt};
 use serde_json::{Value, json};
@@ -24,8 +25,8 @@ struct Play<'a> {
 }
 
 /// Plays a scenario. The fault is a whole report.
-pub async fn play(scenario: &Scenario, languages: &[Language], pool: &Pool<'_>, options: &Options) -> Verdict {
-    let stage = Stage::new(languages, scenario.needs_a_file(), pool, options).await?;
+pub async fn play(scenario: &Scenario, drivers: &[Driver], pool: &Pool<'_>, options: &Options) -> Verdict {
+    let stage = Stage::new(drivers, scenario.needs_a_file(), pool, options).await?;
     let mut play = Play { scenario, stage, executions: Executions::default(), version: 1, pending: None };
     if let Err(fault) = play.all().await {
         return Err(play.report(&fault).await);
@@ -44,6 +45,7 @@ fn merged(object: Value, layers: &[&Members]) -> Members {
 impl<'a> Play<'a> {
     async fn all(&mut self) -> Verdict {
         let scenario = self.scenario;
+        self.stage.world.change(|state| state.throttle = scenario.throttled_by.map(Throttle::new));
         self.act(&Action::StartWorker).await?;
         self.stage.settle().await?;
         for (place, action) in scenario.script.iter().enumerate() {
@@ -51,7 +53,8 @@ impl<'a> Play<'a> {
             self.act(action).await.map_err(at)?;
             self.stage.settle().await.map_err(at)?;
         }
-        self.expect(true, &scenario.expect).await.map_err(|fault| format!("at the end: {fault}"))?;
+        let awaited = scenario.until.as_ref().unwrap_or(&scenario.expect);
+        self.expect(true, awaited).await.map_err(|fault| format!("at the end: {fault}"))?;
         self.stage.pass(AFTERMATH_MS).await?;
         let after = facts::compare(&self.stage, &self.executions, &scenario.expect).await;
         after.map_err(|fault| format!("after the end: {fault}"))?;
@@ -81,6 +84,7 @@ impl<'a> Play<'a> {
             Action::Replay => _ = self.call("replay", none).await?,
             Action::ReplayFrom(step) => _ = self.call("replay_from", &merged(json!({"step": step}), &[])).await?,
             Action::TurnTo(name) => self.executions.turn_to(name, &self.stage.server).await?,
+            Action::NameRun(name) => self.executions.name_run(name, &self.stage.server).await?,
             Action::Post { path, body } => _ = self.stage.server.post(path, body).await?,
             Action::Edit { actor, state, schema } => self.stage.server.edit(actor, state, *schema).await?,
             Action::StartWorker => self.stage.start_worker(self.worker("all")).await?,
@@ -105,7 +109,15 @@ impl<'a> Play<'a> {
                 self.stage.start_worker(self.worker("all")).await?;
             }
             Action::Switch => self.stage.driver = 1 - self.stage.driver,
-            Action::RestartNode => self.stage.restart_node().await?,
+            Action::RestartNode => {
+                self.stage.kill_node().await?;
+                self.stage.start_node(0).await?;
+            }
+            Action::Outage { ms, opens } => {
+                self.stage.kill_node().await?;
+                self.stage.open(opens).await?;
+                self.stage.start_node(*ms).await?;
+            }
             Action::Fault(fault) => self.stage.world.change(|state| state.faults.push(fault.clone())),
             Action::Reach(gate) => {
                 let is_reached = |stage: &Stage| stage.world.state.borrow().reached.contains(gate);
@@ -124,6 +136,7 @@ impl<'a> Play<'a> {
                 }
             }
             Action::Renewal => self.stage.renewal().await?,
+            Action::RefusedRenewal => self.stage.refused_renewal().await?,
             Action::Expect(expected) => self.expect(false, expected).await?,
             Action::Until(expected) => self.expect(true, expected).await?,
         }
@@ -211,7 +224,7 @@ impl<'a> Play<'a> {
             parts.extend(stage.server.about(id, route).await.map(|answer| (title, lines(answer))));
         }
         parts.extend([("requests", stage.world.traffic.take()), ("server", stage.server.log.take())]);
-        parts.extend(stage.drivers.iter().map(|driver| (driver.language.name(), driver.log.take())));
+        parts.extend(stage.drivers.iter().map(|process| (process.driver.language.name(), process.log.take())));
         let parts = parts.into_iter().filter(|(_, text)| !text.is_empty());
         parts.fold(fault.to_owned(), |report, (title, text)| format!("{report}\n-- {title}\n{text}"))
     }

@@ -4,14 +4,13 @@
 //! gates, or to no live handler, and the open poll of each worker has found no work since. Only then may the clock
 //! move. So no outcome depends on the speed of the machine.
 
-use super::process::{Answer, Pool, Process};
+use super::process::{Answer, Driver, Pool, Process};
 use super::proxy::{Faults, Proxy};
 use super::server::{Server, items};
 use super::table::Members;
 use super::world::{Phase, State, Worker, World};
-use super::{Language, Options, Verdict, waits, within};
+use super::{Options, Verdict, waits, within};
 use serde_json::{Value, json};
-use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -73,9 +72,9 @@ struct Spared {
 }
 
 impl<'a> Stage<'a> {
-    pub async fn new(languages: &[Language], on_file: bool, pool: &Pool<'_>, options: &'a Options) -> Verdict<Self> {
+    pub async fn new(drivers: &[Driver], on_file: bool, pool: &Pool<'_>, options: &'a Options) -> Verdict<Self> {
         let world = World::new()?;
-        let drivers = languages.iter().map(|language| pool.take(*language, &world)).collect::<Verdict<_>>()?;
+        let drivers = drivers.iter().map(|driver| pool.take(*driver, &world)).collect::<Verdict<_>>()?;
         let file = on_file.then(|| world.path("store.db"));
         let server = Server::start(options, file.as_deref(), Some(START_MS)).await?;
         world.change(|state| state.server = server.url());
@@ -108,11 +107,15 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Kills the server, and starts another on its file.
-    pub async fn restart_node(&mut self) -> Verdict {
+    pub async fn kill_node(&mut self) -> Verdict {
         // Another scenario's server may get the old port.
         self.world.change(|state| state.server.clear());
-        self.server.kill().await?;
+        self.server.kill().await
+    }
+
+    /// Starts a server on the file of the killed one, with a clock that is this much later.
+    pub async fn start_node(&mut self, after_ms: u64) -> Verdict {
+        self.now_ms += after_ms;
         self.server = Server::start(self.options, Some(&self.world.path("store.db")), Some(self.now_ms)).await?;
         self.world.change(|state| state.server = self.server.url());
         Ok(())
@@ -198,17 +201,7 @@ impl<'a> Stage<'a> {
 
     /// Opens a gate for good, or ends a block.
     pub async fn open(&self, name: &str) -> Verdict {
-        let is_block = self.world.change(|state| {
-            state.open.insert(name.to_owned());
-            state.workers.values_mut().any(|worker| worker.block.take_if(|block| block == name).is_some())
-        });
-        if is_block {
-            let path = self.world.path(name);
-            let opened = tokio::task::spawn_blocking(|| File::options().write(true).open(path));
-            let opened = self.wait("the end of the block", async { opened.await.map_err(|error| error.to_string()) });
-            opened.await?.map_err(|error| error.to_string())?;
-        }
-        Ok(())
+        self.wait("the end of the block", self.world.open(name)).await
     }
 
     /// Returns true if a worker prefetches, and each of its slots has a handler at a gate.
@@ -310,12 +303,20 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Waits for the next renewal of the newest worker.
+    /// Waits until the newest worker has made as many further renewals as it has leases, and at least one.
     pub async fn renewal(&self) -> Verdict {
         let name = &self.newest()?.name;
-        let renewals = self.world.state.borrow().workers[name].renewals;
-        let renewed = self.world.when(|state| state.workers[name].renewals > renewals);
+        let held = self.leases.iter().filter(|lease| lease["worker_id"] == *name).count();
+        let goal = self.world.state.borrow().workers[name].renewals + held.max(1);
+        let renewed = self.world.when(|state| state.workers[name].renewals >= goal);
         within(self.options.patience(), "a renewal", renewed).await
+    }
+
+    /// Waits until the server has refused a renewal of the newest worker, which is how a worker learns of a cancel.
+    pub async fn refused_renewal(&self) -> Verdict {
+        let name = &self.newest()?.name;
+        let refused = self.world.when(|state| state.workers[name].has_refused_renewal);
+        within(self.options.patience(), "a refused renewal", refused).await
     }
 
     /// Waits until a check passes while the stage rests.

@@ -1,6 +1,7 @@
 //! Reads the scenarios.
 
 use super::Verdict;
+use super::throttle::Throttler;
 use crate::driver::present;
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -25,10 +26,14 @@ pub struct Scenario {
     /// The payload, which the driver interprets.
     #[serde(default)]
     pub handler: Value,
+    /// The source of a burst of 429s on every route.
+    pub throttled_by: Option<Throttler>,
     pub script: Vec<Action>,
     /// The script as it is written.
     #[serde(skip)]
     pub written: Value,
+    /// The facts to wait for in place of `expect`, so that a wrong outcome fails without a wait.
+    pub until: Option<Expected>,
     pub expect: Expected,
 }
 
@@ -38,7 +43,7 @@ impl Scenario {
     }
 
     pub fn needs_a_file(&self) -> bool {
-        self.script.iter().any(|action| matches!(action, Action::RestartNode))
+        self.script.iter().any(|action| matches!(action, Action::RestartNode | Action::Outage { .. }))
     }
 }
 
@@ -59,6 +64,7 @@ pub enum Action {
     Replay,
     ReplayFrom(String),
     TurnTo(String),
+    NameRun(String),
     Post { path: String, body: Value },
     Edit { actor: String, state: Value, schema: Option<u32> },
     StartWorker,
@@ -72,12 +78,14 @@ pub enum Action {
     Deploy(u32),
     Switch,
     RestartNode,
+    Outage { ms: u64, opens: String },
     Fault(Fault),
     Reach(String),
     Open(String),
     Pass(u64),
     PassLeases(u64),
     Renewal,
+    RefusedRenewal,
     Expect(Box<Expected>),
     Until(Box<Expected>),
 }
@@ -122,6 +130,7 @@ impl Fault {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Expected {
+    pub all_ended: Option<bool>,
     pub state: Option<String>,
     pub states: Option<BTreeMap<String, String>>,
     #[serde(default, deserialize_with = "present")]
@@ -132,6 +141,10 @@ pub struct Expected {
     pub executions: Option<usize>,
     pub effects: Option<Vec<String>>,
     pub counts: Option<BTreeMap<String, usize>>,
+    pub only: Option<BTreeMap<String, [usize; 2]>>,
+    pub order: Option<[String; 2]>,
+    pub most_at_gates: Option<BTreeMap<String, usize>>,
+    pub distinct_keys: Option<usize>,
     pub keys: Option<Vec<usize>>,
     pub journal: Option<Vec<String>>,
     pub misused: Option<bool>,

@@ -3,9 +3,11 @@
 use super::Verdict;
 use super::process::{Log, Outside};
 use super::table::Fault;
+use super::throttle::Throttle;
 use futures::future::{BoxFuture, FutureExt, ready};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs::File;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -30,6 +32,9 @@ pub struct State {
     pub keys: Vec<String>,
     pub reached: BTreeSet<String>,
     pub open: BTreeSet<String>,
+    /// For each arrival at a gate, the gates of all handlers that were waiting then, including the new one.
+    pub overlaps: Vec<Vec<String>>,
+    pub throttle: Option<Throttle>,
     pub workers: BTreeMap<String, Worker>,
     /// The address of the server.
     pub server: String,
@@ -52,7 +57,11 @@ pub struct Worker {
     pub phase: Phase,
     /// The last round in which its open poll found no work, for tasks and for the messages of actors.
     pub idle_in: [u64; 2],
-    pub renewals: u64,
+    /// The number of its renewals. Each item of a batch counts.
+    pub renewals: usize,
+    pub has_refused_renewal: bool,
+    /// The gate of each execution whose handler has done nothing else since it arrived there.
+    waiting: BTreeMap<String, String>,
     /// The executions of its handlers that have come to a gate, each with that gate.
     pub gates: BTreeSet<(String, String)>,
     /// The name under which a handler blocks it.
@@ -79,6 +88,16 @@ impl State {
     /// Returns true if a handler waits at a closed gate.
     pub fn is_at_a_gate(&self, worker: &Worker, execution: &str) -> bool {
         worker.gates.iter().any(|(waiting, gate)| waiting == execution && !self.open.contains(gate))
+    }
+
+    fn arrive(&mut self, worker: &str, execution: String, gate: &str) {
+        let live = self.workers.values().filter(|worker| worker.phase != Phase::Killed);
+        let others = live.flat_map(|worker| worker.waiting.values()).filter(|gate| !self.open.contains(*gate));
+        self.overlaps.push(others.cloned().chain([gate.to_owned()]).collect());
+
+        self.reached.insert(gate.to_owned());
+        self.worker(worker).waiting.insert(execution.clone(), gate.to_owned());
+        self.worker(worker).gates.insert((execution, gate.to_owned()));
     }
 
     fn is_dead(&self, worker: &str) -> bool {
@@ -111,6 +130,20 @@ impl World {
         async move { _ = states.wait_for(condition).await }
     }
 
+    /// Opens a gate for good, or ends a block.
+    pub async fn open(&self, name: &str) -> Verdict {
+        let is_block = self.change(|state| {
+            state.open.insert(name.to_owned());
+            state.workers.values_mut().any(|worker| worker.block.take_if(|block| block == name).is_some())
+        });
+        if is_block {
+            let path = self.path(name);
+            let opened = tokio::task::spawn_blocking(|| File::options().write(true).open(path));
+            opened.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    }
+
     fn pipe(&self, name: &str) -> PathBuf {
         let path = self.path(name);
         // rustix cannot make a named pipe on macOS.
@@ -130,16 +163,14 @@ impl Outside for World {
             return ready(if text("block").is_some() { json!("/dev/null") } else { json!(UNRECORDED) }).boxed();
         }
         if let Some(gate) = text("gate") {
-            self.change(|state| {
-                state.reached.insert(gate.clone());
-                state.worker(&worker).gates.insert((execution, gate.clone()));
-            });
+            self.change(|state| state.arrive(&worker, execution, &gate));
             return self
                 .when(move |state| state.open.contains(&gate) || state.is_dead(&worker))
                 .map(Into::into)
                 .boxed();
         }
         let value = self.change(|state| {
+            state.worker(&worker).waiting.remove(&execution);
             if let Some(name) = text("block") {
                 state.reached.insert(name.clone());
                 state.worker(&worker).block = Some(name.clone());
@@ -151,5 +182,10 @@ impl Outside for World {
             json!(state.counts.entry(effect).and_modify(|count| *count += 1).or_insert(1))
         });
         ready(value).boxed()
+    }
+
+    fn abandon(&self, question: &Value) {
+        let text = |name| question[name].as_str().unwrap_or_default();
+        self.change(|state| state.workers.get_mut(text("worker"))?.waiting.remove(text("execution")));
     }
 }

@@ -165,7 +165,7 @@ impl<'a> Trial<'a> {
         if ledger.ends[&ledger.root].journal.iter().any(|entry| is_send(&text(&entry["name"]))) {
             ledger.items = items(&self.operator.0.items_of(&self.number.to_string()).await?).iter().map(text).collect();
         }
-        if driver.language == Language::Rust {
+        if driver.driver.language == Language::Rust {
             let drops = driver.log.lines_with("dropped");
             for call in &mut ledger.calls {
                 let names = |line: &String| line.split([' ', '"', '=', '`']).any(|word| word == call.step);

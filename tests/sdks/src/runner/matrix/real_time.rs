@@ -1,0 +1,181 @@
+//! The cases that need real time: a process that dies or is blocked, and limits that a worker measures by itself.
+
+use super::cell::Work;
+use super::rig::Rig;
+use super::work::Job;
+use crate::runner::process::Language;
+use crate::runner::{Options, Verdict};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// Shorter than the lease, so that it passes while a dead worker still holds its tasks.
+const TIMEOUT_MS: u64 = 5_000;
+const LEASE_MS: u64 = 6_000;
+
+/// A lease that neither expires nor needs a renewal during a case.
+const LONG_LEASE_MS: u64 = 600_000;
+
+/// The reclaim limit of a poison task and of its neighbours. Workers isolate tasks that have used half of it.
+const RECLAIMS_MAX: usize = 4;
+
+#[derive(Clone, Copy)]
+pub enum Case {
+    Poison { has_timeout: bool },
+    Crash,
+    Block,
+    Backlog,
+    Hang { blocks: bool },
+}
+
+/// The longest come first.
+pub const CASES: &[(&str, Case)] = &[
+    ("real_time/poison_fails_alone/none", Case::Poison { has_timeout: false }),
+    ("real_time/poison_fails_alone/timeout", Case::Poison { has_timeout: true }),
+    ("real_time/blocking_backlog", Case::Backlog),
+    ("real_time/neighbour_crashes", Case::Crash),
+    ("real_time/neighbour_blocks", Case::Block),
+    ("real_time/hang_times_out/waiting", Case::Hang { blocks: false }),
+    ("real_time/hang_times_out/blocking", Case::Hang { blocks: true }),
+];
+
+impl Case {
+    pub async fn run(self, language: Language, options: &Options) -> Verdict {
+        let mut rig = Rig::new(language, options).await?;
+        let verdict = match self {
+            Self::Poison { has_timeout } => poison(&mut rig, has_timeout).await,
+            Self::Crash => crash(&mut rig).await,
+            Self::Block => block(&mut rig).await,
+            Self::Backlog => backlog(&mut rig).await,
+            Self::Hang { blocks } => hang(&mut rig, blocks).await,
+        };
+        verdict.map_err(|failure| rig.report(&failure))
+    }
+}
+
+fn task(line: &Value) -> Value {
+    json!({"kind": "plain", "payload": [line]})
+}
+
+fn with_timeout(mut submission: Value) -> Value {
+    submission["policy"]["timeout_policy"]["attempt_timeout_ms"] = TIMEOUT_MS.into();
+    submission
+}
+
+/// A task kills every worker that runs it. Its neighbours have the same policy, and complete.
+async fn poison(rig: &mut Rig<'_>, has_timeout: bool) -> Verdict {
+    let with_policy = |mut submission: Value| {
+        submission["policy"]["max_reclaim_count"] = RECLAIMS_MAX.into();
+        if has_timeout { with_timeout(submission) } else { submission }
+    };
+    let poison = rig.submit(with_policy(task(&json!({"crash": "poison", "times": u32::MAX})))).await?;
+    let jobs = ["a", "b", "c", "d"].map(|name| Job { name, work: Work::Plain });
+    let mut ids = Vec::new();
+    for job in jobs {
+        ids.push(rig.submit(with_policy(job.submission())).await?);
+    }
+
+    rig.start_worker(LEASE_MS)?;
+    let crashes = RECLAIMS_MAX + 1;
+    for crash in 1..=crashes {
+        rig.crash().await?;
+        // The neighbours cannot finish until they look as suspect as the poison task.
+        if crash == RECLAIMS_MAX / 2 {
+            for job in jobs {
+                rig.open(job.name).await?;
+            }
+        }
+        rig.start_worker(LEASE_MS)?;
+    }
+
+    rig.expect_end(&poison, "failed", Some("max_reclaims_exceeded")).await?;
+    for (job, id) in jobs.iter().zip(&ids) {
+        rig.expect_result(id, &job.result()).await?;
+    }
+    // A crash can interrupt a neighbour anywhere, also between its last effect and its report.
+    let effects = jobs.iter().flat_map(|job| ["start", "end"].map(|what| (job.effect(what), [1, crashes])));
+    rig.expect_effects(effects.chain([("poison".to_owned(), [crashes, crashes])]).collect(), 0)
+}
+
+/// A task kills its worker once, beside a saga and a task that have timeouts.
+async fn crash(rig: &mut Rig<'_>) -> Verdict {
+    rig.start_worker(LEASE_MS)?;
+    let payload = json!([{"gate": "neighbour"}, {"crash": "neighbour", "times": 1}]);
+    let neighbour = rig.submit(json!({"kind": "plain", "payload": payload})).await?;
+    rig.reach("neighbour").await?;
+    let jobs = [Job { name: "saga", work: Work::Workflow }, Job { name: "task", work: Work::Plain }];
+    let mut ids = Vec::new();
+    for job in jobs {
+        ids.push(rig.submit(with_timeout(job.submission())).await?);
+        rig.reach(job.name).await?;
+    }
+
+    rig.open("neighbour").await?;
+    rig.crash().await?;
+    for job in jobs {
+        rig.open(job.name).await?;
+    }
+    rig.start_worker(LEASE_MS)?;
+
+    for (job, id) in jobs.iter().zip(&ids) {
+        rig.expect_result(id, &job.result()).await?;
+    }
+    rig.expect_result(&neighbour, &json!([])).await?;
+    let effects = jobs.iter().flat_map(|job| job.effects(1));
+    rig.expect_effects(effects.chain([("neighbour".to_owned(), [2, 2])]).collect(), jobs[0].steps())
+}
+
+/// A task blocks its worker for longer than a lease. The worker's open poll claims a task with a timeout meanwhile.
+async fn block(rig: &mut Rig<'_>) -> Verdict {
+    rig.start_worker(LEASE_MS)?;
+    let saga = Job { name: "saga", work: Work::Workflow };
+    let running = rig.submit(saga.submission()).await?;
+    rig.reach(saga.name).await?;
+    let neighbour = rig.submit(json!({"kind": "plain", "payload": [{"gate": "ready"}, {"block": "block"}]})).await?;
+    rig.reach("ready").await?;
+    // The worker needs a moment to open its next poll, and then another to enter the blocking call.
+    pass(500).await;
+    rig.open("ready").await?;
+    rig.reach("block").await?;
+    pass(1_000).await;
+
+    let waiting = rig.submit(with_timeout(task(&json!({"effect": "waiting"})))).await?;
+    pass(LEASE_MS + 1_000).await;
+    rig.open("block").await?;
+    rig.open(saga.name).await?;
+
+    rig.expect_result(&running, &saga.result()).await?;
+    rig.expect_result(&waiting, &json!([])).await?;
+    rig.expect_result(&neighbour, &json!([])).await?;
+    rig.expect_effects([saga.effects(0), vec![("waiting".to_owned(), [1, 1])]].concat(), saga.steps())
+}
+
+/// Each task blocks its thread for a fifth of its timeout, and one poll can claim them all.
+async fn backlog(rig: &mut Rig<'_>) -> Verdict {
+    let names: Vec<_> = (0..16).map(|number| format!("task {number}")).collect();
+    let mut ids = Vec::new();
+    for name in &names {
+        ids.push(rig.submit(with_timeout(task(&json!({"stall": name, "ms": TIMEOUT_MS / 5})))).await?);
+    }
+
+    rig.start_worker(LEASE_MS)?;
+    for id in &ids {
+        rig.expect_result(id, &json!([])).await?;
+    }
+    rig.expect_effects(names.into_iter().map(|name| (name, [1, 1])).collect(), 0)
+}
+
+/// A handler never returns. It times out long before its lease would expire.
+async fn hang(rig: &mut Rig<'_>, blocks: bool) -> Verdict {
+    let line = if blocks { json!({"block": "never"}) } else { json!({"gate": "never", "ignores_cancel": true}) };
+    let id = rig.submit(with_timeout(json!({"kind": "plain", "payload": [{"effect": "start"}, line]}))).await?;
+
+    rig.start_worker(LONG_LEASE_MS)?;
+    rig.expect_end(&id, "expired", Some("attempt_timeout")).await?;
+    rig.expect_effects(vec![("start".to_owned(), [1, 1])], 0)
+}
+
+/// Lets real time pass.
+async fn pass(ms: u64) {
+    sleep_until(Instant::now() + Duration::from_millis(ms)).await;
+}
