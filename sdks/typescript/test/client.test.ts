@@ -8,6 +8,7 @@ import { encodeRow, type InboxCreate, partitionOf } from "../src/database/inbox.
 import { stepKey } from "../src/steps/run.js";
 import { mayBePrefetched } from "../src/worker/earned.js";
 import { type Assignment, type Host, Lease } from "../src/worker/lease.js";
+import { Delivery } from "../src/worker/start.js";
 import { engine, mock, node, serve, until, worker } from "./rig.js";
 
 /** A client that sends by `fetch`, and the requests that it has sent. */
@@ -184,7 +185,8 @@ test("keys, lanes, partitions and rows equal those of the other SDKs", async () 
     expect(await fairLane(v.lane, v.key, v.count)).toBe(v.chosen);
   }
   for (const v of read<{ task: object; may_wait: boolean }>("prefetch")) {
-    const lease = new Lease({} as Host, { tags: {}, lease_reclaim_count: 0, ...v.task } as Assignment);
+    const assignment = { tags: {}, lease_reclaim_count: 0, ...v.task } as Assignment;
+    const lease = new Lease({} as Host, assignment, new Delivery(1, 0, 0), 0);
     expect(mayBePrefetched(lease), JSON.stringify(v.task)).toBe(v.may_wait);
   }
   for (const v of read<Texts<"namespace" | "key"> & { count: number; partition: number }>("partitions")) {

@@ -8,6 +8,9 @@ import { performance } from "../core/timers.js";
 import type { Host, Lease } from "./lease.js";
 import { failure, LEAVE, type Outcome, postpone } from "./outcome.js";
 
+/** How long a registration or a declaration retries a 429. The next announcement tries again. */
+export const ANNOUNCE_RETRY_MS = 10_000;
+
 const DECLARE_MS = 3_600_000;
 
 /** The tasks of one call. With schemas of the largest size that is kept, it stays below the limit on bodies. */
@@ -56,7 +59,7 @@ export class Catalogue {
 
   async #send(args: Wire["DeclareTasks"], signal: AbortSignal): Promise<Wire["TasksDeclared"]> {
     try {
-      return await this.host.connection.call("declare_tasks", args, { signal });
+      return await this.host.connection.call("declare_tasks", args, { signal, overloadMs: ANNOUNCE_RETRY_MS });
     } catch (error) {
       // A server of 0.3.0 takes no schemas.
       if (!args.actors || !hasFault(error, "unknown_field", "actors")) throw error;

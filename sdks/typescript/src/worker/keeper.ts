@@ -1,131 +1,13 @@
 // Renews all leases from a thread, so that a handler that blocks the event loop keeps its lease.
 // The thread lacks the application's setup of TLS and DNS, so the worker's own connection stands in where it fails.
 import type { Worker as Thread } from "node:worker_threads";
-import { VIA_SOURCE } from "../api/proxy.js";
 import { LeaseholdError, messageOf, Refused } from "../core/errors.js";
 import { stderr } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import { clearInterval, setInterval } from "../core/timers.js";
+import { SOURCE } from "./keeper-thread.js";
 import { type Host, type Lease, LOST_CODES } from "./lease.js";
-
-/** The thread's code. It is a text, so that no bundler can lose or alter it. Each message from the worker is a tick. */
-const SOURCE = `
-const load = process.getBuiltinModule;
-const { parentPort, workerData } = load("node:worker_threads");
-const { urls, headers, authorities, leaseMs, blockedMaxMs, graceMs, exitsWhenFrozen, lostCodes, logsToStderr } = workerData;
-// Each address is tried with this thread's CAs first, because the worker's list lacks those of OpenSSL's own store.
-const routes = authorities.flatMap((ca) => urls.map((url) => [url, ca]));
-const leases = new Map();
-// Also holds the lost leases, until the worker drops them.
-const running = new Map();
-const isFrozen = () => performance.now() - tickedAt > 3000;
-const namesOf = (some) => some.slice(0, 20).map(({ kind, id }) => kind + " " + id).join(", ");
-const print = (text) => load("node:fs").writeSync(2, "leasehold: " + text + "\\n");
-const periodMs = Math.min(3000, leaseMs / 3);
-let tickedAt = performance.now();
-let isReported = false;
-let preferred = 0;
-
-parentPort.on("message", ({ add = [], drop = [], helped }) => {
-  tickedAt = performance.now();
-  isReported = false;
-  for (const [key, id, kind, handle] of add) {
-    leases.set(key, { key, id, kind, handle, renewedAt: tickedAt });
-    running.set(key, leases.get(key));
-  }
-  for (const key of drop) {
-    leases.delete(key);
-    running.delete(key);
-  }
-  const lease = leases.get(helped?.key);
-  if (lease) lease.renewedAt = lease.helpedAt = Math.max(lease.renewedAt, helped.at);
-});
-
-function lose({ key }, refusal, cause) {
-  if (leases.delete(key)) parentPort.postMessage({ key, refusal, cause });
-}
-${VIA_SOURCE}
-
-function post(url, ca, body) {
-  return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(Math.max(Math.ceil(leaseMs / 6), 1000));
-    const options = via(workerData.proxy, url, { method: "POST", headers, ca, signal, agent: false });
-    const answer = (response) => load("node:stream/consumers").json(response).then(resolve, reject);
-    load(url.startsWith("https:") ? "node:https" : "node:http").request(url, options, answer).on("error", reject).end(body);
-  });
-}
-
-// Returns false if a lease is neither renewed nor lost.
-async function renew(some) {
-  const index = preferred;
-  const sentAt = performance.now();
-  const items = some.map(({ id, handle }) => ({ renew: { execution_id: id, handle } }));
-  const [url, ca] = routes[index];
-  const answer = await post(url + "/v1/batch", ca, JSON.stringify({ items })).catch((error) => error);
-  const cause = answer?.message || answer?.code || "the answer has no renewal";
-  // A frozen worker cannot act on a lapse, and only a refusal ends its process before blockedMax.
-  const mayLapse = !(exitsWhenFrozen && isFrozen());
-  const open = some.filter((lease, at) => {
-    const item = answer?.items?.[at];
-    if (item?.outcome === "renewed") lease.renewedAt = sentAt;
-    else if (lostCodes.includes(item?.answer.code)) {
-      lease.refusedAt = performance.now();
-      lose(lease, item.answer);
-    } else if (mayLapse && performance.now() - lease.renewedAt > leaseMs) lose(lease, undefined, cause);
-    else return !(performance.now() - lease.helpedAt < periodMs / 2);
-  });
-  if (open.length > 0) {
-    preferred = (index + 1) % routes.length;
-    parentPort.postMessage({ open: open.map(({ key }) => key), at: performance.now(), cause });
-  }
-  return open.length === 0;
-}
-
-async function round() {
-  const all = [...leases.values()];
-  const begun = performance.now();
-  const blockedMs = begun - tickedAt;
-  if (blockedMs > 5000 && running.size > 0 && !isReported) {
-    isReported = true;
-    const names = namesOf([...running.values()]);
-    const warning = "The event loop is blocked for over 5 s; move long computations to a thread. Running: " + names;
-    // The worker's logger could only write it after the block.
-    if (logsToStderr) print(warning);
-    else parentPort.postMessage({ warning });
-  }
-  const batches = [];
-  if (blockedMs > blockedMaxMs) for (const lease of all) lose(lease, { code: "lease_expired" });
-  else while (all.length > 0) batches.push(renew(all.splice(0, 256)));
-  const isDone = (await Promise.all(batches)).every(Boolean);
-  setTimeout(round, isDone ? Math.max(0, begun + periodMs - performance.now()) : periodMs / 10);
-}
-
-function reasonToExit() {
-  const now = performance.now();
-  if (!isFrozen()) return undefined;
-  if (now - tickedAt > blockedMaxMs) return "for longer than blockedMax";
-  const isSpent = running.size > 0 && [...running.values()].every(({ refusedAt }) => now - refusedAt > graceMs);
-  return isSpent ? "beyond the grace of its last task" : undefined;
-}
-
-// After a pause of the whole process this thread may wake first, so a reason must hold for several looks.
-let looks = 0;
-function exitIfFrozen() {
-  const reason = reasonToExit();
-  looks = reason ? looks + 1 : 0;
-  if (looks !== 5) return;
-  try {
-    const names = namesOf([...running.values()]) || "no task";
-    print("Killing this process, because its event loop is blocked " + reason + ". Running: " + names);
-  } finally {
-    // process.exit would end only this thread, and a handler of another signal would need the event loop.
-    process.kill(process.pid, "SIGKILL");
-  }
-}
-
-if (exitsWhenFrozen) setInterval(exitIfFrozen, 200);
-round();
-`;
+import { LINGER_MAX_MS } from "./writer.js";
 
 type Note = { key: number; refusal?: Parameters<Lease["learn"]>[0]; cause?: string } | { warning: string } | Unrenewed;
 
@@ -171,6 +53,16 @@ export class Keeper {
     this.#thread?.postMessage({ add, drop: this.#dropped.splice(0) });
   }
 
+  /** Tells a thread that has leases that the event loop is free. */
+  heartbeat(): void {
+    if (this.#leases.size + this.#dropped.length > 0) this.add([]);
+  }
+
+  /** Gives the thread a copy of a report, as an item of a batch. It sends the copy only if the event loop blocks. */
+  backUp(lease: Lease, report: string): void {
+    this.#thread?.postMessage({ finished: this.#keys.get(lease), report });
+  }
+
   /** The thread learns of it with the next message. */
   drop(lease: Lease): void {
     const key = this.#keys.get(lease)!;
@@ -192,7 +84,7 @@ export class Keeper {
   /** Renews a lease over the worker's own connection. */
   async #renew(key: number, { at, cause }: Unrenewed): Promise<void> {
     const lease = this.#leases.get(key);
-    if (!lease || this.#renewing.has(key)) return;
+    if (!lease?.mayRenew || this.#renewing.has(key)) return;
     const { id, handle } = lease.task;
     this.#renewing.add(key);
     try {
@@ -222,6 +114,7 @@ export class Keeper {
       proxy,
       ...this.settings,
       lostCodes: LOST_CODES,
+      lingerMaxMs: LINGER_MAX_MS,
       logsToStderr: logger === stderr,
     };
     // Without the application's flags and variables, the thread runs none of its loaders.
@@ -251,6 +144,9 @@ function defaultAuthorities(urls: string[]): string[] | undefined {
   return (builtin("node:tls") as { getCACertificates?(): string[] }).getCACertificates?.();
 }
 
-function entry([key, { task }]: [number, Lease]) {
-  return [key, task.id, task.execution_kind, task.handle];
+function entry([key, { task, start, limitMs, ageMs }]: [number, Lease]) {
+  const { states, unreadMs } = start.delivery;
+  const leftMs = limitMs - ageMs - unreadMs;
+  const hasQuota = !!task.terms?.quota_policy_id;
+  return [key, task.id, task.execution_kind, task.handle, states, start.index, limitMs, leftMs, hasQuota];
 }

@@ -8,9 +8,11 @@ import { type Logger, prefixed } from "../core/log.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
+import type { BlockMonitor } from "./blocks.js";
 import { coded } from "./coding.js";
 import { Frames } from "./frames.js";
-import type { Outbox, Outgoing } from "./outbox.js";
+import { itemOf, type Outbox, type Outgoing } from "./outbox.js";
+import { type Delivery, Start } from "./start.js";
 import { Writer } from "./writer.js";
 
 /** The members that the handle stands for. */
@@ -31,6 +33,8 @@ export interface Host {
   readonly connection: Connection;
   readonly plan: { codec: Codec };
   readonly outbox: Outbox;
+  readonly keeper: { backUp(lease: Lease, report: string): void };
+  readonly blocks: BlockMonitor;
   readonly logger: Logger;
   readonly telemetry?: Telemetry;
   /** The time for which a body with an undo goes on after a cancel or its timeout. */
@@ -54,7 +58,8 @@ const OF_HANDLER = ["progress", "report_usage", "reserve_budget", "settle_budget
 
 const REPORTS = ["complete", "finish_messages", "fail", "delay", "give_back"];
 
-const OVERDUE_PAUSE_MS = 500;
+/** The time between two renewals of a task that is past its time limit. */
+export const OVERDUE_PAUSE_MS = 500;
 
 /** The longest pause on the server's advice. A report must arrive within the grace that follows an outage. */
 export const ADVICE_MAX_MS = 2000;
@@ -100,7 +105,12 @@ export class Lease {
   /** Set while the task waits for a slot. */
   onCancel?: () => void;
   readonly frames = new Frames(this);
+  readonly start: Start;
+  /** The time from the claim to the timeout or the deadline. It is infinite for a task that has neither. */
+  readonly limitMs: number;
   readonly #claimedAt = performance.now();
+  /** The handler's calls to the server: how many are open, since when, and for how long any has been open before. */
+  readonly #serverWait = { calls: 0, since: 0, totalMs: 0 };
   #controller?: AbortController;
   #shield?: AbortController;
   #isShieldDown = false;
@@ -111,7 +121,12 @@ export class Lease {
   constructor(
     readonly host: Host,
     readonly task: Assignment,
-  ) {}
+    delivery: Delivery,
+    index: number,
+  ) {
+    this.start = new Start(this, delivery, index);
+    this.limitMs = Math.max(0, this.#timeLimit - this.now());
+  }
 
   get payload(): Uint8Array {
     const { payload } = this.task;
@@ -157,11 +172,23 @@ export class Lease {
     return this.#hooks !== undefined;
   }
 
+  /** True if a handler that has returned may have stopped early. Only its signal tells it of a shutdown. */
+  get mayHaveStoppedEarly(): boolean {
+    if (this.reason === "shutdown" && !this.isLost && !this.hasLapsed) return !!(this.#controller ?? this.#shield);
+    return this.reason !== undefined;
+  }
+
+  /** False while a renewal that is retried could time out a task that has not started. */
+  get mayRenew(): boolean {
+    return this.start.hasHappened || this.limitMs > this.task.lease_ttl_ms;
+  }
+
+  /** Cancels the run of a task that may no longer start, so that its handler is not called. */
   beginRun(parking?: Parking): void {
     this.#hooks = [];
     this.parking = parking;
     this.returnedAt = undefined;
-    if (this.hasLapsed) this.cancel("lease_lost");
+    if (this.hasLapsed || !this.start.commit()) this.cancel("lease_lost");
   }
 
   /** Calls a hook at the end of the run, or at once if that has passed. */
@@ -261,18 +288,35 @@ export class Lease {
     return (this.returnedAt ?? 0) > this.#timeLimit;
   }
 
+  /** True if the attempt is past its timeout only because the handler had to wait for the server. */
+  get isDelayedByServer(): boolean {
+    const now = this.now();
+    return now >= (this.task.terms?.attempt_timeout_at ?? Infinity) && (this.returnedAt ?? now) <= this.#timeLimit;
+  }
+
+  /** Waiting for the server extends the timeout. The server itself enforces the plain timeout, except after an outage. */
   get #timeLimit(): number {
     const { terms } = this.task;
-    return Math.min(terms?.attempt_timeout_at ?? Infinity, terms?.deadline_at ?? Infinity);
+    return Math.min((terms?.attempt_timeout_at ?? Infinity) + this.#serverWait.totalMs, terms?.deadline_at ?? Infinity);
+  }
+
+  #countServerWait(change: 1 | -1): void {
+    if (this.limitMs === Infinity) return;
+    const wait = this.#serverWait;
+    const now = this.returnedAt ?? this.now();
+    if (wait.calls > 0) wait.totalMs += now - wait.since;
+    wait.calls += change;
+    wait.since = now;
   }
 
   /** Repeats a call during an outage, until the server answers it or has refused the lease. */
   async repeat<T>(call: () => Promise<T>, operation = ""): Promise<T> {
     const isPatient = !OF_HANDLER.includes(operation);
     this.openCalls += Number(isPatient);
+    this.#countServerWait(1);
     try {
       for (let failures = 0; ; failures++) {
-        const lingers = this.mayLinger && operation === "write_steps";
+        const lingers = this.mayLinger && (operation === "write_steps" || operation === "give_back");
         // One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
         const isLast = (this.isLost && !lingers) || (this.hasLapsed && !isPatient);
         try {
@@ -284,13 +328,22 @@ export class Lease {
           if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);
           const waitsForRoom = REPORTS.includes(operation) || (this.waitsForRoom && this.reason !== "shutdown");
           if (isLast || !isOutage(error) || (isStoreFull(error) && !waitsForRoom)) throw error;
-          await pause(Math.max(backoffMs(failures), Math.min(advisedMs(error), ADVICE_MAX_MS)));
+          this.start.hasMetOutage = true;
+          await pause(this.#retryPauseMs(failures, error));
           if (this.isDropped) throw error;
         }
       }
     } finally {
       this.openCalls -= Number(isPatient);
+      this.#countServerWait(-1);
     }
+  }
+
+  /** A pause must use up neither the lease nor the rest of the time limit. */
+  #retryPauseMs(failures: number, error: unknown): number {
+    const wantedMs = Math.max(backoffMs(failures), Math.min(advisedMs(error), ADVICE_MAX_MS));
+    const leftMs = this.limitMs - this.ageMs;
+    return Math.min(wantedMs, this.task.lease_ttl_ms / 6, leftMs > 0 ? leftMs / 4 + backoffMs(0) : Infinity);
   }
 
   /** Calls an operation of this execution. The arguments must make a repeat safe. */
@@ -315,16 +368,20 @@ export class Lease {
     const { id, handle } = this.task;
     const completion = { handle, result };
     const length = handle.length + (result?.length ?? 0);
-    return this.repeat(
-      () => this.host.outbox.add({ operation: "complete", id, completion, length, body: () => "" }),
-      "complete",
-    );
+    return this.#send({ operation: "complete", id, completion, length, body: () => "" });
   }
 
   /** Sends a call that may share its request with others. */
   post(operation: Outgoing["operation"], body: string): Promise<unknown> {
-    return coded(this, operation, body, (body) =>
-      this.repeat(() => this.host.outbox.add({ operation, id: this.task.id, body: () => body }), operation),
-    );
+    return coded(this, operation, body, (body) => this.#send({ operation, id: this.task.id, body: () => body }));
+  }
+
+  #send(item: Outgoing): Promise<unknown> {
+    const { keeper, outbox } = this.host;
+    // Another handler may block the event loop before this report leaves, and until after its time limit.
+    if (this.limitMs < Infinity && REPORTS.includes(item.operation)) {
+      keeper.backUp(this, itemOf({ item, body: item.body() }));
+    }
+    return this.repeat(() => outbox.add(item), item.operation);
   }
 }

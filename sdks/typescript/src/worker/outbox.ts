@@ -29,7 +29,8 @@ function bodyOf({ item: { id, completion }, body }: Ready<Outgoing>): string {
   return withValue({ execution_id: id, handle: completion.handle }, completion.result, "result", "result_payload");
 }
 
-function itemOf(call: Ready<Outgoing>): string {
+/** Returns a call as an item of a batch. */
+export function itemOf(call: Ready<Outgoing>): string {
   const { operation, id, prefetch } = call.item;
   const content = isPoll(call)
     ? withValue({ worker_id: id, prefetch: prefetch || undefined }, call.body, "request", "")
@@ -42,6 +43,7 @@ export class Outbox extends Batcher<Outgoing, unknown> {
   #hasExchanged = false;
   /** The end of the latest request that writes steps, while it is unanswered. */
   #writing?: Promise<void>;
+  #starting?: Promise<void>;
 
   constructor(private readonly connection: Connection) {
     super({
@@ -50,8 +52,20 @@ export class Outbox extends Batcher<Outgoing, unknown> {
     });
   }
 
-  /** Waits for an unanswered write of steps, so that the next steps of its runs join the queued calls. */
+  /** Holds calls back while the tasks of a poll start, so that their reports still share one request. */
+  holdUntil(started: Promise<void>): void {
+    const starting = started.then(() => {
+      if (this.#starting === starting) this.#starting = undefined;
+    });
+    this.#starting = starting;
+  }
+
   protected override gather(): Promise<void> {
+    return this.#starting?.then(() => this.#gatherWrites()) ?? this.#gatherWrites();
+  }
+
+  /** Waits for an unanswered write of steps, so that the next steps of its runs join the queued calls. */
+  #gatherWrites(): Promise<void> {
     if (!this.#writing) return nextTurn();
     // A run takes one turn from an answer to its next write.
     return within(GATHER_MAX_MS, this.#writing).then(nextTurn).then(nextTurn);

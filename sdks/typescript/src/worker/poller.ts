@@ -1,8 +1,10 @@
 // Polls for one set of slots: decides when a poll is due, and repeats it through outages.
-import { advisedMs, hasFault, isOutage, isRefused, messageOf } from "../core/errors.js";
+import { UNKNOWN_OUTCOMES } from "../api/connection.js";
+import { advisedMs, hasFault, isOutage, isRefused, messageOf, OutcomeUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, nextTurn, pause, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
+import type { BlockMonitor } from "./blocks.js";
 import { ADVICE_MAX_MS, type Assignment } from "./lease.js";
 import type { Outbox, Outgoing } from "./outbox.js";
 import type { PollIds } from "./polls.js";
@@ -27,6 +29,7 @@ export interface PollHost {
   readonly plan: { name: string; leaseMs: number; handlers: { size: number } };
   readonly outbox: Outbox;
   readonly logger: Logger;
+  readonly blocks: BlockMonitor;
   readonly pollIds: PollIds;
   readonly stopping: AbortSignal;
   /** Ends a poll that waits. */
@@ -34,14 +37,18 @@ export interface PollHost {
   /** Returns true while too many outcomes wait for the server. */
   holdsTooMany(): boolean;
   offer(): Offer;
-  begin(tasks: Assignment[], mayBeStale: boolean): void;
+  begin(tasks: Assignment[], mayBeStale: boolean, unreadMs: number): void;
 }
 
 interface Polled {
   tasks: Assignment[];
   ask: Ask;
   sentAt: number;
+  /** See `Delivery.unreadMs`. */
+  unreadMs: number;
 }
+
+const mayHaveClaimed = (error: unknown) => error instanceof OutcomeUnknown || isRefused(error, ...UNKNOWN_OUTCOMES);
 
 export class Poller {
   constructor(
@@ -63,6 +70,8 @@ export class Poller {
         isBusy = await slots.backlog().then(() => true);
         continue;
       }
+      if (slots.pacer.creditsMax < Infinity) await slots.pacer.probesEnded();
+      if (stopping.aborted) return;
       if (slots.isolation || !slots.hasRoom(roomMin, isBusy)) {
         await (slots.isolation ?? slots.freed());
         continue;
@@ -73,12 +82,12 @@ export class Poller {
       }
       const answer: Polled | undefined = await this.#claim(waits, isBusy);
       if (!answer) return;
-      const { tasks, ask, sentAt } = answer;
+      const { tasks, ask, sentAt, unreadMs } = answer;
       const hasBacklog = slots.release(ask, tasks.length);
       isBusy = hasBacklog && (waits || slots.keepsSecondPoll);
       roomMin = 1;
       if (tasks.length === 0) continue;
-      host.begin(tasks, performance.now() - sentAt > plan.leaseMs / 3);
+      host.begin(tasks, performance.now() - sentAt > plan.leaseMs / 3, unreadMs);
       // With a backlog, a poll waits until half of the queue is free.
       if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
       if (isBusy) continue;
@@ -96,9 +105,13 @@ export class Poller {
     let ask = slots.ask(NO_ASK, isBusy);
     let id = pollIds.first();
     let failures = 0;
+    let blockedBeforeMs = 0;
+    // The time of the first try that may have claimed tasks, although it got no response.
+    let lostAt = Infinity;
     const body = () => {
+      blockedBeforeMs = host.blocks.measure();
       // A repeat keeps an earned prefetch, because fewer credits would not recover all tasks of a lost answer.
-      if (failures === 0 || ask.prefetch === 0) ask = slots.ask(ask, isBusy);
+      if (failures === 0 || ask.prefetch === 0) ask = slots.ask(ask, isBusy, failures > 0);
       poll.prefetch = ask.prefetch;
       return JSON.stringify({
         ...host.offer(),
@@ -118,16 +131,18 @@ export class Poller {
           ? outbox.add(poll)
           : outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal: host.hangUp }))) as { tasks: Assignment[] };
         if (waits && failures > 0) logger.info("The server answers again.");
-        return { tasks, ask, sentAt };
+        const unreadMs = Math.max(host.blocks.measure() - blockedBeforeMs, sentAt - lostAt);
+        return { tasks, ask, sentAt, unreadMs };
       } catch (error) {
         if (stopping.aborted) break;
         if (ask.prefetch > 0 && hasFault(error, "unknown_field")) {
           // It has claimed nothing. The next poll asks only for free slots.
           pollIds.takesPrefetch = false;
-          return { tasks: [], ask, sentAt };
+          return { tasks: [], ask, sentAt, unreadMs: 0 };
         }
         if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
           throw error;
+        if (mayHaveClaimed(error)) lostAt = Math.min(lostAt, sentAt);
         if (waits && failures === 0) logger.warn(`${messageOf(error)} The worker keeps trying.`);
         await pause(Math.max(backoffMs(failures, 2000), Math.min(advisedMs(error), ADVICE_MAX_MS)), stopping);
         id = pollIds.repeat(id);

@@ -5,9 +5,10 @@ import { LeaseholdError } from "../core/errors.js";
 import { type Logger, warnOnce } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Telemetry } from "../core/telemetry.js";
-import { deferred, optional, within } from "../core/time.js";
+import { deferred, nextTurn, optional, within } from "../core/time.js";
 import { clearInterval, performance, setInterval } from "../core/timers.js";
 import { Cache } from "../steps/cache.js";
+import { BlockMonitor } from "./blocks.js";
 import { Catalogue } from "./catalogue.js";
 import { countsFromClaim, Earned } from "./earned.js";
 import { type Deployment, handle } from "./handle.js";
@@ -15,10 +16,12 @@ import { Keeper } from "./keeper.js";
 import { type Assignment, type Host, Lease } from "./lease.js";
 import { Outbox } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
+import { Pacer, stagger } from "./pacer.js";
 import { type Offer, POLL_WAIT_MS, Poller, type PollHost } from "./poller.js";
 import { PollIds } from "./polls.js";
 import { Presence } from "./presence.js";
 import { Slots } from "./slots.js";
+import { Delivery } from "./start.js";
 import { Suspects } from "./suspects.js";
 
 export interface Plan extends Deployment {
@@ -39,6 +42,9 @@ export interface Plan extends Deployment {
   logger: Logger;
   telemetry?: Telemetry;
 }
+
+/** Asks the server to time an attempt out only when this worker calls, so that a dead worker's tasks are reclaimed. */
+const TIMEOUTS_CAPABILITY = "leasehold.timeouts";
 
 /** A task that has waited longer is renewed before it starts. */
 const FRESH_MS = 1000;
@@ -61,11 +67,15 @@ export class Pool implements Host {
   readonly logger: Logger;
   readonly warnOnce: (message: string) => void;
   readonly telemetry?: Telemetry;
+  readonly keeper: Keeper;
+  readonly blocks = new BlockMonitor((ms) => {
+    for (const { pacer, running } of [this.#slots, this.#actorSlots]) pacer.noteBlock(ms, running);
+  });
   readonly #id: string;
-  readonly #keeper: Keeper;
   readonly #cache: Cache;
   readonly #catalogue: Catalogue;
   readonly #suspects = new Suspects();
+  readonly #loggedAsHung = new WeakSet<Lease>();
   readonly #pollIds: PollIds;
   readonly #presence: Presence;
   readonly #stopping = new AbortController();
@@ -95,12 +105,13 @@ export class Pool implements Host {
     this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
     const { leaseMs, blockedMaxMs, graceMs } = plan;
     const exitsWhenFrozen = plan.exitWhenFrozen && !plan.testing;
-    this.#keeper = new Keeper(this, { leaseMs, blockedMaxMs, graceMs, exitsWhenFrozen });
+    this.keeper = new Keeper(this, { leaseMs, blockedMaxMs, graceMs, exitsWhenFrozen });
     this.#cache = new Cache(plan.cacheBytes);
     this.#catalogue = new Catalogue(this);
     if (plan.prefetch === undefined && plan.slots > 1) this.#earned = new Earned(plan.slots, this.#pollIds);
-    this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch ?? 0 }, this.#earned);
-    this.#actorSlots = new Slots({ slots: plan.slots, prefetch: 0 });
+    const pacer = () => new Pacer(plan.slots, this.blocks);
+    this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch ?? 0 }, pacer(), this.#earned);
+    this.#actorSlots = new Slots({ slots: plan.slots, prefetch: 0 }, pacer());
     const tasks = this.#offerFor(this.#slots).lanes;
     const actors = this.#offerFor(this.#actorSlots).lanes;
     for (const lane of tasks.filter((lane) => actors.includes(lane))) {
@@ -155,14 +166,23 @@ export class Pool implements Host {
     return { worker_instance_id: this.#id, lanes: handlers.length > 0 ? served : [], capabilities };
   }
 
+  #pollOfferFor(slots: Slots): Offer {
+    const offer = this.#offerFor(slots);
+    // The test kit skips time, so only the server's own timer can end a hung handler there.
+    if (!this.plan.testing) offer.capabilities.push(TIMEOUTS_CAPABILITY);
+    return offer;
+  }
+
   /** Throws a refusal that comes at once. An outage is no error. */
   async start(): Promise<void> {
     const fail = (error: unknown) => this.#fail(error);
     const announced = this.#presence.announce().catch(fail);
     announced.then(() => this.#presence.stay()).catch(fail);
-    const ready = Promise.all([this.#keeper.start().catch(fail), announced]);
+    const ready = Promise.all([this.keeper.start().catch(fail), announced]);
+    this.blocks.start(() => this.keeper.heartbeat());
     const watch = setInterval(() => {
       this.#logQuietRuns();
+      this.#logHungHandlers();
       this.#stopIfStuck(this.#slots);
       this.#stopIfStuck(this.#actorSlots);
     }, 1000);
@@ -211,7 +231,8 @@ export class Pool implements Host {
       lease.isDropped = true;
       lease.lose("shutdown");
     }
-    await Promise.all([this.#keeper.stop(), this.#presence.leave()]);
+    this.blocks.stop();
+    await Promise.all([this.keeper.stop(), this.#presence.leave()]);
   }
 
   #poller(slots: Slots): Poller {
@@ -220,8 +241,9 @@ export class Pool implements Host {
     const host: PollHost = {
       ...{ plan, outbox, logger, pollIds: this.#pollIds, stopping: this.#stopping.signal, hangUp: this.#hangUp.signal },
       holdsTooMany: () => this.#leases.size >= heldMax(),
-      offer: () => this.#offerFor(slots),
-      begin: (tasks, mayBeStale) => this.#begin(slots, tasks, mayBeStale),
+      blocks: this.blocks,
+      offer: () => this.#pollOfferFor(slots),
+      begin: (tasks, mayBeStale, unreadMs) => this.#begin(slots, tasks, mayBeStale, unreadMs),
     };
     return new Poller(host, slots);
   }
@@ -237,6 +259,17 @@ export class Pool implements Host {
     }
   }
 
+  #logHungHandlers(): void {
+    for (const lease of this.#running) {
+      if (performance.now() - lease.cancelledAt < STUCK_MS || this.#loggedAsHung.has(lease)) continue;
+      this.#loggedAsHung.add(lease);
+      lease.log.warn(
+        `The handler was told to stop a minute ago (${lease.reason}), but still runs and holds a slot. ` +
+          "Pass ctx.signal to the calls that it awaits.",
+      );
+    }
+  }
+
   #stopIfStuck({ running }: Slots): void {
     // A cancelled run that waits for the server to store its steps is not stuck.
     for (const lease of running) if (lease.reason && lease.openCalls > 0) lease.cancelledAt = performance.now();
@@ -247,10 +280,12 @@ export class Pool implements Host {
   }
 
   /** If it gives suspects back, the other tasks start once that is done. */
-  #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean): void {
-    const leases = tasks.map((task) => new Lease(this, task));
+  #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean, unreadMs: number): void {
+    const delivery = new Delivery(tasks.length, unreadMs, this.blocks.measure());
+    const leases = tasks.map((task, at) => new Lease(this, task, delivery, at));
     this.hasMetMailboxes ||= tasks.some(({ actor }) => actor);
-    this.#keeper.add(leases);
+    this.keeper.add(leases);
+
     const admitted: Lease[] = [];
     const returns: Promise<void>[] = [];
     for (const lease of leases) {
@@ -258,11 +293,22 @@ export class Pool implements Host {
       else returns.push(this.#track(slots, lease, Promise.resolve(false), false));
     }
     const returned = returns.length > 0 ? Promise.all(returns) : undefined;
-    for (const [at, turn] of slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
-      void this.#track(slots, admitted[at]!, returned?.then(() => turn) ?? turn, mayBeStale);
+
+    const callbacks = this.#stagger(admitted);
+    for (const [at, slot] of slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
+      const ready = returned?.then(nextTurn) ?? callbacks?.[at];
+      void this.#track(slots, admitted[at]!, ready?.then(() => slot) ?? slot, mayBeStale);
     }
     if (returned)
       slots.isolation = this.#suspects.vacancy(this.#stopping.signal).then(() => (slots.isolation = undefined));
+  }
+
+  /** Returns nothing if waiting can harm none of the tasks. They then start at once. */
+  #stagger(leases: Lease[]): Promise<void>[] | undefined {
+    if (!leases.some(({ limitMs, task }) => limitMs < Infinity || task.terms?.first_start)) return undefined;
+    const { turns, done } = stagger(leases, ({ task }) => !!this.plan.handlers.get(task.execution_kind)?.takesSteps);
+    if (done) this.outbox.holdUntil(done);
+    return turns;
   }
 
   #track(slots: Slots, lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
@@ -279,29 +325,45 @@ export class Pool implements Host {
   }
 
   async #work(slots: Slots, lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
+    const { start } = lease;
     let outcome: Outcome | undefined;
     try {
       // The answer may have waited for a blocked event loop, while nobody renewed its leases.
-      if (mayBeStale) await lease.renew();
+      if (mayBeStale && start.check() && lease.mayRenew) await lease.renew();
       const hasSlot = await turn;
+      if (hasSlot && !start.hasHappened && slots.pacer.needsProbe(lease)) await slots.pacer.admit(lease);
+
+      const mayStart = hasSlot && start.check();
       // It may have been cancelled or replaced meanwhile, or after a pause of this process be with another worker.
-      if (hasSlot && lease.ageMs > Math.min(FRESH_MS, this.plan.leaseMs)) await lease.renew();
-      if (hasSlot && !this.isStopping && !lease.reason)
+      if (mayStart && lease.ageMs > Math.min(FRESH_MS, this.plan.leaseMs) && lease.mayRenew) await lease.renew();
+      if (mayStart && !this.isStopping && !lease.reason)
         outcome = await handle(lease, this.plan, this.#cache, this.#catalogue);
     } catch (error) {
       outcome = outcomeOf(lease, error);
     }
+
     const hooks = lease.endRun();
     if (hooks) await hooks;
     if (!lease.frames.isFlushed) await lease.frames.settle();
+    slots.pacer.noteRunEnd(lease);
     slots.leave(lease);
-    const runsAgain = await (outcome ? report(lease, outcome) : this.#giveBack(lease));
+
+    const runsAgain = await this.#report(lease, outcome);
+    slots.pacer.endProbe(lease);
     if (lease.mayLinger) await lease.writer.release();
     if (runsAgain && !lease.isLost) return this.#work(slots, lease, slots.enter([lease], () => true)[0]!, false);
+
     this.#suspects.leave(lease);
     lease.isDropped = true;
-    this.#keeper.drop(lease);
+    this.keeper.drop(lease);
     this.#leases.delete(lease);
+  }
+
+  #report(lease: Lease, outcome: Outcome | undefined): Promise<boolean | void> | undefined {
+    if (!outcome || (outcome.type === "leave" && !lease.start.hasHappened)) return this.#giveBack(lease);
+    // Giving it back would time it out. Once its lease has expired, it runs again with its full time.
+    if (outcome.type === "leave" && lease.isDelayedByServer) return undefined;
+    return report(lease, outcome);
   }
 
   #giveBack(lease: Lease): Promise<boolean | void> {

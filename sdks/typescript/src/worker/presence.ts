@@ -10,6 +10,7 @@ import { isDenied, isOutage, isRefused, messageOf, Refused } from "../core/error
 import { type Logger, warnOfChanges } from "../core/log.js";
 import { pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
+import { ANNOUNCE_RETRY_MS } from "./catalogue.js";
 
 const REGISTER_MS = 10_000;
 const DECLARE_MS = 60_000;
@@ -35,7 +36,7 @@ export class Presence {
   /** Registers and declares once. It throws only what no repeat can mend. */
   async announce(): Promise<void> {
     const { connection, logger } = this.host;
-    const options = { signal: this.#leaving.signal, repeatable: true };
+    const options = { signal: this.#leaving.signal, repeatable: true, overloadMs: ANNOUNCE_RETRY_MS };
     // Listed, a worker without handlers would make its lane look served.
     const hasLanes = this.worker.lanes.length > 0;
     try {

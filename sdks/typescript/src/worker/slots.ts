@@ -3,6 +3,7 @@ import { type Deferred, deferred, nextTurn } from "../core/time.js";
 import { performance, setTimeout } from "../core/timers.js";
 import { type Earned, mayBePrefetched } from "./earned.js";
 import type { Lease } from "./lease.js";
+import type { Pacer } from "./pacer.js";
 
 /** The time for which handlers may follow each other before the event loop reads signals and sends reports. */
 const BURST_MS = 5;
@@ -58,6 +59,7 @@ export class Slots {
   /** With `earned`, the prefetch of `limits` is 0. */
   constructor(
     private readonly limits: { slots: number; prefetch: number },
+    readonly pacer: Pacer,
     private readonly earned?: Earned,
   ) {}
 
@@ -80,14 +82,16 @@ export class Slots {
   }
 
   /** Returns the credits of a poll that holds `held` so far. `release` must follow. */
-  ask(held: Ask, isBusy: boolean): Ask {
+  ask(held: Ask, isBusy: boolean, isRetry = false): Ask {
     this.#count(held, -1);
     const size = this.#size;
     const share = isBusy && size >= SPLIT_FROM ? Math.ceil(size / 2) : Infinity;
     const free = Math.max(this.#free, 0);
     // A poll that waits could hang with earned credits which nothing fills.
     const room = this.earned && !isBusy ? 0 : this.#room;
-    const credits = Math.min(Math.max(room, this.earned ? free : 0, 1), share, CREDITS_MAX);
+    // With fewer credits, a retry would not recover all tasks of a lost response.
+    const paced = Math.max(this.pacer.creditsMax, isRetry ? held.credits : 0);
+    const credits = Math.min(Math.max(room, this.earned ? free : 0, 1), share, paced, CREDITS_MAX);
     const ask = { credits, prefetch: isBusy && this.earned?.isOffered ? Math.max(credits - free, 0) : 0 };
     this.#count(ask, 1);
     return ask;
@@ -96,6 +100,7 @@ export class Slots {
   /** Ends a poll that has brought `count` tasks. Returns true if the backlog goes on. */
   release(ask: Ask, count: number): boolean {
     this.#count(ask, -1);
+    this.pacer.notePoll();
     const hasBacklog = count >= (ask.credits - ask.prefetch || ask.credits);
     this.#isAhead = ask.prefetch > 0 && count === ask.credits;
     if (hasBacklog && this.keepsSecondPoll && this.#size >= SPLIT_FROM) this.#backlog?.resolve();
@@ -205,6 +210,7 @@ export class Slots {
   /** Ends every wait without a slot, also those that begin later. */
   close(): void {
     this.#isClosed = true;
+    this.pacer.close();
     this.#backlog?.resolve();
     this.#wake();
     this.#advance();

@@ -13,7 +13,7 @@ import type { Write } from "../steps/plan.js";
 import type { NewEntry } from "../steps/state.js";
 import type { Lease } from "./lease.js";
 
-const LINGER_MAX_MS = 3_600_000;
+export const LINGER_MAX_MS = 3_600_000;
 
 export class Writer {
   readonly #inOrder = serializer();

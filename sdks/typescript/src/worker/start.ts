@@ -1,0 +1,90 @@
+// Decides whether a claimed task may still start. Its timeout counts from the claim, so a task that has waited in this
+// worker goes back to the server, and gets its full time with the next claim.
+import type { Lease } from "./lease.js";
+
+/** A task leaves `waiting` once. The worker and the keeper's thread both try that with an atomic exchange. */
+export const START_STATES = { waiting: 0, started: 1, returned: 2 };
+
+const WAIT_MAX_MS = 1000;
+
+/** The share of its time limit that a task may lose before it starts. */
+export const WAIT_SHARE = 0.1;
+
+/** What the tasks of one poll's response share. */
+export class Delivery {
+  /** One of `START_STATES` for each task, in memory that the keeper's thread shares. */
+  readonly states: Uint8Array;
+  startedCount = 0;
+
+  constructor(
+    count: number,
+    /** The time for which the response may have been unread in its socket, or lost until a retry recovered it. */
+    readonly unreadMs: number,
+    /** The total of the `BlockMonitor` when the response was read. */
+    readonly blockedBeforeMs: number,
+  ) {
+    this.states = new Uint8Array(new SharedArrayBuffer(count));
+  }
+}
+
+export class Start {
+  /** True once a call under the lease had to be retried, such as the read of its journal. */
+  hasMetOutage = false;
+
+  constructor(
+    private readonly lease: Lease,
+    readonly delivery: Delivery,
+    readonly index: number,
+  ) {}
+
+  get hasHappened(): boolean {
+    return Atomics.load(this.delivery.states, this.index) === START_STATES.started;
+  }
+
+  /** True once the task must go back unstarted. */
+  get isRefused(): boolean {
+    return Atomics.load(this.delivery.states, this.index) === START_STATES.returned;
+  }
+
+  /** The longest wait of a task with a time limit. */
+  get waitMaxMs(): number {
+    return Math.min(WAIT_MAX_MS, this.lease.limitMs * WAIT_SHARE);
+  }
+
+  /** Returns false if the task must go back. */
+  check(): boolean {
+    if (!this.hasHappened && (this.#hasMissedStartDeadline() || this.#hasWaitedTooLong())) this.refuse();
+    return !this.isRefused;
+  }
+
+  /** Like `check`, but also marks the task as started, so that the keeper no longer returns it. */
+  commit(): boolean {
+    if (this.check() && this.#leaveWaiting(START_STATES.started)) this.delivery.startedCount++;
+    return this.hasHappened;
+  }
+
+  refuse(): void {
+    this.#leaveWaiting(START_STATES.returned);
+  }
+
+  #leaveWaiting(state: number): boolean {
+    const { waiting } = START_STATES;
+    return Atomics.compareExchange(this.delivery.states, this.index, waiting, state) === waiting;
+  }
+
+  /** The estimate may be too late. That is safe, because the server decides whether a returned task has expired. */
+  #hasMissedStartDeadline(): boolean {
+    const { terms } = this.lease.task;
+    return !!terms?.first_start && this.lease.now() + this.delivery.unreadMs >= (terms.start_by ?? Infinity);
+  }
+
+  #hasWaitedTooLong(): boolean {
+    const { lease, delivery } = this;
+    if (lease.limitMs === Infinity) return false;
+    if (delivery.startedCount > 0) return delivery.unreadMs + lease.ageMs > this.waitMaxMs;
+
+    // Waiting for a slow server never returns a poll's first task, or no task would ever start.
+    const lostMs = this.hasMetOutage ? lease.ageMs : lease.host.blocks.measure() - delivery.blockedBeforeMs;
+    return delivery.unreadMs + lostMs > lease.limitMs * WAIT_SHARE;
+  }
+}
