@@ -193,6 +193,23 @@ test("time that a workflow waits for the server does not make its result late", 
   expect(leases.map(({ isOverdue }) => isOverdue)).toEqual([false, true]);
 });
 
+test("a task that an outage has pushed past its timeout is not given back, which would time it out", async () => {
+  const { url, client } = await server();
+  const time = clock();
+  const slow = await proxy(url, ({ url }) => url!.endsWith("progress") && time.pass(11 * MINUTE_MS));
+  const waited = signal();
+  const w = worker({ url: slow, lease: { minutes: 10 } }).on("t", async (_, __, ctx) => {
+    await ctx.progress(50);
+    waited.resolve();
+    await once(ctx.signal, "abort");
+  });
+  const run = await client.submit("t", null, LIMITED);
+  await Promise.all([w.start(), waited]);
+
+  await w.stop({ grace: { seconds: 0 } });
+  expect((await run.status()).public_state).toBe("active");
+});
+
 test("a stop returns the handlers that obey their signal, and completes one that has never read it", async () => {
   const { url, client } = await server();
   const cancelled = signal();
@@ -233,7 +250,7 @@ test("a 429 on each call of a worker changes no outcome", async () => {
     });
     let runs = 0;
     const w = worker({ url: limiter }).on("t", async (_, steps, ctx) => {
-      await steps.run("a", () => Promise.all([runs++, ctx.emit("x"), ctx.progress(50), renewed]));
+      await steps.run("a", () => Promise.all([ctx.emit(++runs), ctx.progress(50), renewed]));
       return [runs, ctx.attempt];
     });
     await w.start();

@@ -24,7 +24,7 @@ const STATES = ${JSON.stringify(START_STATES)};
 const isFrozen = () => performance.now() - tickedAt > FROZEN_MS;
 const hasStarted = ({ states, index }) => Atomics.load(states, index) === STATES.started;
 // A renewal that arrives after the time limit would time out a task that has never run.
-const mayRenew = (lease) => hasStarted(lease) || performance.now() < lease.limitAt - lease.limitMs / 2;
+const mayRenew = (lease) => hasStarted(lease) || lease.limitAt - performance.now() >= lease.limitMs / 2;
 const namesOf = (some) => some.slice(0, 20).map(({ kind, id }) => kind + " " + id).join(", ");
 const print = (text) => load("node:fs").writeSync(2, "leasehold: " + text + "\\n");
 const periodMs = Math.min(3000, leaseMs / 3);
