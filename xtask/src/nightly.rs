@@ -42,6 +42,7 @@ const STAGES: &[Stage] = &[
     ("faults", proofs::run, "faults --rounds 20 --seed SEED"),
     ("overload", proofs::run, "faults --overload"),
     ("orders", proofs::run, "orders"),
+    ("deploys", proofs::run, "deploys"),
     ("wallets", proofs::run, "wallets"),
     ("wallets-circle", proofs::run, "wallets --backend postgres --circle 100"),
     (

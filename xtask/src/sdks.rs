@@ -14,8 +14,8 @@ use crate::languages::{self, Tools, shown};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
 
-const USAGE: &str =
-    "sdks [--programs FOLDER] [python | typescript | interop | django | s3 | (scenarios | matrix | programs) [ARGS...]]";
+const USAGE: &str = "sdks [--programs FOLDER] [python | typescript | interop | django | s3 | \
+                     scenarios [ARGS...] | matrix [ARGS...] | programs [ARGS...]]";
 
 /// The folder of a language, and the commands that run in it, in order.
 type Lane<'a> = (&'a str, &'a [&'a str]);

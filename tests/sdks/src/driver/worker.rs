@@ -35,6 +35,7 @@ impl Workers {
             .worker_id(&name)
             .slots(member(call, "slots"))
             .lease_ttl(time("lease_ms"))
+            .grace(time("grace_ms"))
             .cancel_grace(time("grace_ms"))
             .data(Deployment { world, worker: name.clone(), version: member(call, "version") });
         if let Some(count) = member(call, "prefetch") {
