@@ -18,6 +18,7 @@ leaked = []
 HANGS = {
     "regex": lambda: re.match(r"(\w+\s?)+$", "word" * 12 + "!"),
     "subprocess": lambda: subprocess.run(["sleep", "900"]),
+    "process group": lambda: subprocess.run(["sleep", "900"], process_group=0),  # As GNU timeout does.
     "c": lambda: ctypes.CDLL(None).sleep(900),
     "c with the lock": lambda: ctypes.PyDLL(None).sleep(900),
 }

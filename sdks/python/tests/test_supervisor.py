@@ -56,7 +56,7 @@ def let_pass(leasehold, seconds):
     ("kind", "how"),
     [
         ("hang", "regex"),
-        ("hang", "subprocess"),
+        ("hang", "process group"),
         pytest.param("hang in to_thread", "c", marks=nightly),
         pytest.param("hang between steps", "c", marks=nightly),
         pytest.param("hang in a step", "c", marks=nightly),
@@ -86,6 +86,20 @@ def test_healthy_tasks_outlast_a_retirement_and_a_second_one_waits_its_turn(leas
     assert [run.result(PATIENCE) for run in healthy.values()] == [[pid, 0] for pid in healthy]
     eventually(lambda: not any(map(is_alive, healthy)))
     assert stop(program).count("waits ") == 2
+
+
+def test_a_neighbour_keeps_an_overdue_handler_alive_only_for_blocked_max(pool, client, tmp_path):
+    program = pool(blocked_max=2, lease=4)
+    neighbour = client.submit("long")
+    stuck = pid_that(program, "waits")
+    hung = client.submit("hang", "c")
+    program.line("hangs ")
+    hung.cancel()
+
+    eventually(lambda: not is_alive(stuck))
+    (tmp_path / "go").touch()
+    assert neighbour.result(PATIENCE)[0] != stuck
+    assert f"{hung.id} has outlasted blocked_max" in stop(program)
 
 
 @pytest.mark.parametrize("how", ["c", "c with the lock"])
@@ -136,7 +150,7 @@ def test_a_frozen_process_without_a_time_limit_is_killed_after_blocked_max(pool,
 )
 def test_no_process_outlives_the_supervisor(pool, client, number, code):
     program = pool("--processes 2", slots=1)
-    for how in "c with the lock", "subprocess":
+    for how in "c with the lock", "process group":
         client.submit("hang", how)
         program.line("hangs ")
     program.process.send_signal(number)

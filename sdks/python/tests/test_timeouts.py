@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from conftest import PATIENCE, eventually
+from conftest import PATIENCE, eventually, forward, working
 
 from leasehold import Client, Context, Interrupted, SyncContext, SyncSteps, Transient, Worker
 from leasehold.testing import Engine
@@ -69,6 +69,61 @@ def test_nothing_starts_beside_a_try_that_has_timed_out(leasehold: Engine, style
     assert (first.wait(PATIENCE), second.wait(PATIENCE)) == ("completed", "completed")
     assert jobs.effects[:2] == [0, 1]
     assert "quota" in exclusive or jobs.effects == [0, 1, 1, 2]
+
+
+@pytest.mark.parametrize("style", ["blocking", "with_steps", "awaiting"])
+def test_a_cancelled_handler_keeps_its_quota_slot_until_it_returns(
+    leasehold: Engine, mock_server: Any, style: str
+) -> None:
+    prolonged = []
+    give_backs = []
+
+    def relay(path: str, body: Any) -> Any:
+        if path.endswith("/give-back") and not give_backs:
+            give_backs.append(path)
+            return 429, b""
+        status, data = forward(leasehold.url, path, body)
+        if "linger_ms" in (body or {}):
+            prolonged.append(status)
+        return status, data
+
+    jobs = Jobs()
+    worker = Worker(url=mock_server(relay), lease=3600, grace=PATIENCE)
+    worker.on("job")(getattr(jobs, style))
+    client = Client()
+    client.create_quota("one", max_concurrent=1)
+    with working(worker):
+        first = client.submit("job", 1, quota="one")
+        eventually(lambda: not jobs.is_first)
+        first.cancel()
+        assert eventually(lambda: prolonged) == [200]
+
+        second = client.submit("job", 2, quota="one")
+        client.submit("job", 0).result(PATIENCE)  # Whatever could start has done so by now.
+        jobs.gate.set()
+        assert second.wait(PATIENCE) == "completed"
+    assert jobs.effects == [0, 1, 2]
+
+
+def test_the_time_in_which_a_step_could_not_be_stored_is_not_counted(leasehold: Engine, mock_server: Any) -> None:
+    leases = []
+
+    def relay(path: str, body: Any) -> Any:
+        if path.endswith("/steps") and leases:
+            leases.pop()._claimed -= 1000  # The outage takes that many seconds.
+            return 503, b""
+        status, data = forward(leasehold.url, path, body)
+        if path.endswith("/renew"):
+            return 200, {"expires_at": 2 * timeout_at}
+        # The server stands for one that defers the timeout after a restart.
+        return status, data.replace(b'"terms":{', b'"terms":{"attempt_timeout_at":%d,' % timeout_at)
+
+    timeout_at = leasehold.client.call("server_time_ms")["server_time_ms"] + 600_000
+    worker = Worker(url=mock_server(relay))
+    worker.on("job")(lambda steps, ctx: steps.run("a", lambda _: leases.append(ctx._lease)))
+    with working(worker):
+        assert Client().submit("job").wait(PATIENCE) == "completed"
+    assert not leases
 
 
 @pytest.mark.parametrize("fails", [False, True])

@@ -43,7 +43,10 @@ class Suspects:
     async def alone(self, lease: Lease) -> None:
         """Makes the admitted suspect wait until the others have gone back."""
         for returned in list(self._returning.values()) if lease is self._running else ():
+            began = time.monotonic()
             await returned.wait()
+            if lease.timing:
+                lease.timing.waited += time.monotonic() - began
 
     def leave(self, lease: Lease) -> None:
         if returned := self._returning.pop(lease, None):
