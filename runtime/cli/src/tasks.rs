@@ -7,6 +7,7 @@ use crate::table::Table;
 use crate::{output, render};
 use leasehold_client::wire::CreateExecutionRequest;
 use leasehold_contract::{ListTasks, TaskEntry, Workers};
+use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::LaneId;
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::record::Extras;
@@ -133,16 +134,16 @@ impl Declared {
         })
     }
 
-    /// Returns a warning if the lane, the retries or the limits of a request are not the declared ones.
+    /// Returns a warning if the lane or the options of a request are not the declared ones.
     pub fn difference(&self, request: &CreateExecutionRequest) -> Result<Option<String>, CliError> {
         let (lane, mut parts) = (request.lane_id.as_deref().unwrap_or_default(), Vec::new());
         if !self.0.is_empty() && self.0.iter().all(|task| task.lane_id.as_str() != lane) {
             parts.push(format!("lane (declared: {})", self.lanes()));
         }
         if let Some(declared) = self.of(lane).and_then(|task| task.policy.as_ref()) {
-            let given = terms(request.policy.as_deref().map_or("{}", |json| json.get()).as_bytes())?;
-            let differing = terms(declared.bytes())?.into_iter().filter(|term| !given.contains(term));
-            parts.extend(differing.map(|(name, _)| name.to_owned()));
+            let given = Policy::parse(request.policy.as_deref().map_or("{}", |json| json.get()).as_bytes())?;
+            let differing = given.differences_from_declared(Policy::parse(declared.bytes())?)?;
+            parts.extend(differing.into_iter().map(|member| label(member).to_owned()));
         }
         let (kind, parts) = (&request.execution_kind, parts.join(", "));
         let warning = format!("the submit differs from the task {kind} in {parts}; --as-declared takes these from it");
@@ -154,18 +155,16 @@ pub(crate) fn members(policy: &[u8]) -> Result<Map<String, Value>, CliError> {
     serde_json::from_slice(policy).map_err(|error| invalid("policy", error))
 }
 
-/// Returns the parts of a policy that are compared, in one spelling.
-fn terms(json: &[u8]) -> Result<[(&'static str, Value); 5], CliError> {
-    let mut policy = ExecutionPolicy::from_json(json)?;
-    let times = policy.timeout_policy.unwrap_or_default();
-    policy.budget_ids.sort_unstable();
-    Ok([
-        ("retries", json!(policy.retry_policy.filter(|retry| retry.max_retries > 0))),
-        ("time limits", json!([times.attempt_timeout_ms, times.execution_deadline_ms])),
-        ("after_failure", json!(members(json)?.get("after_failure").map(|hook| &hook["execution_kind"]))),
-        ("budgets", json!(policy.budget_ids)),
-        ("quota", json!(members(json)?.get("quota_policy_id"))),
-    ])
+/// Returns the name by which users know a member of a policy.
+fn label(member: &str) -> &str {
+    match member {
+        "retry_policy" => "retries",
+        "timeout_policy" => "time limits",
+        "budget_ids" => "budgets",
+        "quota_policy_id" => "quota",
+        "routing_requirements" => "requires",
+        other => other.trim_end_matches("_ms"),
+    }
 }
 
 /// Compares a submit that has succeeded. An older server, and a key without the scope, have nothing to compare with.

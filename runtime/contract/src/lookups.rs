@@ -1,6 +1,7 @@
 //! The types of `read_execution_policy`, `find_execution` and `list_execution_events`.
 
-use crate::{EngineError, EngineResult, EventView};
+use crate::{EngineResult, EventView};
+use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::{BudgetId, ExecutionId, Namespace, QuotaPolicyId};
 use leasehold_core::record::Execution;
 use leasehold_core::steps::ChildRole;
@@ -33,6 +34,7 @@ pub struct ExecutionTerms {
     /// Its policy with the defaults filled in, in the form that a create takes; `null` if it has none.
     ///
     /// It lacks the members that only the create used: `on_duplicate`, `debounce_max_ms` and `trace_context`.
+    /// Its `start_by` is the start deadline in force, which may follow from `start_within_ms`.
     pub policy: Value,
     /// The budgets that it is attached to.
     pub budget_ids: Vec<BudgetId>,
@@ -79,31 +81,10 @@ impl ExecutionTerms {
         let (spec, extras, parent) = (&execution.spec, execution.extras.get(), execution.parent()?);
         let (quota_policy_id, quota_key) = (execution.quota_policy_id(), execution.quota_key()?);
         let quota_key = quota_key.map(|key| key.name.to_string());
-        let mut policy = serde_json::to_value(&spec.policy)
-            .map_err(|error| EngineError::corruption("execution", "policy", &error.to_string()))?;
-        let mailbox = execution.message()?.map(|message| {
-            let (to, on_failure) = (message.address, message.on_failure);
-            serde_json::json!({"name": to.name, "key": to.key, "actor": message.is_actor, "on_failure": on_failure})
-        });
-        let further = [
-            ("mailbox", mailbox),
-            ("after_failure", execution.hook()?.map(|hook| serde_json::json!(hook))),
-            ("quota_policy_id", quota_policy_id.map(|id| Value::from(id.to_string()))),
-            ("quota_key", quota_key.as_deref().map(Value::from)),
-            ("fair_key", execution.fair_key()?.as_deref().map(Value::from)),
-            ("group", execution.group()?.map(|(name, _)| Value::from(name))),
-            ("start_by", execution.start_by().map(|at| Value::from(at.0))),
-            ("retention_ms", extras.and_then(|extras| extras.retention_ms).map(Value::from)),
-        ];
-        for (name, value) in further {
-            if let Some(value) = value {
-                policy[name] = value;
-            }
-        }
         let retry = spec.policy.as_ref().and_then(|policy| policy.retry_policy.as_ref());
         Ok(Self {
             execution_id: execution.id,
-            policy,
+            policy: Policy::of(execution)?.to_json(),
             budget_ids: execution.budget_ids().to_vec(),
             quota_policy_id,
             quota_key,

@@ -33,7 +33,7 @@ pub struct Hook {
 
 /// A hook as JSON.
 #[derive(bincode::Encode, bincode::Decode)]
-struct StoredHook(String);
+pub(crate) struct StoredHook(String);
 
 impl Extension for StoredHook {
     const TAG: u16 = Tag::StoredHook as u16;
@@ -51,15 +51,21 @@ pub(crate) fn refusal(cause: &dyn Display) -> EngineError {
     EngineError::validation(ValidationKind::InvalidPolicyJson, format!("after_failure: {cause}"))
 }
 
-impl Extras {
-    pub(crate) fn set_hook(&mut self, given: &Value) -> Result<(), EngineError> {
-        let hook = Hook::deserialize(given).map_err(|error| refusal(&error))?;
-        let json = json!(hook).to_string();
-        crate::text::document("policy.after_failure", &json)?;
+impl Hook {
+    /// Parses a hook, and checks that it could be started.
+    pub(crate) fn parse(given: &Value) -> Result<Self, EngineError> {
+        let hook = Self::deserialize(given).map_err(|error| refusal(&error))?;
+        crate::text::document("policy.after_failure", &hook.stored().0)?;
         hook.check()?;
-        self.extensions.set(&StoredHook(json))
+        Ok(hook)
     }
 
+    pub(crate) fn stored(&self) -> StoredHook {
+        StoredHook(json!(self).to_string())
+    }
+}
+
+impl Extras {
     /// Returns the `after_failure` of its policy.
     #[doc(hidden)]
     pub fn hook(&self) -> Result<Option<Hook>, EngineError> {
@@ -73,6 +79,12 @@ impl Execution {
     #[doc(hidden)]
     pub fn hook(&self) -> Result<Option<Hook>, EngineError> {
         self.extras.get().map_or(Ok(None), Extras::hook)
+    }
+
+    /// Returns true if it has a hook, or started one before an adoption removed the option.
+    #[doc(hidden)]
+    pub fn may_have_hooks(&self) -> bool {
+        self.has_extension::<StoredHook>() || self.has_extension::<HookStarted>()
     }
 
     /// Returns true if it has failed or expired, has settled, and has not started its hook for that end.

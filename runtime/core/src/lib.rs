@@ -56,6 +56,8 @@ pub mod envelope;
 pub mod erasure;
 pub mod event;
 pub mod flow;
+#[doc(hidden)]
+pub mod full_policy;
 pub mod hook;
 #[doc(hidden)]
 pub mod index;

@@ -3,7 +3,9 @@
 
 use crate::case::Case;
 use crate::states::{ended, ended_without};
-use leasehold_contract::{AdmissionBlock, BlockExecution, ExpireExecution, ExpireOutcome, ExpirePhase};
+use leasehold_contract::{
+    AdmissionBlock, BlockExecution, ExpireExecution, ExpireOutcome, ExpirePhase, RescheduleExecution,
+};
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::state::{AttemptLifecycle, TerminalOutcome};
 use leasehold_tests::harness::act::{failure, revocation};
@@ -184,6 +186,18 @@ pub async fn a_start_deadline_ends_only_what_has_not_started(case: &mut Case) {
     assert_eq!(crate::journal::claim(case).await.id, expired);
 }
 
+pub async fn a_start_deadline_follows_a_reschedule(case: &mut Case) {
+    let execution_id = case.created_under(r#"{"start_within_ms":500}"#).await;
+    let delay_until = Some(case.now().plus(10_000));
+    case.engine.reschedule_execution(RescheduleExecution { execution_id, delay_until }).await.unwrap();
+    assert_eq!(case.timer(execution_id).await, delay_until);
+
+    case.pass(10_499).await;
+    assert_eq!(expire(case, execution_id, ExpirePhase::ExecutionDeadline).await, ExpireOutcome::NotYetDue);
+    case.pass(1).await;
+    assert_eq!(expire(case, execution_id, ExpirePhase::ExecutionDeadline).await, ExpireOutcome::Expired);
+}
+
 crate::suite::cases! {
     past_its_deadline_a_waiting_execution_ends
     #[in_process] past_its_deadline_it_ends_wherever_it_waits // HTTP refuses this input at its edge.
@@ -197,4 +211,5 @@ crate::suite::cases! {
     what_has_ended_stays_as_it_ended
     an_unknown_execution_is_an_answer
     a_start_deadline_ends_only_what_has_not_started
+    a_start_deadline_follows_a_reschedule
 }

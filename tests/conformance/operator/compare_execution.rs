@@ -16,6 +16,9 @@ pub async fn each_difference_is_named(case: &mut Case) {
         ),
         (CreateExecution { lane_id: LaneId::new("other"), ..same() }, vec!["lane"]),
         (CreateExecution { policy_json: policy(r#"{"retry_policy":{}}"#), ..same() }, vec!["policy"]),
+        (CreateExecution { policy_json: policy(r#"{"fair_key":"a"}"#), ..same() }, vec!["policy"]),
+        (CreateExecution { policy_json: policy(r#"{"start_within_ms":5}"#), ..same() }, vec!["policy"]),
+        (CreateExecution { policy_json: policy(r#"{"start_by":4000000000000}"#), ..same() }, vec![]),
     ] {
         assert_eq!(case.engine.compare_execution(id, &request).await, Ok(differs));
     }

@@ -10,8 +10,6 @@ use leasehold_core::command::flow::{AdvanceFlow, ReplayFlowOutcome};
 use leasehold_core::envelope::{Likeness, compare};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
-use leasehold_core::policy::ExecutionPolicy;
-use leasehold_core::record::group::GROUP_TAG;
 use leasehold_core::record::{BlobKey, BlobKind};
 use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
@@ -63,22 +61,15 @@ impl Operator for EngineHandle {
         let payload = BlobKey { execution: existing.uuid(), kind: BlobKind::Payload };
         let (execution, mut blobs) = self.load("compare_execution", existing, &[payload]).await?;
         let execution = execution.ok_or_else(EngineError::execution_not_found)?;
-        let policy = if execution.is_message() {
-            // A message is stored with its default retries.
-            request.preview(execution.spec.created_at).map(|same| same.spec.policy.clone())
-        } else {
-            request.policy_json.as_deref().map(ExecutionPolicy::from_json).transpose()
-        };
+
         // Nobody can tell whether an erased payload was another, and a repeat must stay a plain duplicate.
         let is_same_payload = execution.is_erased()
             || blobs.pop().flatten().is_some_and(|stored| compare(&stored, &request.input_payload) == Likeness::Same);
-        let group = request.preview(execution.spec.created_at).map(|same| same.tags.get(GROUP_TAG).cloned());
-        let policy = policy.ok().filter(|_| group.is_ok_and(|group| group.as_ref() == execution.tags.get(GROUP_TAG)));
         let same = [
             ("kind", execution.spec.kind == request.execution_kind),
             ("payload", is_same_payload),
             ("lane", execution.lane_id == request.lane_id),
-            ("policy", policy.is_some_and(|policy| comparable(policy) == comparable(execution.spec.policy.clone()))),
+            ("policy", request.has_policy_of(&execution)?),
         ];
         Ok(same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect())
     }
@@ -117,13 +108,4 @@ impl Operator for EngineHandle {
     ) -> EngineResult<MemberStatusPage> {
         self.member_status_page(flow_id, cursor, limit).await
     }
-}
-
-/// Drops the start time, and the reclaim limits, whose stored default depends on the release.
-fn comparable(policy: Option<ExecutionPolicy>) -> ExecutionPolicy {
-    let mut policy = ExecutionPolicy { delay_until: None, max_reclaim_count: 0, ..policy.unwrap_or_default() };
-    if let Some(timeout) = &mut policy.timeout_policy {
-        timeout.max_reclaim_count = 0;
-    }
-    policy
 }

@@ -14,9 +14,9 @@ use leasehold_core::command::schedules::{
     BackfillRuns, ChangeSchedule, DeclareSet, ScheduleChange, ScheduleKept, StoreSchedule, TriggerRun,
 };
 use leasehold_core::format::Format;
+use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::Extras;
 use leasehold_core::record::Record;
 use leasehold_core::schedule::{
     Address, Conduct, Definition, ScheduleTarget, Target, Times, Timing, check_full_name, check_name, within,
@@ -59,7 +59,7 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
         Target::Flow(flow) => flow.members.iter().map(|member| &member.policy).collect(),
     };
     for policy in policies.into_iter().flatten() {
-        let needed = Extras::from_policy(policy.get().as_bytes())?.extensions.first_format();
+        let needed = Policy::first_format_of(policy.get().as_bytes());
         engine.env.format.in_force().require(needed, "put_schedule")?;
     }
     if !args.replace_unclaimed {

@@ -1,12 +1,14 @@
 //! `create_execution`: create an execution, or return the existing one with the same idempotency key or id.
 
-use super::duplicates::{KeepsKey, holder_of, remember};
+use super::duplicates::{holder_of, remember};
 use super::earlier_holders::note_earlier_holders;
-use super::{Decide, Duplicates, groups, mailbox, steps, text};
+use super::{Decide, groups, mailbox, steps, text};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
+use crate::full_policy::Policy;
+use crate::full_policy::duplicates::{Duplicates, KeepsKey};
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::mailbox::{MailboxPolicy, digest};
 use crate::policy::{ExecutionPolicy, Members};
@@ -19,7 +21,6 @@ use crate::state::{DelayReason, LaneState, Park, PublicState, StateVector};
 use crate::steps::NEVER;
 use crate::tail::Tail;
 use crate::time::TimestampMs;
-use crate::trace::without_trace;
 use crate::view::View;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -93,16 +94,16 @@ impl CreateOutcome {
 /// The policy of a create, read as far as its keys depend on it.
 struct Reading<'a> {
     members: Members<'a>,
-    /// An error counts only if the create is no duplicate.
-    mailbox: Result<Option<MailboxPolicy>, EngineError>,
+    /// Also `None` if it is malformed. That is an error only if the create is not a duplicate.
+    mailbox: Option<MailboxPolicy>,
     key: Option<IdempotencyKey>,
 }
 
 impl CreateExecution {
     fn read(&self) -> Reading<'_> {
         let members = self.members();
-        let mailbox = MailboxPolicy::from_members(&members);
-        let key = self.key(mailbox.as_ref().ok().and_then(Option::as_ref));
+        let mailbox = MailboxPolicy::from_members(&members).ok().flatten();
+        let key = self.key(mailbox.as_ref());
         Reading { members, mailbox, key }
     }
 
@@ -135,13 +136,11 @@ impl CreateExecution {
         self.validate()?;
         let reading = self.read();
         let policy = self.policy(&reading.members)?;
-        let duplicates = Duplicates::from_members(&reading.members)?;
-        duplicates.check(reading.key.is_some() && dedup_window_ms(policy.as_ref()) > 0)?;
-        let mailbox = reading.mailbox?;
-        let extras = Extras::from_members(&reading.members)?;
-        if mailbox.is_some() || extras.extensions.contains::<Membership>() {
-            let mut execution = self.execution(policy, extras, NEVER, TimestampMs(0))?;
-            self.enrol(&mut execution, mailbox, duplicates, None)?;
+        policy.duplicates.check(reading.key.is_some() && dedup_window_ms(&policy) > 0)?;
+        let extras = policy.extras()?;
+        if policy.mailbox.is_some() || policy.group.is_some() {
+            let mut execution = self.execution(policy.base, extras, NEVER, TimestampMs(0))?;
+            self.enrol(&mut execution, policy.mailbox, policy.duplicates, None)?;
         }
         Ok(())
     }
@@ -155,17 +154,24 @@ impl CreateExecution {
     /// Returns the first format whose programs obey every member of its policy. Its rule refuses an invalid policy.
     #[doc(hidden)]
     pub fn first_format(&self) -> Format {
-        let members = self.members();
-        if matches!(MailboxPolicy::from_members(&members), Ok(Some(_))) {
-            return Format::FIVE;
-        }
-        let of_key = Duplicates::from_members(&members).map_or(Format::THREE, Duplicates::first_format);
-        Extras::from_members(&members).map_or(of_key, |extras| of_key.max(extras.extensions.first_format()))
+        Policy::first_format_of(self.policy_json.as_deref().unwrap_or_default())
     }
 
-    fn policy(&self, members: &Members<'_>) -> Result<Option<ExecutionPolicy>, EngineError> {
-        let json = self.policy_json.as_deref().and_then(|json| without_trace(json, members));
-        json.as_deref().map(ExecutionPolicy::from_json).transpose()
+    /// Returns true if it asks for the policy that an existing execution has. An invalid policy is a different one.
+    ///
+    /// # Errors
+    ///
+    /// `corruption`.
+    #[doc(hidden)]
+    pub fn has_policy_of(&self, existing: &Execution) -> Result<bool, EngineError> {
+        // The preview fills in the defaults with which a message is stored.
+        let Ok(wanted) = self.preview(existing.spec.created_at) else { return Ok(false) };
+        let policy = Policy { duplicates: Duplicates::from_members(&self.members())?, ..Policy::of(&wanted)? };
+        Ok(policy.differences_from_record(existing)?.is_empty())
+    }
+
+    fn policy(&self, members: &Members<'_>) -> Result<Policy, EngineError> {
+        self.policy_json.as_deref().map_or_else(|| Ok(Policy::default()), |json| Policy::parse_split(json, members))
     }
 
     /// Refuses what no store may see: texts that are too long or carry a NUL,
@@ -185,8 +191,8 @@ impl CreateExecution {
     }
 }
 
-fn dedup_window_ms(policy: Option<&ExecutionPolicy>) -> u64 {
-    policy.and_then(|policy| policy.dedup_window_ms).unwrap_or(DEDUP_WINDOW_MS)
+fn dedup_window_ms(policy: &Policy) -> u64 {
+    policy.base.as_ref().and_then(|base| base.dedup_window_ms).unwrap_or(DEDUP_WINDOW_MS)
 }
 
 impl Decide for CreateExecution {
@@ -200,13 +206,15 @@ impl Decide for CreateExecution {
         let mut keys = vec![RecordKey::Lane(self.lane_id.clone())];
         keys.extend(key.into_iter().chain(token).map(RecordKey::Idempotency));
         // The rule refuses a mailbox that is malformed.
-        if let Ok(Some(to)) = mailbox
+        if let Some(to) = mailbox
             && let Ok(address) = to.address(&self.namespace)
         {
             keys.push(address.record_key(KeptKind::Mailbox));
         }
-        if let Ok(Some(group)) = Membership::from_members(&members) {
-            keys.push(GroupCancel::key_of(&self.namespace, &group.name));
+        if let Ok(Some(group)) = members.get::<String>("group")
+            && text::name("group", &group).is_ok()
+        {
+            keys.push(GroupCancel::key_of(&self.namespace, &group));
         }
         keys
     }
@@ -253,12 +261,16 @@ impl CreateExecution {
     /// Returns the execution that it would create.
     #[doc(hidden)]
     pub fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
-        let members = self.members();
-        let policy = self.policy(&members)?;
-        let extras = Extras::from_members(&members)?;
-        let duplicates = Duplicates::from_members(&members)?;
-        let mut execution = self.execution(policy, extras, duplicates.latest(now), now)?;
-        self.enrol(&mut execution, MailboxPolicy::from_members(&members)?, duplicates, None)?;
+        self.preview_in(Format::NEWEST, now)
+    }
+
+    /// [`Self::preview`] for a rule that stores a part of the result.
+    pub(super) fn preview_in(&self, format: Format, now: TimestampMs) -> Result<Execution, EngineError> {
+        let policy = self.policy(&self.members())?;
+        let extras = policy.extras()?;
+        let mut execution = self.execution(policy.base, extras, policy.duplicates.latest(now), now)?;
+        execution.date_start_deadline(format)?;
+        self.enrol(&mut execution, policy.mailbox, policy.duplicates, None)?;
         Ok(execution)
     }
 
@@ -294,7 +306,7 @@ impl CreateExecution {
         reading: Reading<'_>,
         duplicates: Duplicates,
     ) -> Result<CreateOutcome, Rejection> {
-        let Reading { members, mailbox, key } = reading;
+        let Reading { members, key, .. } = reading;
         let now = context.now;
         let stored = key.as_ref().and_then(|key| view.idempotency(key));
         // A new root must not become the duplicate of a holder that the cancel of its group is about to reach.
@@ -312,8 +324,8 @@ impl CreateExecution {
             return Ok(CreateOutcome::Duplicate { execution_id: self.execution_id });
         }
         let policy = self.policy(&members)?;
-        let mut extras = Extras::from_members(&members)?;
-        let dedup_window_ms = dedup_window_ms(policy.as_ref());
+        let mut extras = policy.extras()?;
+        let dedup_window_ms = dedup_window_ms(&policy);
         let key = key.filter(|_| dedup_window_ms > 0);
         duplicates.check(key.is_some())?;
         let lane = view.lane(&self.lane_id);
@@ -326,13 +338,14 @@ impl CreateExecution {
         if duplicates.keeps_key() {
             extras.extensions.set(&KeepsKey)?;
         }
-        let mut execution = self.execution(policy, extras, duplicates.latest(now), now)?;
+        let mut execution = self.execution(policy.base, extras, duplicates.latest(now), now)?;
+        execution.date_start_deadline(view.format())?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
-        self.enrol(&mut execution, mailbox?, duplicates, key.as_ref().map(|_| key_until))?;
+        self.enrol(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
         groups::spare_root(view, &mut execution)?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
         if let Some(holder) = known.and_then(|known| holder_of(view, &known))
-            && duplicates.meet(view, context, &holder, &execution, &self.input_payload, &members)?
+            && duplicates.meet(view, context, &holder, &execution, &self.input_payload, policy.confined.as_deref())?
         {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });
         }
@@ -442,7 +455,6 @@ impl CreateExecution {
             extras: Tail::new(extras),
         };
         execution.show_group()?;
-        execution.date_start_deadline()?;
         Ok(execution)
     }
 }

@@ -7,7 +7,8 @@ use super::flow::FlowCommand;
 use super::{Command, CreateExecution};
 use crate::error::EngineError;
 use crate::format::Format;
-use crate::record::{Effect, Extensions, Extras, Record, RecordKey, StoredCommand, Timer};
+use crate::full_policy::Policy;
+use crate::record::{Effect, Extensions, Record, RecordKey, StoredCommand, Timer};
 use crate::steps::ChildRequest;
 use crate::view::View;
 use serde::de::IgnoredAny;
@@ -92,7 +93,7 @@ fn of_command(command: &Command) -> Format {
 }
 
 fn of_request(request: &ChildRequest) -> Format {
-    request.policy.as_ref().map_or(Format::THREE, |json| Extras::first_format_of(json.bytes()))
+    request.policy.as_ref().map_or(Format::THREE, |json| Policy::first_format_of(json.bytes()))
 }
 
 fn of_record(key: &RecordKey, record: &Record) -> Format {

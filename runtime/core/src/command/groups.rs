@@ -1,4 +1,4 @@
-//! Applies the stored cancel of a [group](crate::record::group) to its members, and passes a group on to children.
+//! Applies the stored cancel of a [group](crate::record::group) to its members.
 
 use super::cancel_execution::CancelExecution;
 use super::fencing::{FenceTriple, Source};
@@ -9,7 +9,6 @@ use crate::log::Notice;
 use crate::record::Execution;
 use crate::record::group::{GroupCancel, Membership};
 use crate::view::View;
-use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 /// The source of the cancellation of a member.
@@ -55,17 +54,6 @@ pub(super) fn cancel_if_covered(
     let notice = Notice::CancelRequested { reason: cancel.reason.clone(), source: CANCELLED_BY.to_owned() };
     view.notify_of(execution.id, context.now, notice);
     Ok(true)
-}
-
-/// Puts the group of a parent into the policy of its child, unless that names another or `null`.
-pub(super) fn pass_on(parent: &Execution, policy: &mut Map<String, Value>) -> Result<(), EngineError> {
-    policy.remove(Membership::SINCE);
-    if let Some((name, since)) = parent.group()?
-        && *policy.entry("group").or_insert_with(|| json!(name)) == name
-    {
-        policy.insert(Membership::SINCE.to_owned(), json!(since));
-    }
-    Ok(())
 }
 
 /// Gives an execution the group of a later request for the same work.

@@ -85,6 +85,8 @@ mod waiting;
 mod worker_calls;
 mod workers;
 
+#[doc(hidden)]
+pub use crate::full_policy::duplicates::Duplicates;
 pub use crate::mailbox::{FinishMessages, MessagesFinished, ReplayKeepingSteps};
 #[doc(hidden)]
 pub use crate::record::PRIORITY_MAX;
@@ -124,8 +126,6 @@ pub use deliver_signal::{
     DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DEFAULT_SIGNAL_ENCODING, DeliverSignal,
     SIGNAL_PAYLOAD_BYTES_MAX, SignalOutcome,
 };
-#[doc(hidden)]
-pub use duplicates::Duplicates;
 #[doc(hidden)]
 pub use erase::{Erase, ErasePart, EraseReasons, EraseStage};
 pub use expire_execution::{ExpireExecution, ExpireOutcome, ExpirePhase};

@@ -206,6 +206,8 @@ impl ReplayExecution {
         let replay_type = if skipped && next.flow_id.is_some() { "skipped_flow_member" } else { "normal" };
         let replay_type = replay_type.to_owned();
         view.tell(next.id, now, Fact::Replayed { replay_count: next.replay_count, replay_type });
+        // Only an adopted child still has a start deadline here.
+        next.count_start_from(next.delay_until, now)?;
         Ok(mailbox::join(view, next, now)?)
     }
 }

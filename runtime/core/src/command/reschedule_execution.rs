@@ -54,6 +54,7 @@ impl Decide for RescheduleExecution {
             (next.blocked_at, next.blocking_detail) = (None, None);
             // A due execution stays delayed here: only a promotion wakes one.
             next.delay_until = Some(delay_until.unwrap_or(now));
+            next.count_start_from(delay_until, now)?;
             vector = vector.parked(Park::Until(DelayReason::Requested));
             next.transition(vector, now);
             view.put_execution(Arc::new(next));

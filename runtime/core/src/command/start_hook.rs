@@ -7,11 +7,12 @@ use super::create_execution::Writer;
 use super::flow::{FlowView, Halt, On};
 use super::{CreateExecution, Sender, Step, Subject};
 use crate::error::EngineError;
+use crate::full_policy::Role;
 use crate::hook::{Failure, HOOK_TAG, Hook, HookStarted, refusal};
 use crate::ids::{ExecutionId, Namespace};
 use crate::mailbox::{OnFailure, digest};
 use crate::partition::PartitionConfig;
-use crate::record::{AT_ONCE, Extras, Record, RecordKey, StoredCommand, Timer};
+use crate::record::{AT_ONCE, Record, RecordKey, StoredCommand, Timer};
 use crate::steps::{ChildRequest, JsonText};
 use crate::view::View;
 use serde_json::{Value, json};
@@ -50,10 +51,8 @@ impl Hook {
 
     /// Returns its create, without id and payload. It inherits no lane or limit, since these may be the cause.
     fn create(&self, sender: Sender<'_>, failed_id: String) -> Result<CreateExecution, EngineError> {
-        let (mut policy, mut tags) = (self.policy.clone().unwrap_or_default(), self.tags.clone().unwrap_or_default());
-        policy.retain(|name, value| !value.is_null() && !Extras::NOT_FOR_CLEANUP.contains(&name.as_str()));
-        // An empty object is the default policy.
-        policy.entry("retry_policy").or_insert_with(|| json!({}));
+        let policy = self.policy.clone().unwrap_or_default();
+        let mut tags = self.tags.clone().unwrap_or_default();
         tags.insert(HOOK_TAG.to_owned(), failed_id);
         let request = ChildRequest {
             payload_encoding: Some("json".to_owned()),
@@ -63,7 +62,8 @@ impl Hook {
             policy: JsonText::new(Value::Object(policy).to_string()),
             ..ChildRequest::new(&self.execution_kind)
         };
-        CreateExecution::requested(&request, sender, OnFailure::Skip, Uuid::nil(), &PartitionConfig::default())
+        let partitions = PartitionConfig::default();
+        CreateExecution::requested_as(Role::Hook, &request, sender, OnFailure::Skip, Uuid::nil(), &partitions)
     }
 }
 

@@ -99,6 +99,7 @@ tags! {
     Membership = 230 since SIX,
     StartDeadline = 231 since SIX,
     TimeoutOnCall = 232 since SEVEN,
+    StartOptions = 240 since SEVEN,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

@@ -3,10 +3,9 @@
 //! A *root* names the group in its policy. Its descendants inherit the name and the root's time. A cancel stores a
 //! *cut-off* in every partition, and ends the members whose time is not after it.
 
-use super::{Execution, Extension, Extras, KeptKind, Named, RecordKey, Tag};
+use super::{Execution, Extension, KeptKind, Named, RecordKey, Tag};
 use crate::error::EngineError;
 use crate::ids::Namespace;
-use crate::policy::Members;
 use crate::text;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -25,23 +24,6 @@ pub(crate) struct Membership {
 
 impl Extension for Membership {
     const TAG: u16 = Tag::Membership as u16;
-}
-
-impl Membership {
-    /// The member of a policy in which a parent passes its time to a child.
-    pub const SINCE: &str = "group_since";
-
-    pub fn from_members(members: &Members<'_>) -> Result<Option<Self>, EngineError> {
-        let Some(name) = members.get::<String>("group")? else { return Ok(None) };
-        text::name("group", &name)?;
-        Ok(Some(Self { name, since: members.get(Self::SINCE)? }))
-    }
-}
-
-impl Extras {
-    pub(super) fn read_group(&mut self, members: &Members<'_>) -> Result<(), EngineError> {
-        Membership::from_members(members)?.map_or(Ok(()), |group| self.extensions.set(&group))
-    }
 }
 
 impl Execution {

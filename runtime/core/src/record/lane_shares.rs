@@ -1,6 +1,6 @@
 //! Defines the settings of a fair lane, and an execution's key and round in it.
 
-use super::{Execution, Extension, Extensions, Extras, KeptKind, Named, RecordKey, Tag};
+use super::{Execution, Extension, Extensions, KeptKind, Named, RecordKey, Tag};
 use crate::error::EngineError;
 use crate::ids::LaneId;
 use bincode::{Decode, Encode};
@@ -44,7 +44,7 @@ impl Named for LaneShares {
 }
 
 #[derive(Encode, Decode)]
-struct FairKey(Arc<str>);
+pub(crate) struct FairKey(pub Arc<str>);
 
 impl Extension for FairKey {
     const TAG: u16 = Tag::FairKey as u16;
@@ -65,13 +65,6 @@ pub struct FairRound {
 
 impl Extension for FairRound {
     const TAG: u16 = Tag::FairRound as u16;
-}
-
-impl Extras {
-    pub(super) fn set_fair_key(&mut self, key: &str) -> Result<(), EngineError> {
-        crate::text::name("fair_key", key)?;
-        self.extensions.set(&FairKey(key.into()))
-    }
 }
 
 impl Execution {

@@ -1,15 +1,20 @@
 //! Defines the time by which an execution must have started. It never ends one that has.
+//!
+//! [`StartDeadline`] holds the date in force. From format 7 on, [`StartOptions`] also keeps what the caller asked for,
+//! so that the date can follow the due time. Without that tag, the date of the create stays.
 
 use super::{Execution, Extension, Extras, Tag};
 use crate::error::EngineError;
-use crate::policy::Members;
+use crate::format::Format;
+use crate::steps::NEVER;
 use crate::time::TimestampMs;
 
-/// The members `start_within_ms` and `start_by` of a policy.
+/// The start deadline in force. A replay removes it.
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
 pub(crate) struct StartDeadline {
+    /// Set only until the create has computed the date.
     within_ms: Option<u64>,
-    /// From the create on, the earlier of the two times.
+    /// `None` while an execution without `start_by` waits for its dependencies.
     at: Option<TimestampMs>,
 }
 
@@ -22,13 +27,31 @@ impl StartDeadline {
     pub const REASON: &str = "start_deadline";
 }
 
+/// The options `start_within_ms` and `start_by`, as the caller gave them.
+#[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
+struct StartOptions {
+    within_ms: Option<u64>,
+    by: Option<TimestampMs>,
+}
+
+impl Extension for StartOptions {
+    const TAG: u16 = Tag::StartOptions as u16;
+}
+
+impl StartOptions {
+    /// Returns the earlier of the two limits. The duration counts only if there is a due time.
+    fn deadline(self, due_at: Option<TimestampMs>) -> StartDeadline {
+        let counted = due_at.zip(self.within_ms).map(|(due_at, ms)| due_at.plus(ms));
+        StartDeadline { within_ms: None, at: counted.into_iter().chain(self.by).min() }
+    }
+}
+
 impl Extras {
-    pub(super) fn read_start_deadline(&mut self, members: &Members<'_>) -> Result<(), EngineError> {
-        let within_ms = members.get("start_within_ms")?;
-        if within_ms == Some(0) {
-            return Err(EngineError::invalid_input("start_within_ms: nothing starts within 0; give more, or none"));
-        }
-        let at: Option<TimestampMs> = members.get("start_by")?;
+    pub(crate) fn set_start_deadline(
+        &mut self,
+        within_ms: Option<u64>,
+        at: Option<TimestampMs>,
+    ) -> Result<(), EngineError> {
         if within_ms.is_none() && at.is_none() {
             return Ok(());
         }
@@ -38,10 +61,48 @@ impl Extras {
 
 impl Execution {
     /// Counts the `start_within_ms` of a new execution from the time at which it is due.
-    pub(crate) fn date_start_deadline(&mut self) -> Result<(), EngineError> {
-        let Some(StartDeadline { within_ms: Some(ms), at }) = self.extension()? else { return Ok(()) };
-        let end = self.delay_until.unwrap_or(self.spec.created_at).plus(ms);
-        self.set_extension(&StartDeadline { within_ms: None, at: Some(at.map_or(end, |at| at.min(end))) })
+    pub(crate) fn date_start_deadline(&mut self, format: Format) -> Result<(), EngineError> {
+        let Some(StartDeadline { within_ms, at }) = self.extension()? else { return Ok(()) };
+        let options = StartOptions { within_ms, by: at };
+
+        // A node of version 0.4.0 would not set the date when dependencies end, so the execution would never expire.
+        if format >= Format::SEVEN {
+            self.set_extension(&options)?;
+        }
+        self.set_extension(&options.deadline(Some(self.delay_until.unwrap_or(self.spec.created_at))))
+    }
+
+    /// Counts `start_within_ms` again, from the end of a delay or else from now.
+    pub(crate) fn count_start_from(
+        &mut self,
+        delay_until: Option<TimestampMs>,
+        now: TimestampMs,
+    ) -> Result<(), EngineError> {
+        // `NEVER` marks the wait for an earlier holder of its key. That counts, like any other time in a queue.
+        self.move_start_deadline(Some(delay_until.filter(|until| *until != NEVER).unwrap_or(now)))
+    }
+
+    /// Stops counting `start_within_ms`, because the execution is not due before its dependencies end.
+    pub(crate) fn stop_counting_start(&mut self) -> Result<(), EngineError> {
+        self.move_start_deadline(None)
+    }
+
+    fn move_start_deadline(&mut self, due_at: Option<TimestampMs>) -> Result<(), EngineError> {
+        if self.started_at.is_some() || !self.has_extension::<StartDeadline>() {
+            return Ok(());
+        }
+        let Some(options) = self.extension::<StartOptions>()? else { return Ok(()) };
+        self.set_extension(&options.deadline(due_at))
+    }
+
+    /// Returns the `start_within_ms` of its policy, if the record has kept it.
+    pub(crate) fn start_within_ms(&self) -> Result<Option<u64>, EngineError> {
+        Ok(self.extension::<StartOptions>()?.and_then(|options| options.within_ms))
+    }
+
+    /// Returns false if it may have had a `start_within_ms` that format 6 did not keep.
+    pub(crate) fn knows_start_within(&self) -> bool {
+        self.has_extension::<StartOptions>() || (!self.has_extension::<StartDeadline>() && self.replay_count == 0)
     }
 
     /// Returns the time by which its first attempt must start, also after that has happened.
@@ -66,6 +127,7 @@ impl Execution {
     /// Takes both deadlines from a later request for the same work.
     pub(crate) fn take_deadlines(&mut self, wanted: &Self) -> Result<(), EngineError> {
         self.deadline_at = wanted.deadline_at;
+        self.copy_extension::<StartOptions>(wanted)?;
         self.copy_extension::<StartDeadline>(wanted)
     }
 }

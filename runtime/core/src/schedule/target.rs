@@ -7,8 +7,8 @@ use crate::command::CreateExecution;
 use crate::command::flow::{BuildFlow, NewEdge, NewNode};
 use crate::error::EngineError;
 use crate::flow::{EdgeGroupPolicy, PolicySpec, Shape, ShapeEdge, results};
+use crate::full_policy::Policy;
 use crate::ids::{ExecutionId, LaneId, Namespace};
-use crate::policy::ExecutionPolicy;
 use crate::record::PRIORITY_MAX;
 use crate::record::schedule::{Address, ScheduleTarget};
 use crate::text;
@@ -345,12 +345,11 @@ impl ScheduledFlow {
 fn check(create: &CreateExecution) -> Result<(), EngineError> {
     create.refuse_mailbox("a schedule")?;
     create.check()?;
-    let policy = crate::trace::untraced(create.policy_json.as_deref());
-    if policy.as_deref().map(ExecutionPolicy::from_json).transpose()?.is_some_and(|read| read.delay_until.is_some()) {
+    let policy = create.policy_json.as_deref().map(Policy::parse).transpose()?.unwrap_or_default();
+    if policy.base.is_some_and(|base| base.delay_until.is_some()) {
         return Err(EngineError::invalid_input("policy: the schedule sets the time of each run; drop delay_until"));
     }
-    let members = crate::policy::Members::of(create.policy_json.as_deref().unwrap_or_default());
-    if members.get::<crate::time::TimestampMs>("start_by")?.is_some() {
+    if policy.start_by.is_some() {
         return Err(EngineError::invalid_input("policy: all runs after start_by would expire; give start_within_ms"));
     }
     Ok(())

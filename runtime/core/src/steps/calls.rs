@@ -1,6 +1,5 @@
 //! Defines the arguments and the outcomes of the operations on a journal.
 
-use super::child::Routing;
 use super::value::{Binary, JsonText, either, present, spell};
 use super::{EntryKind, NewEntry, StepEntry};
 use crate::ids::{ExecutionId, LeaseFence};
@@ -43,12 +42,9 @@ impl WriteSteps {
         Self { execution_id, fence, sequence, seen, entries: Vec::new(), park: None, linger_ms: None }
     }
 
-    /// Returns true if it uses what the first version of journals lacks, or would ignore in a child or an undo.
+    /// Returns true if it uses what the first version of journals lacks.
     pub(crate) fn is_of_version_2(&self) -> bool {
-        let mut requests = self.entries.iter().flat_map(|new| new.child.iter().chain(&new.undo));
-        self.linger_ms.is_some()
-            || self.entries.iter().any(|new| super::is_of_version_2(new.kind, new.of))
-            || requests.any(|request| request.routing().is_ok_and(|routing| routing != Routing::default()))
+        self.linger_ms.is_some() || self.entries.iter().any(|new| super::is_of_version_2(new.kind, new.of))
     }
 
     /// Returns the number of children that it creates.

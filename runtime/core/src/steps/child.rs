@@ -55,14 +55,12 @@ pub struct ChildRequest {
     pub detached: bool,
 }
 
-/// The members of a child's policy that need format 5.
-#[derive(Default, PartialEq, Deserialize)]
+/// The members of a child's policy that choose its partition.
+#[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Routing {
     pub mailbox: Option<MailboxPolicy>,
     pub spread: bool,
-    fair_key: Option<String>,
-    after_failure: Option<serde_json::Value>,
 }
 
 impl Routing {

@@ -34,6 +34,7 @@ mod replay;
 mod schedules;
 mod settle;
 mod situation;
+mod start_deadline;
 mod steps;
 mod tag;
 mod timeout;

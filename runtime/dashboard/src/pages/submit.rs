@@ -6,6 +6,7 @@ use crate::parts::refusal::status;
 use crate::prelude::*;
 use bytes::Bytes;
 use leasehold_contract::{CreateExecution, CreateOutcome, ReadExecutionPolicy, ReadStats, TaskEntry};
+use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace};
 use leasehold_core::mailbox::{ADDRESS_TAG, MailboxAddress};
 use leasehold_core::partition::PartitionConfig;
@@ -38,6 +39,20 @@ fn lines(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
+/// Returns the text of the policy field for a copy.
+fn copied_policy(stored: &Value) -> EngineResult<String> {
+    if stored.is_null() {
+        return Ok(String::new());
+    }
+
+    let mut policy = json::tidied(&Policy::parse(stored.to_string().as_bytes())?.for_copy().to_json());
+    // The form has its own field for the priority.
+    if let Some(members) = policy.as_object_mut() {
+        members.remove("priority");
+    }
+    Ok(format!("{policy:#}"))
+}
+
 async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
     let Some(id) = cx.query.parse::<ExecutionId>("copy")? else { return Ok(None) };
     let terms = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?;
@@ -45,10 +60,7 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
     let (info, snapshot) = info.zip(snapshot).ok_or_else(EngineError::execution_not_found)?;
     let payload =
         if cx.has(Scope::Payloads) { Some(cx.engine.read_execution_context(id).await?.input_payload) } else { None };
-    let mut policy = json::tidied(&terms.policy);
-    if let Some(members) = policy.as_object_mut() {
-        members.retain(|name, _| name != "delay_until" && name != "priority");
-    }
+    let policy = copied_policy(&terms.policy)?;
     // A copy is no run of a schedule, and the engine tags a message itself.
     let tags = snapshot.tags.iter().filter(|(key, _)| !key.starts_with("schedule.") && *key != ADDRESS_TAG);
     let is_json = payload.as_ref().is_none_or(|bytes| bytes.is_empty() || json::describe(bytes).starts_with("JSON"));
@@ -59,7 +71,7 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
         ("priority", info.priority.to_string()),
         ("payload", payload.as_deref().and_then(editable).unwrap_or_default().to_owned()),
         ("text", if is_json { String::new() } else { "on".to_owned() }),
-        ("policy", if policy.is_null() { String::new() } else { format!("{policy:#}") }),
+        ("policy", policy),
         ("tags", tags.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join("\n")),
     ];
     let fields = Vec::from(fields.map(|(name, value)| (name.to_owned(), value))).into();

@@ -99,7 +99,7 @@ impl DecideFlow for ApplyDependencyToChild {
         member.last_flow_graph_revision = self.graph_revision;
         if execution.vector().is_runnable() {
             let detail = format!("{} dep(s) unresolved incl {}", member.inbound.running(), self.edge_id);
-            let before = parking::block(view, &execution, detail, on.context);
+            let before = parking::block(view, &execution, detail, on.context)?;
             if execution.vector().eligibility_state() != EligibilityState::BlockedByDependencies {
                 member.beneath = before;
             }

@@ -167,7 +167,7 @@ impl BuildFlow {
             flow.node_count += 1;
             let mut stamped = (*view.execution(execution_id)?).clone();
             stamped.flow_id = Some(flow_id);
-            let beneath = parking::block(view, &stamped, NOT_SEALED.to_owned(), on.context);
+            let beneath = parking::block(view, &stamped, NOT_SEALED.to_owned(), on.context)?;
             view.put(Member {
                 inbound: EdgeGroup { policy: node.policy, ..EdgeGroup::default() },
                 beneath,

@@ -181,7 +181,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
                 self.ended(*id, member.out_edges, execution.vector().terminal_outcome());
                 return Ok(());
             }
-            parking::unblock(self.view, &execution, member.beneath.take(), self.context);
+            parking::unblock(self.view, &execution, member.beneath.take(), self.context)?;
             self.view.put(member);
             return Ok(());
         }
@@ -258,7 +258,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             passing::pass_all(self.view, self.flow_id, &execution)?;
             // An ended member keeps its hold and its date for a replay.
             let beneath = child.beneath.take_if(|_| !execution.vector().is_terminal());
-            parking::unblock(self.view, &execution, beneath, self.context);
+            parking::unblock(self.view, &execution, beneath, self.context)?;
         }
         self.view.put(child);
         if resolution == Resolution::Impossible {

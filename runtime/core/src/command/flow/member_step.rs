@@ -89,7 +89,7 @@ fn wait_for_dependencies(
     }
     let execution = view.execution(id)?;
     let detail = "waiting for child executions to complete".to_owned();
-    parking::block(view, &execution, detail, on.context);
+    parking::block(view, &execution, detail, on.context)?;
     *state = PublicState::WaitingChildren;
     Ok(())
 }
@@ -111,7 +111,7 @@ fn replay(
     let member = view.member(flow_id, before.id)?;
     if !flow.sealed {
         let execution = view.execution(before.id)?;
-        let beneath = parking::block(view, &execution, NOT_SEALED.to_owned(), on.context);
+        let beneath = parking::block(view, &execution, NOT_SEALED.to_owned(), on.context)?;
         view.put(Member { beneath, ..(*member).clone() });
         *state = PublicState::WaitingChildren;
         return Ok(());
@@ -127,7 +127,7 @@ fn replay(
     if running > 0 {
         let execution = view.execution(before.id)?;
         let detail = format!("{running} dep(s) unsatisfied after replay");
-        member.beneath = parking::block(view, &execution, detail, on.context);
+        member.beneath = parking::block(view, &execution, detail, on.context)?;
         *state = PublicState::WaitingChildren;
     }
     view.put(member);

@@ -3,6 +3,7 @@
 use super::view::FlowView;
 use crate::command::standing;
 use crate::decision::Context;
+use crate::error::EngineError;
 use crate::record::Execution;
 use crate::record::flow::Beneath;
 use crate::state::{BlockedBy, EligibilityState, Park};
@@ -15,12 +16,13 @@ pub(super) fn block(
     execution: &Execution,
     detail: String,
     context: &Context,
-) -> Option<Beneath> {
+) -> Result<Option<Beneath>, EngineError> {
     let vector = execution.vector();
     let beneath = standing::shown(execution);
     let mut next = execution.clone();
     next.grant = None;
     next.delay_until = None;
+    next.stop_counting_start()?;
     next.blocked_at = execution
         .blocked_at
         .filter(|_| vector.eligibility_state() == EligibilityState::BlockedByDependencies)
@@ -29,19 +31,26 @@ pub(super) fn block(
     let vector = next.vector().parked(Park::Blocked(BlockedBy::Dependencies));
     next.transition(vector, context.now);
     view.view.put_execution(Arc::new(next));
-    beneath
+    Ok(beneath)
 }
 
 /// Lets an execution that waits for its dependencies go: into the queue, or
 /// back to what kept it back before.
-pub(super) fn unblock(view: &mut FlowView<'_>, execution: &Execution, beneath: Option<Beneath>, context: &Context) {
+pub(super) fn unblock(
+    view: &mut FlowView<'_>,
+    execution: &Execution,
+    beneath: Option<Beneath>,
+    context: &Context,
+) -> Result<(), EngineError> {
     let waits = execution.vector().eligibility_state() == EligibilityState::BlockedByDependencies;
     if !(execution.vector().is_runnable() && waits) {
-        return;
+        return Ok(());
     }
     let mut next = execution.clone();
     let park = standing::show(&mut next, beneath, context.now);
+    next.count_start_from(next.delay_until, context.now)?;
     let vector = next.vector().parked(park);
     next.transition(vector, context.now);
     view.view.put_execution(Arc::new(next));
+    Ok(())
 }

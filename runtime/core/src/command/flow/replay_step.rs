@@ -43,7 +43,7 @@ pub(super) fn reset_join(view: &mut FlowView<'_>, context: &Context, member: &Me
     let execution = view.execution(member.execution_id)?;
     if execution.vector().is_runnable() {
         let detail = "waits for its dependencies after a replay".to_owned();
-        member.beneath = parking::block(view, &execution, detail, context).or(member.beneath);
+        member.beneath = parking::block(view, &execution, detail, context)?.or(member.beneath);
     }
     if execution.vector().attempt_state() == AttemptState::PendingReplayAttempt {
         steps::forget_from(&mut view.view, execution.id, 1, context.now)?;

@@ -2,6 +2,7 @@
 
 use crate::command::CreateExecution;
 use crate::error::{EngineError, ValidationKind};
+use crate::full_policy::{Policy, Role};
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::mailbox::{MailboxAddress, MailboxPolicy, OnFailure};
 use crate::partition::PartitionConfig;
@@ -66,6 +67,18 @@ impl CreateExecution {
         uuid: Uuid,
         config: &PartitionConfig,
     ) -> Result<Self, EngineError> {
+        Self::requested_as(Role::Message, request, sender, default, uuid, config)
+    }
+
+    /// [`Self::requested`] for a message or a failure hook.
+    pub(in crate::command) fn requested_as(
+        role: Role,
+        request: &ChildRequest,
+        sender: Sender<'_>,
+        default: OnFailure,
+        uuid: Uuid,
+        config: &PartitionConfig,
+    ) -> Result<Self, EngineError> {
         let priority = request.priority.unwrap_or_default();
         if !(0..=PRIORITY_MAX).contains(&priority) {
             return Err(EngineError::invalid_input(format!("priority: {priority}, give 0 to {PRIORITY_MAX}")));
@@ -75,18 +88,14 @@ impl CreateExecution {
         }
         let given: &[u8] = request.policy.as_ref().map_or(b"{}", |policy| policy.bytes());
         let mut members = members_of(given)?;
-        let (namespace, creator_identity) = match sender {
-            Sender::Client(namespace) => (namespace.clone(), Arc::default()),
+        let (namespace, creator_identity, inherited) = match sender {
+            Sender::Client(namespace) => (namespace.clone(), Arc::default(), Policy::default()),
             Sender::Execution(sender) => {
-                if let Some(trace) = sender.extras.get().and_then(|extras| extras.trace_context.as_ref()) {
-                    members.entry("trace_context").or_insert_with(|| json!(trace));
-                }
-                if let Some(key) = sender.fair_key()? {
-                    members.entry("fair_key").or_insert_with(|| json!(key));
-                }
-                (sender.spec.namespace.clone(), sender.spec.creator_identity.clone())
+                (sender.spec.namespace.clone(), sender.spec.creator_identity.clone(), Policy::of(sender)?)
             }
         };
+        inherited.pass_on(role, &mut members);
+
         let (mut execution_id, mut lane_id) = (ExecutionId::spread(uuid, config), request.lane_id.clone());
         let mut idempotency_key = None;
         if let Some(mut mailbox) = MailboxPolicy::from_policy(given)? {

@@ -6,6 +6,7 @@ use crate::command::{CreateExecution, ReplayExecution, groups, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{Likeness, compare};
 use crate::error::EngineError;
+use crate::full_policy::Policy;
 use crate::ids::ExecutionId;
 use crate::record::{BlobKey, BlobKind, Execution};
 use crate::state::PublicState;
@@ -76,10 +77,9 @@ impl Ledger {
             return anew("had another kind or payload");
         }
         if child.is_lost() && child.is_settled()? {
-            let wanted = wanted.preview(context.now)?;
+            let wanted = wanted.preview_in(view.format(), context.now)?;
             // A mended lane, quota or time limit must take effect, unless that would repeat finished steps.
-            let has_changed = (&child.lane_id, &child.spec.policy, child.quota_id(), child.hook()?)
-                != (&wanted.lane_id, &wanted.spec.policy, wanted.quota_id(), wanted.hook()?);
+            let has_changed = Policy::replaces_local(&child, &wanted)?;
             if has_changed && !child.journal()?.is_some_and(|journal| journal.has_steps) {
                 return anew("had other options");
             }
@@ -94,10 +94,10 @@ impl Ledger {
     }
 }
 
-/// Returns a child with the deadlines and the group of the spawn that resumes it.
+/// Returns a child with the options of the spawn that resumes it, as far as they can change.
 pub(super) fn renewed(view: &mut View<'_>, child: &Execution, wanted: &Execution) -> Result<Execution, EngineError> {
     let mut next = child.clone();
-    next.take_deadlines(wanted)?;
+    Policy::update_adopted(&mut next, wanted, view.format())?;
     groups::rejoin(view, &mut next, wanted)?;
     Ok(next)
 }

@@ -17,6 +17,7 @@ use crate::decision::{Context, Rejection};
 use crate::envelope::{Fingerprint, Form, Likeness, MARK};
 use crate::error::EngineError;
 use crate::format::Format;
+use crate::full_policy::Policy;
 use crate::ids::ExecutionId;
 use crate::mailbox::{RepeatOf, digest};
 use crate::record::{BlobKey, BlobKind, LossCause, PostBody, RecordKey, Replay};
@@ -82,8 +83,8 @@ impl PostedSpawn {
             target(wanted, form)? | half_of_format_5(&wanted.input_payload)
         };
         let child = wanted.preview(now)?;
-        let options = serde_json::json!([child.lane_id, child.spec.policy, child.quota_id()]).to_string();
-        Ok(Self { role, identity, options: digest(&[options.as_bytes()]).as_u128(), end: None, is_superseded: false })
+        let options = Policy::of(&child)?.fixed_digest(&child.lane_id);
+        Ok(Self { role, identity, options, end: None, is_superseded: false })
     }
 }
 
@@ -153,7 +154,7 @@ pub(in crate::command) fn land(
     match view.execution(id) {
         Ok(child) if child.flow_id.is_none() && child.parent()?.is_some_and(is_own) => {
             if child.is_lost() && child.is_settled()? {
-                let child = adopt::renewed(view, &child, &wanted.preview(context.now)?)?;
+                let child = adopt::renewed(view, &child, &wanted.preview_in(view.format(), context.now)?)?;
                 adopt::resume(view, context, &child, tie.link.id, keeps_steps)?;
             }
         }
@@ -169,7 +170,7 @@ fn create_keyed(view: &mut View<'_>, context: &Context, wanted: &CreateExecution
         return Ok(());
     };
     let repeat = CreateExecution { idempotency_key: None, ..wanted.clone() };
-    let mut repeat = repeat.preview(context.now)?;
+    let mut repeat = repeat.preview_in(view.format(), context.now)?;
     repeat.set_extension(&RepeatOf(first))?;
     let payload = BlobKey { execution: repeat.id.uuid(), kind: BlobKind::Payload };
     if view.get(&RecordKey::Execution(repeat.id.uuid())).is_some() {

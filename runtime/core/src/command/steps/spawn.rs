@@ -7,10 +7,11 @@ use crate::command::{CreateExecution, CreateOutcome, Sender, groups};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::format::Format;
-use crate::ids::{ExecutionId, LaneId, QuotaPolicyId};
+use crate::full_policy::{Policy, Role};
+use crate::ids::{ExecutionId, LaneId};
 use crate::mailbox::{OnFailure, patient_retries};
 use crate::policy::{POLICY_BYTES_MAX, RetryPolicy};
-use crate::record::{Execution, Extras, PRIORITY_MAX};
+use crate::record::{Execution, PRIORITY_MAX};
 use crate::steps::{
     BlocksMailbox, ChildRequest, ChildRole, DEPTH_MAX, Parent, Posted, PostedSpawn, STEPS_2_CAPABILITY, Span,
     StepEntry, Tie, UNDO_TAG,
@@ -19,45 +20,24 @@ use crate::tags::MAX_TAGS;
 use crate::time::TimestampMs;
 use crate::view::View;
 use bytes::Bytes;
-use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// Returns the policy of a child, with what it inherits. The create refuses one that is malformed.
-fn policy(parent: &Execution, child: &ChildRequest, is_undo: bool) -> Result<Option<Bytes>, EngineError> {
-    let given = child.policy.as_ref().map(|json| json.bytes().clone());
+fn policy(parent: &Policy, given: Option<Bytes>, role: ChildRole) -> Option<Bytes> {
     let mut members: Map<String, Value> = match &given {
         None => Map::new(),
-        Some(json) if json.len() > POLICY_BYTES_MAX => return Ok(given),
+        Some(json) if json.len() > POLICY_BYTES_MAX => return given,
         Some(json) => match serde_json::from_slice(json) {
             Ok(members) => members,
-            Err(_) => return Ok(given),
+            Err(_) => return given,
         },
     };
+
     let own = members.clone();
-    if is_undo {
-        members.retain(|name, _| !Extras::NOT_FOR_CLEANUP.contains(&name.as_str()));
-    } else {
-        groups::pass_on(parent, &mut members)?;
-    }
-    if let Some(key) = parent.fair_key()? {
-        members.entry("fair_key").or_insert_with(|| serde_json::json!(key));
-    }
-    if is_undo && members.get("mailbox").is_none_or(Value::is_null) {
-        // An empty object is the default policy. A mailbox has its own.
-        members.entry("retry_policy").or_insert_with(|| Map::new().into());
-    } else if !is_undo && !parent.budget_ids().is_empty() {
-        members.entry("budget_ids").or_insert_with(|| parent.budget_ids().iter().map(ToString::to_string).collect());
-    }
-    if let Some(id) = parent.quota_policy_id() {
-        let named = members.entry("quota_policy_id").or_insert_with(|| id.to_string().into());
-        let is_same = QuotaPolicyId::deserialize(&*named).is_ok_and(|named| named == id);
-        if let Some(key) = parent.quota_key()?.filter(|_| is_same) {
-            members.entry("quota_key").or_insert_with(|| key.name.as_ref().into());
-        }
-    }
-    Ok(if members == own { given } else { Some(Value::Object(members).to_string().into()) })
+    parent.pass_on(if role == ChildRole::Undo { Role::Undo } else { Role::Child }, &mut members);
+    if members == own { given } else { Some(Value::Object(members).to_string().into()) }
 }
 
 /// Returns the default retries of an ask. Where nobody waits for the asker, they are as patient as its own.
@@ -83,6 +63,10 @@ fn create(
             }
             if role == ChildRole::Attached {
                 create.retry_by_default(&retries_of_ask(view, parent)?)?;
+            }
+            if role == ChildRole::Undo {
+                // It has inherited as a message, but must not expire before it starts, like any other undo.
+                create.policy_json = policy(&Policy::default(), create.policy_json, role);
             }
             return Ok((create, true));
         }
@@ -113,7 +97,7 @@ fn create(
         creator_identity: parent.spec.creator_identity.clone(),
         idempotency_key: None,
         tags: child.tags.clone(),
-        policy_json: policy(parent, child, role == ChildRole::Undo)?,
+        policy_json: policy(&Policy::of(parent)?, child.policy.as_ref().map(|json| json.bytes().clone()), role),
         delay_until: child.delay_until,
         execution_deadline_at: child.execution_deadline_at,
     };

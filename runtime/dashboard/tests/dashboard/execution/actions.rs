@@ -96,6 +96,17 @@ async fn a_message_that_is_sent_twice_arrives_once() {
 }
 
 #[tokio::test]
+async fn a_copy_takes_the_duration_of_a_start_deadline_and_not_its_date() {
+    let site = Site::new().await;
+    let id = site.submit(site.client.submit("code.send", "").policy_json(r#"{"start_within_ms": 2000}"#)).await;
+    let form = site.root().await.get(&format!("/submit?copy={}", id.plain())).await;
+
+    let policy: serde_json::Value = serde_json::from_str(&form.text("[name=policy]")).unwrap();
+    assert_eq!(policy["start_within_ms"], 2000);
+    assert_eq!(policy.get("start_by"), None);
+}
+
+#[tokio::test]
 async fn a_copy_keeps_an_unedited_payload_and_a_refused_form_keeps_its_text() {
     let site = Site::new().await;
     let payload = "\n{\"n\": 12345678901234567890.10,\r\n \"a\": 1}\n";

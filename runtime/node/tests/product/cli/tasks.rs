@@ -29,6 +29,19 @@ async fn a_submit_warns_where_it_differs_from_its_task() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_submit_warns_of_every_declared_option_that_it_lacks_but_may_add_keys() {
+    let server = Server::start().await;
+    let requires = json!({"required_capabilities": ["gpu"]});
+    let policy = json!({"routing_requirements": requires, "retention_ms": 3_600_000, "start_within_ms": 600_000});
+    let tasks = json!({"tasks": [{"execution_kind": "render", "lane_id": "default", "policy": policy}]});
+    server.node.engine().declare_tasks(serde_json::from_str(&tasks.to_string()).unwrap()).await.unwrap();
+
+    server.run(&["submit", "render"]).await.says(0, "render in requires, retention, start_within;");
+    let keyed = server.run(&["submit", "render", "--policy", &policy.to_string(), "--singleton=7", "--group=g"]).await;
+    assert!(!keyed.data.is_empty() && !keyed.notes.contains("differs"), "{}", keyed.notes);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_submit_as_declared_takes_all_that_is_not_typed() {
     let server = declared().await;
     let typed = ["--lane=default", "--priority=0", r#"--policy={"max_retries": 1}"#];

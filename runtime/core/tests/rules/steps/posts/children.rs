@@ -10,7 +10,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::{MESSAGE_BYTES_MAX, OnFailure};
 use leasehold_core::record::RecordKey;
 use leasehold_core::state::PublicState::{Cancelled, Delayed, Resumable, Waiting};
-use leasehold_core::steps::DEPTH_MAX;
+use leasehold_core::steps::{DEPTH_MAX, StoredStep};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -168,4 +168,37 @@ fn an_end_that_crosses_a_restart_is_dropped() {
     world.write(id, [json!({"kind": "forget", "floor": 2})]);
     world.land_all();
     assert_eq!(world.kinds(id), "forget");
+}
+
+#[test]
+fn the_digest_of_a_childs_options_is_that_of_version_0_4_0() {
+    let limit = uuid::Uuid::from_u128(1);
+    let mut limited = spread("part");
+    limited["child"]["policy"] =
+        json!({"spread": true, "budget_ids": [limit], "quota_policy_id": limit, "quota_key": "k"});
+
+    let digests = [spread("part"), limited, ask("ann")].map(|entry| {
+        let (mut world, id) = running_with(r#"{"fair_key":"a","group":"g"}"#);
+        world.write(id, [entry]);
+        let stored = world.records[&StoredStep::key_of(id, 1)].named::<StoredStep>().unwrap();
+        let tag = format!("{:x?}", stored.posted().unwrap());
+        tag.split(", ").find_map(|field| field.strip_prefix("options: ")).unwrap().to_owned()
+    });
+    assert_eq!(
+        digests,
+        ["ebf21553386551adbe56cc10fb2e89ad", "4f002c1df25951efac543c55fd5751c7", "cad83c09592453469f3d9e54b74b0501"]
+    );
+}
+
+#[test]
+fn an_undo_that_is_an_actors_message_has_no_start_deadline() {
+    let (mut world, id) = running();
+    let mut undo = call("ann", "credit");
+    undo["policy"]["start_within_ms"] = 1.into();
+    world.write(id, [json!({"kind": "result", "name": "debit", "undo": undo})]);
+    world.give_up(id);
+    world.land_all();
+
+    let undo = world.open_undo(id).unwrap();
+    assert_eq!(world.execution(undo).expires_at(), None);
 }

@@ -3,6 +3,7 @@
 mod children;
 mod deadlocks;
 mod once;
+mod options;
 mod payloads;
 mod tries;
 mod undos;

@@ -1,0 +1,97 @@
+//! Decides what a changed option does when a replayed parent spawns a failed or cancelled child again.
+//!
+//! A *fixed* option cannot change in a record, so a child without stored steps is replaced by a new one. Any other
+//! option is updated in place, and the child keeps its step keys.
+
+use super::options::Policy;
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::hook::StoredHook;
+use crate::ids::LaneId;
+use crate::mailbox::{Message, digest};
+use crate::record::limits::QuotaKey;
+use crate::record::{Execution, FairKey};
+use serde_json::json;
+
+impl Policy {
+    /// Returns a digest of the lane and the fixed options. Spawns store it, so its input must never change.
+    pub(crate) fn fixed_digest(&self, lane_id: &LaneId) -> u128 {
+        let Self {
+            base,
+            quota_policy_id,
+            quota_key,
+            // See `update_adopted`.
+            after_failure: _,
+            fair_key: _,
+            group: _,
+            group_since: _,
+            retention_ms: _,
+            start_within_ms: _,
+            start_by: _,
+            trace_context: _,
+            mailbox: _,
+            spread: _,
+            duplicates: _,
+            confined: _,
+        } = self;
+
+        let key = quota_policy_id.zip(quota_key.clone()).map(|(policy_id, name)| QuotaKey { policy_id, name });
+        let quota_id = key.map(|key| key.id()).or(*quota_policy_id);
+        digest(&[json!([lane_id, base, quota_id]).to_string().as_bytes()]).as_u128()
+    }
+
+    /// Returns true if `wanted` replaces a child in its parent's partition that has stored no step.
+    ///
+    /// Unlike a spread child, such a child is also replaced for another failure hook.
+    pub(crate) fn replaces_local(child: &Execution, wanted: &Execution) -> Result<bool, EngineError> {
+        let compared = |execution: &Execution| {
+            let mut policy = Self::of(execution)?;
+            // Any option brings the default base with it, which must not count as a change.
+            policy.base.get_or_insert_default();
+            Ok::<_, EngineError>((policy.fixed_digest(&execution.lane_id), policy.after_failure))
+        };
+        Ok(compared(child)? != compared(wanted)?)
+    }
+
+    /// Gives an adopted child the options of `wanted`, the execution that its new spawn would have created.
+    pub(crate) fn update_adopted(child: &mut Execution, wanted: &Execution, format: Format) -> Result<(), EngineError> {
+        let Self {
+            after_failure,
+            fair_key,
+            retention_ms,
+            mailbox,
+            // `take_deadlines` copies these below.
+            start_within_ms: _,
+            start_by: _,
+            // The caller sets the group, because it must read the group's last cancel.
+            group: _,
+            group_since: _,
+            // These are fixed.
+            base: _,
+            quota_policy_id: _,
+            quota_key: _,
+            spread: _,
+            // These describe the request that created the child.
+            trace_context: _,
+            duplicates: _,
+            confined: _,
+        } = Self::of(wanted)?;
+
+        match after_failure {
+            Some(hook) => child.set_extension(&hook.stored())?,
+            None if format >= Format::SEVEN => child.remove_extension::<StoredHook>(),
+            // When version 0.4.0 erases an execution, it finds the earlier hooks only while this option is set.
+            None => {}
+        }
+        match fair_key {
+            Some(key) => child.set_extension(&FairKey(key))?,
+            None => child.remove_extension::<FairKey>(),
+        }
+        // The address is the same, or the spawn would not have adopted the child.
+        if let Some((message, on_failure)) = child.message()?.zip(mailbox.and_then(|mailbox| mailbox.on_failure)) {
+            child.set_extension(&Message { on_failure, ..message })?;
+        }
+        child.extras.change(|extras| extras.retention_ms = retention_ms);
+        child.take_deadlines(wanted)
+    }
+}

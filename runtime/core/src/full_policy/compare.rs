@@ -1,0 +1,150 @@
+//! Compares the policy of a submit with that of an existing execution, or with a task's declaration.
+
+use super::duplicates::Duplicates;
+use super::inherit::Role;
+use super::options::Policy;
+use crate::error::EngineError;
+use crate::hook::Hook;
+use crate::ids::LaneId;
+use crate::policy::{ExecutionPolicy, RoutingRequirements, TimeoutPolicy};
+use crate::record::Execution;
+use serde_json::Value;
+
+/// The options that a submit is not expected to add if its task does not declare them.
+const DECLARED_ONLY: [&str; 5] = ["retry_policy", "timeout_policy", "after_failure", "budget_ids", "quota_policy_id"];
+
+impl Policy {
+    /// Returns the JSON names of the options that differ from those of an existing execution.
+    pub(crate) fn differences_from_record(mut self, existing: &Execution) -> Result<Vec<&'static str>, EngineError> {
+        if !existing.knows_start_within() {
+            self.start_within_ms = None;
+        }
+        self.differences(&Self::of(existing)?)
+    }
+
+    /// Returns the JSON names of the options in which a submit departs from its task's declaration.
+    ///
+    /// A submit may add options of its own, such as keys or a group.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Self::parse`].
+    pub fn differences_from_declared(self, declared: Self) -> Result<Vec<&'static str>, EngineError> {
+        let declared = declared.normalized();
+        let set_by_task = declared.differences(&Self::default())?;
+
+        let mut names = self.normalized().differences(&declared)?;
+        names.retain(|name| set_by_task.contains(name) || DECLARED_ONLY.contains(name));
+        Ok(names)
+    }
+
+    /// Removes the differences between how a person types an option and how an SDK declares it.
+    fn normalized(mut self) -> Self {
+        if let Some(base) = &mut self.base {
+            base.retry_policy.take_if(|retries| retries.max_retries == 0);
+            base.timeout_policy.take_if(|timeout| time_limits(timeout) == [None, None]);
+            base.routing_requirements.take_if(|routing| *routing == RoutingRequirements::default());
+            base.budget_ids.sort_unstable();
+        }
+        self.after_failure =
+            self.after_failure.map(|hook| Hook { execution_kind: hook.execution_kind, ..Hook::default() });
+        self
+    }
+
+    fn differences(&self, other: &Self) -> Result<Vec<&'static str>, EngineError> {
+        let Self {
+            base,
+            after_failure,
+            quota_policy_id,
+            quota_key,
+            fair_key,
+            group,
+            retention_ms,
+            start_within_ms,
+            mailbox,
+            // These change from one try of a submit to the next.
+            start_by: _,
+            group_since: _,
+            trace_context: _,
+            // Of the rest, a record keeps only `keep_key`.
+            spread: _,
+            confined: _,
+            duplicates,
+        } = self;
+        let Duplicates { keep_key, on_duplicate: _, debounce_max_ms: _, debounce_waits: _, submit_token: _ } =
+            duplicates;
+
+        let default = ExecutionPolicy::default();
+        let of_base = compare_base(base.as_ref().unwrap_or(&default), other.base.as_ref().unwrap_or(&default));
+        let of_others = [
+            ("after_failure", is_same_hook(after_failure.as_ref(), other.after_failure.as_ref())?),
+            ("quota_policy_id", *quota_policy_id == other.quota_policy_id),
+            ("quota_key", *quota_key == other.quota_key),
+            ("fair_key", *fair_key == other.fair_key),
+            ("group", *group == other.group),
+            ("retention_ms", *retention_ms == other.retention_ms),
+            ("start_within_ms", *start_within_ms == other.start_within_ms),
+            ("mailbox", *mailbox == other.mailbox),
+            ("keep_key", keep_key.unwrap_or(false) == other.duplicates.keeps_key()),
+        ];
+        Ok(of_base.into_iter().chain(of_others).filter(|(_, is_same)| !is_same).map(|(name, _)| name).collect())
+    }
+}
+
+/// Returns the name of each compared option, with true if both policies have the same value.
+fn compare_base(own: &ExecutionPolicy, other: &ExecutionPolicy) -> [(&'static str, bool); 11] {
+    let ExecutionPolicy {
+        priority,
+        retry_policy,
+        timeout_policy,
+        suspension_policy,
+        fallback_policy,
+        max_replay_count,
+        budget_ids,
+        routing_requirements,
+        dedup_window_ms,
+        stream_policy,
+        max_signals_per_execution,
+        // A date changes from one try of a submit to the next.
+        delay_until: _,
+        // The stored default depends on the release that created the execution.
+        max_reclaim_count: _,
+    } = own;
+
+    [
+        ("priority", *priority == other.priority),
+        ("retry_policy", *retry_policy == other.retry_policy),
+        ("timeout_policy", timeout_policy.as_ref().map(time_limits) == other.timeout_policy.as_ref().map(time_limits)),
+        ("suspension_policy", *suspension_policy == other.suspension_policy),
+        ("fallback_policy", *fallback_policy == other.fallback_policy),
+        ("max_replay_count", *max_replay_count == other.max_replay_count),
+        ("budget_ids", *budget_ids == other.budget_ids),
+        ("routing_requirements", *routing_requirements == other.routing_requirements),
+        ("dedup_window_ms", *dedup_window_ms == other.dedup_window_ms),
+        ("stream_policy", *stream_policy == other.stream_policy),
+        ("max_signals_per_execution", *max_signals_per_execution == other.max_signals_per_execution),
+    ]
+}
+
+const fn time_limits(timeout: &TimeoutPolicy) -> [Option<u64>; 2] {
+    let TimeoutPolicy { attempt_timeout_ms, execution_deadline_ms, max_reclaim_count: _ } = *timeout;
+    [attempt_timeout_ms, execution_deadline_ms]
+}
+
+/// Compares two failure hooks with their defaults filled in, because one SDK writes a default that another omits.
+fn is_same_hook(own: Option<&Hook>, other: Option<&Hook>) -> Result<bool, EngineError> {
+    let Some((own, other)) = own.zip(other).filter(|(own, other)| own != other) else { return Ok(own == other) };
+
+    let with_defaults = |hook: &Hook| {
+        let Hook { execution_kind, lane_id, priority, tags, policy } = hook.clone();
+        let lane_id = lane_id.unwrap_or_else(|| LaneId::new("default"));
+        let task = (execution_kind, lane_id, priority.unwrap_or(0), tags.unwrap_or_default());
+
+        let mut policy = policy.unwrap_or_default();
+        Policy::default().pass_on(Role::Hook, &mut policy);
+        Policy::parse(Value::Object(policy).to_string().as_bytes()).map(|policy| (task, policy))
+    };
+    let (own_task, own_policy) = with_defaults(own)?;
+    let (other_task, other_policy) = with_defaults(other)?;
+    Ok(own_task == other_task && own_policy.differences(&other_policy)?.is_empty())
+}

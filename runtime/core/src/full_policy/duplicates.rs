@@ -1,0 +1,131 @@
+//! Defines the options that say how a create treats its idempotency key, and the execution that holds the key.
+
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::policy::Members;
+use crate::record::{Extension, IdempotencyKey, Tag};
+use crate::time::TimestampMs;
+use serde::Deserialize;
+use sha1::{Digest, Sha1};
+use uuid::Uuid;
+
+/// Marks an execution that holds its key for as long as it is stored.
+#[derive(bincode::Encode, bincode::Decode)]
+pub(crate) struct KeepsKey;
+
+impl Extension for KeepsKey {
+    const TAG: u16 = Tag::KeepsKey as u16;
+}
+
+/// The digest of a `submit_token`.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(from = "String")]
+pub(super) struct Token([u8; 20]);
+
+impl From<String> for Token {
+    fn from(text: String) -> Self {
+        Self(Sha1::digest(text).into())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Mode {
+    Keep,
+    Replace,
+    Debounce,
+}
+
+/// The members of a policy's JSON that say how a create treats its key and the holder.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Duplicates {
+    pub(super) on_duplicate: Option<Mode>,
+    pub(super) debounce_max_ms: Option<u64>,
+    pub(super) debounce_waits: Option<bool>,
+    pub(super) keep_key: Option<bool>,
+    pub(super) submit_token: Option<Token>,
+}
+
+impl Duplicates {
+    /// Reads them from a policy.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_policy_json`.
+    pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {
+        Self::from_members(&Members::of(json))
+    }
+
+    pub(crate) fn from_members(members: &Members<'_>) -> Result<Self, EngineError> {
+        Ok(Self {
+            on_duplicate: members.get("on_duplicate")?,
+            debounce_max_ms: members.get("debounce_max_ms")?,
+            debounce_waits: members.get("debounce_waits")?,
+            keep_key: members.get("keep_key")?,
+            submit_token: members.get("submit_token")?,
+        })
+    }
+
+    /// Returns true under `replace` and `debounce`.
+    pub const fn changes_holder(self) -> bool {
+        matches!(self.on_duplicate, Some(Mode::Replace | Mode::Debounce))
+    }
+
+    /// Returns true if a repeat of the create changes nothing.
+    pub const fn has_token(self) -> bool {
+        self.submit_token.is_some()
+    }
+
+    /// Returns true if the new execution waits for a holder that still runs.
+    pub(crate) fn waits(self) -> bool {
+        self.debounce_waits == Some(true)
+    }
+
+    pub(crate) fn keeps_key(self) -> bool {
+        self.keep_key == Some(true)
+    }
+
+    pub(crate) fn debounces(self) -> bool {
+        self.on_duplicate == Some(Mode::Debounce)
+    }
+
+    pub(super) fn first_format(self) -> Format {
+        let Self { on_duplicate, debounce_max_ms: _, debounce_waits, keep_key, submit_token } = self;
+        if submit_token.is_some() || debounce_waits == Some(true) || keep_key == Some(true) {
+            Format::FIVE
+        } else if on_duplicate.is_some_and(|mode| mode != Mode::Keep) {
+            Format::FOUR
+        } else {
+            Format::THREE
+        }
+    }
+
+    /// Returns the further idempotency key under which the token is remembered.
+    pub(crate) fn token_key(self, key: IdempotencyKey) -> Option<IdempotencyKey> {
+        let digest = Sha1::new().chain_update(self.submit_token?.0).chain_update(&*key.key).finalize();
+        let name = format!("submit_token:{}", Uuid::from_bytes(std::array::from_fn(|at| digest[at])));
+        Some(IdempotencyKey { key: name.into(), ..key })
+    }
+
+    /// Refuses members that would have no effect.
+    pub(crate) fn check(self, stores_key: bool) -> Result<(), EngineError> {
+        let detail = if self.changes_holder() && !stores_key {
+            "policy.on_duplicate: `replace` and `debounce` need an idempotency_key, and a dedup_window_ms above 0"
+        } else if self.debounce_max_ms.is_some() && !self.debounces() {
+            "policy.debounce_max_ms: it needs on_duplicate `debounce`; set that or leave it out"
+        } else if self.waits() && !self.debounces() {
+            "policy.debounce_waits: it needs on_duplicate `debounce`; set that or leave it out"
+        } else if (self.has_token() || self.keeps_key()) && !stores_key {
+            "policy: `keep_key` and `submit_token` need an idempotency_key, and a dedup_window_ms above 0"
+        } else {
+            return Ok(());
+        };
+        Err(EngineError::invalid_input(detail))
+    }
+
+    /// Returns the latest time to which a debounce may delay an execution.
+    pub(crate) fn latest(self, created_at: TimestampMs) -> TimestampMs {
+        self.debounce_max_ms.map_or(TimestampMs(i64::MAX), |ms| created_at.plus(ms))
+    }
+}

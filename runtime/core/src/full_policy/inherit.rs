@@ -1,0 +1,92 @@
+//! Decides what an execution inherits from the one that starts it.
+//!
+//! The request stays JSON here, because only JSON tells an absent option, which is inherited, from `null`, which opts
+//! out. It also keeps the options that this release does not know.
+
+use super::options::Policy;
+use crate::ids::QuotaPolicyId;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+/// The options that an undo or a hook ignores, because they could end it before it has run.
+const NOT_FOR_CLEANUP: [&str; 3] = ["group", "start_by", "start_within_ms"];
+
+/// The relation of a new execution to the one that starts it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Child,
+    /// An undo inherits no budget, because a spent budget may be why it runs.
+    Undo,
+    /// A message to an actor, or a task that an actor starts. It inherits no limit, so that one sender cannot block a
+    /// shared actor.
+    Message,
+    /// A failure hook inherits no limit, because a limit may have caused the failure.
+    Hook,
+}
+
+impl Policy {
+    /// Completes the policy of a request with what it inherits from this one, and with the defaults of its role.
+    pub(crate) fn pass_on(&self, role: Role, request: &mut Map<String, Value>) {
+        let Self {
+            base,
+            quota_policy_id,
+            quota_key,
+            fair_key,
+            group,
+            group_since,
+            trace_context,
+            // These concern only the execution that names them.
+            after_failure: _,
+            retention_ms: _,
+            start_within_ms: _,
+            start_by: _,
+            mailbox: _,
+            spread: _,
+            duplicates: _,
+            confined: _,
+        } = self;
+
+        if role == Role::Hook {
+            request.retain(|_, value| !value.is_null());
+        }
+        if matches!(role, Role::Undo | Role::Hook) {
+            prepare_cleanup(request);
+        }
+
+        inherit(request, "fair_key", fair_key.as_ref());
+        match role {
+            // A child or an undo gets the trace with its link to the parent, which an adopted one gets too.
+            Role::Child | Role::Undo => {
+                inherit(request, "quota_policy_id", quota_policy_id.as_ref());
+                let named = request.get("quota_policy_id").and_then(|id| QuotaPolicyId::deserialize(id).ok());
+                inherit(request, "quota_key", quota_key.as_ref().filter(|_| named == *quota_policy_id));
+            }
+            Role::Message | Role::Hook => inherit(request, "trace_context", trace_context.as_ref()),
+        }
+
+        if role == Role::Child {
+            inherit(request, "budget_ids", base.as_ref().map(|base| &base.budget_ids).filter(|ids| !ids.is_empty()));
+            inherit(request, "group", group.as_ref());
+
+            // A child that names another group is a root of that group.
+            let is_same_group = request.get("group").and_then(Value::as_str) == group.as_deref();
+            request.remove("group_since");
+            inherit(request, "group_since", group_since.filter(|_| is_same_group));
+        }
+    }
+}
+
+fn inherit(request: &mut Map<String, Value>, name: &str, value: Option<impl Serialize>) {
+    if let Some(value) = value {
+        request.entry(name).or_insert_with(|| json!(value));
+    }
+}
+
+fn prepare_cleanup(request: &mut Map<String, Value>) {
+    request.retain(|name, _| !NOT_FOR_CLEANUP.contains(&name.as_str()));
+
+    // An empty object means the default retries. A mailbox has its own default.
+    if request.get("mailbox").is_none_or(Value::is_null) {
+        request.entry("retry_policy").or_insert_with(|| json!({}));
+    }
+}

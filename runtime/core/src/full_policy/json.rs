@@ -1,0 +1,148 @@
+//! Parses a policy from JSON, and prints it for a reader or for a copy.
+
+use super::duplicates::Duplicates;
+use super::options::Policy;
+use crate::error::EngineError;
+use crate::hook::Hook;
+use crate::mailbox::MailboxPolicy;
+use crate::policy::{ExecutionPolicy, Members};
+use crate::text;
+use crate::trace::without_trace;
+use serde_json::{Value, json};
+
+impl Policy {
+    /// Parses a policy and checks each option. Whether the options fit together is checked by the create.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_policy_json`, `invalid_input` or `invalid_capabilities`.
+    pub fn parse(json: &[u8]) -> Result<Self, EngineError> {
+        Self::parse_split(json, &Members::of(json))
+    }
+
+    /// [`Self::parse`] for JSON that is already split into its members.
+    pub(crate) fn parse_split(json: &[u8], members: &Members<'_>) -> Result<Self, EngineError> {
+        let base = without_trace(json, members).as_deref().map(ExecutionPolicy::from_json).transpose()?;
+        Ok(Self { base, ..Self::parse_without_base(members)? })
+    }
+
+    pub(super) fn parse_without_base(members: &Members<'_>) -> Result<Self, EngineError> {
+        Ok(Self {
+            mailbox: MailboxPolicy::from_members(members)?,
+            // Only a spawn rejects a value that is not a boolean. Any other create ignores the option.
+            spread: members.texts("spread").any(|value| value == "true"),
+            duplicates: Duplicates::from_members(members)?,
+            confined: members.get("confined")?,
+            ..Self::parse_extras(members)?
+        })
+    }
+
+    /// Parses only the options that [`Self::extras`] stores.
+    pub(super) fn parse_extras(members: &Members<'_>) -> Result<Self, EngineError> {
+        let policy = Self {
+            after_failure: members.get::<Value>("after_failure")?.as_ref().map(Hook::parse).transpose()?,
+            quota_policy_id: members.get("quota_policy_id")?,
+            quota_key: members.get("quota_key")?,
+            fair_key: members.get("fair_key")?,
+            group: members.get("group")?,
+            group_since: members.get("group_since")?,
+            // As for a deadline, 0 means none.
+            retention_ms: members.get::<u64>("retention_ms")?.filter(|ms| *ms > 0),
+            start_within_ms: members.get("start_within_ms")?,
+            start_by: members.get("start_by")?,
+            trace_context: members.get("trace_context")?,
+            base: None,
+            mailbox: None,
+            spread: false,
+            duplicates: Duplicates::default(),
+            confined: None,
+        };
+
+        crate::retention::check_age("policy.retention_ms", policy.retention_ms)?;
+        text::optional(text::name, "fair_key", policy.fair_key.as_deref())?;
+        text::optional(text::name, "group", policy.group.as_deref())?;
+        if policy.start_within_ms == Some(0) {
+            return Err(EngineError::invalid_input("start_within_ms: nothing starts within 0; give more, or none"));
+        }
+        Ok(policy)
+    }
+
+    /// Returns the options that apply after the create, with defaults filled in. Returns `null` if there are none.
+    pub fn to_json(&self) -> Value {
+        let Self {
+            base,
+            after_failure,
+            quota_policy_id,
+            quota_key,
+            fair_key,
+            group,
+            retention_ms,
+            start_within_ms,
+            start_by,
+            mailbox,
+            // These describe one request, and would be wrong in another.
+            group_since: _,
+            trace_context: _,
+            spread: _,
+            duplicates: _,
+            confined: _,
+        } = self;
+
+        let mailbox = mailbox
+            .as_ref()
+            .map(|to| json!({"name": to.name, "key": to.key, "actor": to.actor, "on_failure": to.on_failure}));
+        let members = [
+            ("after_failure", json!(after_failure)),
+            ("quota_policy_id", json!(quota_policy_id)),
+            ("quota_key", json!(quota_key)),
+            ("fair_key", json!(fair_key)),
+            ("group", json!(group)),
+            ("retention_ms", json!(retention_ms)),
+            ("start_within_ms", json!(start_within_ms)),
+            ("start_by", json!(start_by)),
+            ("mailbox", json!(mailbox)),
+        ];
+
+        let mut policy = json!(base);
+        for (name, value) in members.into_iter().filter(|(_, value)| !value.is_null()) {
+            policy[name] = value;
+        }
+        policy
+    }
+
+    /// Returns the policy for submitting the same work again. It keeps durations and drops dates, which may be past.
+    #[must_use]
+    pub fn for_copy(self) -> Self {
+        let Self {
+            base,
+            after_failure,
+            quota_policy_id,
+            quota_key,
+            fair_key,
+            group,
+            retention_ms,
+            start_within_ms,
+            mailbox,
+            start_by: _,
+            // A copy is a new root without an idempotency key, and may come from another caller.
+            group_since: _,
+            trace_context: _,
+            spread: _,
+            duplicates: _,
+            confined: _,
+        } = self;
+
+        Self {
+            base: base.map(|base| ExecutionPolicy { delay_until: None, ..base }),
+            after_failure,
+            quota_policy_id,
+            quota_key,
+            fair_key,
+            group,
+            retention_ms,
+            start_within_ms,
+            mailbox,
+            ..Self::default()
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Writes a policy to an execution's record, reads it back, and says which store format it needs.
+
+use super::duplicates::{Duplicates, KeepsKey};
+use super::options::Policy;
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::mailbox::MailboxPolicy;
+use crate::policy::Members;
+use crate::record::group::Membership;
+use crate::record::{Execution, Extras, FairKey};
+
+impl Policy {
+    /// Returns the options that an execution's record has kept.
+    ///
+    /// # Errors
+    ///
+    /// `corruption`.
+    pub fn of(execution: &Execution) -> Result<Self, EngineError> {
+        let (group, group_since) = execution.group()?.unzip();
+        let mailbox = execution.message()?.map(|message| MailboxPolicy {
+            name: message.address.name,
+            key: message.address.key,
+            actor: message.is_actor,
+            on_failure: Some(message.on_failure),
+            idempotency_key: None,
+        });
+
+        Ok(Self {
+            base: execution.spec.policy.clone(),
+            after_failure: execution.hook()?,
+            quota_policy_id: execution.quota_policy_id(),
+            quota_key: execution.quota_key()?.map(|key| key.name),
+            fair_key: execution.fair_key()?,
+            group,
+            group_since,
+            retention_ms: execution.own_retention_ms(),
+            start_within_ms: execution.start_within_ms()?,
+            start_by: execution.start_by(),
+            trace_context: execution.extras.get().and_then(|extras| extras.trace_context.clone()),
+            mailbox,
+            spread: false,
+            duplicates: Duplicates { keep_key: Some(execution.has_extension::<KeepsKey>()), ..Duplicates::default() },
+            confined: None,
+        })
+    }
+
+    /// Returns the optional fields of a new record. Rejects a `quota_key` without a quota policy.
+    pub(crate) fn extras(&self) -> Result<Extras, EngineError> {
+        let Self {
+            after_failure,
+            quota_policy_id,
+            quota_key,
+            fair_key,
+            group,
+            group_since,
+            retention_ms,
+            start_within_ms,
+            start_by,
+            trace_context,
+            // The create stores these itself, because they depend on its other arguments.
+            base: _,
+            mailbox: _,
+            duplicates: _,
+            // These are not stored.
+            spread: _,
+            confined: _,
+        } = self;
+
+        let mut extras = Extras {
+            quota_policy_id: *quota_policy_id,
+            retention_ms: *retention_ms,
+            trace_context: trace_context.clone(),
+            ..Extras::default()
+        };
+        if let Some(hook) = after_failure {
+            extras.extensions.set(&hook.stored())?;
+        }
+        if let Some(key) = quota_key {
+            extras.set_quota_key(key.clone())?;
+        }
+        if let Some(key) = fair_key {
+            extras.extensions.set(&FairKey(key.clone()))?;
+        }
+        if let Some(name) = group {
+            extras.extensions.set(&Membership { name: name.clone(), since: *group_since })?;
+        }
+        extras.set_start_deadline(*start_within_ms, *start_by)?;
+        Ok(extras)
+    }
+
+    /// Returns the first format in which every node obeys all options of a policy.
+    ///
+    /// A malformed policy needs no newer format, so that its create can find a duplicate or report the mistake.
+    pub fn first_format_of(json: &[u8]) -> Format {
+        Self::parse_without_base(&Members::of(json)).map_or(Format::THREE, |policy| policy.first_format())
+    }
+
+    fn first_format(&self) -> Format {
+        let Self {
+            after_failure,
+            quota_key,
+            fair_key,
+            group,
+            start_within_ms,
+            start_by,
+            mailbox,
+            spread,
+            duplicates,
+            // Every supported format has these.
+            base: _,
+            quota_policy_id: _,
+            retention_ms: _,
+            trace_context: _,
+            // These only accompany `group` and `on_duplicate`.
+            group_since: _,
+            confined: _,
+        } = self;
+
+        let needed = if group.is_some() || start_within_ms.is_some() || start_by.is_some() {
+            Format::SIX
+        } else if after_failure.is_some() || fair_key.is_some() || mailbox.is_some() || *spread {
+            Format::FIVE
+        } else if quota_key.is_some() {
+            Format::FOUR
+        } else {
+            Format::THREE
+        };
+        needed.max(duplicates.first_format())
+    }
+}
+
+impl Extras {
+    /// Reads the fields that a policy's JSON sets.
+    pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {
+        Policy::parse_extras(&Members::split(json)?)?.extras()
+    }
+
+    /// Checks the same members, but lets a key go without a quota policy. A builder or a parent may still add one.
+    pub fn check_members(json: &[u8]) -> Result<(), EngineError> {
+        Policy::parse_extras(&Members::split(json)?).map(drop)
+    }
+}
