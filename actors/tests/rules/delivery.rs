@@ -117,7 +117,7 @@ async fn a_task_that_nobody_took_stays_fresh_and_returns_its_slot_and_its_rate()
 }
 
 #[tokio::test]
-async fn a_cancel_keeps_the_slot_until_the_worker_is_told() {
+async fn a_cancel_keeps_the_slot_until_the_handler_has_returned() {
     for renews in [true, false] {
         let node = limited(0, 2, "").await;
         let task = node.claim().await;
@@ -130,6 +130,10 @@ async fn a_cancel_keeps_the_slot_until_the_worker_is_told() {
             node.engine.complete(&handle, None).await.err()
         };
         assert_eq!(told.unwrap().code(), "execution_not_active");
+        if renews {
+            assert_eq!((load(&node).await[0], other(&node).await.len()), (1, 0));
+            node.engine.give_back(GiveBack::new(task.claimed.execution_id, task.claimed.fence())).await.unwrap();
+        }
         assert_eq!((load(&node).await[0], other(&node).await.len()), (0, 1));
     }
 }

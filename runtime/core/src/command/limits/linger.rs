@@ -1,18 +1,19 @@
 //! Keeps the slot of a lease that another party has ended, because its handler may still run.
 //!
 //! The slot returns when a call of that worker is answered, or when its lease would have lapsed.
-//! While the lease itself lingers, only its end counts as such a call.
+//! While the lease itself lingers, only its end or a plain task's last report counts as such a call.
 //! A revoked lease keeps no slot: the operator says that its worker is gone.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::worker_calls::caller;
-use crate::command::{Command, Reply, Step, Subject};
+use crate::command::{Command, Reply, Step, Subject, steps};
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::limits::Lingering;
 use crate::record::{Execution, Record, RecordKey, StoredCommand, Timer};
+use crate::state::PublicState;
 use crate::steps::Linger;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -89,10 +90,14 @@ pub(in crate::command) fn follow_answer(
 ) -> Result<Reply, Halt> {
     let Some((execution_id, lease_epoch)) = caller(command) else { return result };
     let free = FreeSlot { execution_id, lease_epoch };
-    let lingers = |execution: Arc<Execution>| execution.has_extension::<Linger>();
-    if free.kept(view)?.is_none() || view.find_execution(execution_id).is_some_and(lingers) {
+    if free.kept(view)?.is_none() {
         return result;
     }
+    let lingering = view.find_execution(execution_id).filter(|execution| execution.has_extension::<Linger>());
+    if lingering.as_ref().is_some_and(|execution| !is_last_report(command, execution)) {
+        return result;
+    }
+
     match &mut result {
         Ok(_) => {}
         Err(Halt::Refused(rejection))
@@ -104,8 +109,24 @@ pub(in crate::command) fn follow_answer(
         }
         Err(_) => return result,
     }
+
+    if let Some(execution) = lingering {
+        let mut next = Arc::unwrap_or_clone(execution);
+        steps::end_linger(view, &mut next)?;
+        view.put_execution(Arc::new(next));
+    }
     free.apply(view)?;
     result
+}
+
+/// Returns true if the handler of a cancelled task has returned, and no step of it can still be running.
+///
+/// A simple HTTP worker sends no `give_back` after that report.
+fn is_last_report(command: &Command, execution: &Execution) -> bool {
+    matches!(command, Command::CompleteExecution(_) | Command::FailExecution(_))
+        && execution.vector().public_state() == PublicState::Cancelled
+        && !execution.has_journal()
+        && !execution.is_message()
 }
 
 /// Frees the slot that is kept for the handler of an ended lease.

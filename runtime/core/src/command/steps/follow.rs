@@ -25,8 +25,10 @@ use std::sync::Arc;
 /// Returns the changed executions that the rules here concern, each with its earlier version.
 fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
     let changed = view.staged().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
-    let concerned = changed.filter(|(_, new)| {
+    let concerned = changed.filter(|(old, new)| {
+        let had_quota_slot = || old.as_ref().and_then(Record::as_execution).is_some_and(|old| old.gate().seated);
         new.has_journal()
+            || (new.is_lost() && had_quota_slot())
             || new.has_parent()
             || new.is_message()
             || new.has_extension::<Predecessor>()

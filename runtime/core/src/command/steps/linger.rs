@@ -57,7 +57,7 @@ pub(in crate::command) fn prolong_linger(
 }
 
 /// Removes a lingering lease with its timer.
-pub(super) fn end(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
+pub(in crate::command) fn end(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
     if let Some(until) = next.lingers_until()? {
         view.cancel_timer(until, &timer_name(next.id));
         next.remove_extension::<Linger>();

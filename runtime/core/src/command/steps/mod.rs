@@ -28,7 +28,7 @@ pub(super) use advance::cancel_child;
 pub(super) use check::size as check_size;
 pub(super) use follow::{follow, settle_all};
 pub(super) use ledger::forget_from;
-pub(super) use linger::{let_go, linger_after_timeout, prolong_linger};
+pub(super) use linger::{end as end_linger, let_go, linger_after_timeout, prolong_linger};
 pub(super) use replay::{ask_replay, before_replay};
 pub use write::AppendSteps;
 
