@@ -4,6 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::policy::{Backoff, RetryPolicy};
 
+/// The category of a payload that the worker could not decode. It is retried whichever categories the policy lists,
+/// because the handler never ran, and a newer worker may decode the payload.
+const UNDECODABLE_PAYLOAD: &str = "extractor_payload_decode";
+
 /// The kind of failure that a worker reports.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode,
@@ -77,7 +81,8 @@ pub fn should_retry(
     let Some(policy) = policy else { return false };
     let class_allows = !matches!(class, Some(FailureClass::Permanent | FailureClass::Cancelled));
     let categories = &policy.retryable_categories;
-    let category_allows = categories.is_empty() || categories.iter().any(|known| known == category);
+    let category_allows =
+        categories.is_empty() || category == UNDECODABLE_PAYLOAD || categories.iter().any(|known| known == category);
     class_allows && category_allows && retry_count < policy.max_retries
 }
 
@@ -166,6 +171,9 @@ mod tests {
             (Some(&some), 0, None, "net", true),
             (Some(&some), 0, None, "net2", false),
             (Some(&some), 0, Some(FailureClass::Permanent), "net", false),
+            (Some(&some), 0, Some(FailureClass::Transient), "extractor_payload_decode", true),
+            (Some(&some), 2, Some(FailureClass::Transient), "extractor_payload_decode", false),
+            (Some(&some), 0, Some(FailureClass::Permanent), "extractor_payload_decode", false),
             (Some(&never), 0, None, "net", false),
         ] {
             assert_eq!(should_retry(policy, retry_count, class, category), expected, "{class:?} {category}");
