@@ -161,9 +161,9 @@ test("a failure names its class or its field, and only a transient one is retrie
       { items: [{ cents: "7" }] },
       "extractor_payload_decode",
       /^the payload does not fit its schema: items\.0\.cents: /,
-      1,
+      3,
     ],
-    [Buffer.from("\ufeff{}", "utf16le"), "extractor_payload_decode", /no JSON in UTF-8/, 1],
+    [Buffer.from("\ufeff{}", "utf16le"), "extractor_payload_decode", /no JSON in UTF-8/, 3],
     [
       Buffer.from('\ufeff{"items":[{"cents":7}]}\r\n'),
       "handler_result",

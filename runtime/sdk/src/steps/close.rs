@@ -5,6 +5,7 @@ use super::failed::StepFailed;
 use super::handle::Steps;
 use super::journal::{Journal, Stored};
 use super::name::StepName;
+use super::options::OnBug;
 use super::site::{Blocked, Site};
 use super::state::Need;
 use super::{Name, StepFuture};
@@ -17,7 +18,7 @@ impl Steps {
     /// Refuses all later messages of a topic, and returns its untaken ones in order, read as JSON.
     ///
     /// A handler that calls this before it returns loses no message. A restart opens the topic again.
-    /// A message that does not decode is logged, and stays untaken.
+    /// A message that does not decode is logged, and stays untaken. Under [`OnBug::Park`] it parks the execution.
     #[track_caller]
     pub fn close<T: DeserializeOwned + Send + 'static>(
         &self,
@@ -56,7 +57,7 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     });
     closed.await?;
     let taker = |seq: u64| format!("{name}/{seq}");
-    let entries = takes(site, &site.run.state().journal, topic, misfit);
+    let entries = site.until(|state| takes(site, &state.journal, topic, misfit)).await?;
     let last = entries.last().and_then(|entry| entry.name.as_deref()).map(Name::from);
     site.run.state().queue.extend(entries);
     site.outcome(|state| {
@@ -77,18 +78,21 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
 }
 
 /// Returns a `result` for each new message. That of an unreadable one takes nothing, and makes later code skip it too.
-fn takes(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Vec<NewEntry> {
+fn takes(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Result<Vec<NewEntry>, Blocked> {
     let mut entries = Vec::new();
     for seq in journal.untaken_of(topic) {
         let taker = format!("{}/{seq}", site.name);
         if journal.stored(&taker).is_none() {
             let mut entry = NewEntry::named(EntryKind::Result, taker);
             match misfit(journal.message(seq)) {
+                Some(reason) if site.run.on_bug == OnBug::Park => {
+                    return Err(Blocked::Misuse(format!("message {seq} needs new code: {reason}")));
+                }
                 Some(reason) => site.warn(&format!("message {seq} stays untaken: {reason}")),
                 None => entry.of = Some(seq),
             }
             entries.push(entry);
         }
     }
-    entries
+    Ok(entries)
 }

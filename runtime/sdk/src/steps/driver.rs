@@ -41,8 +41,8 @@ pub(crate) async fn drive(
         Ok(journal) => journal,
         Err(error) => return Box::pin(unreadable(&context, &task, &error, true)).await,
     };
-    let run = Arc::new(Shared::new(context.clone(), task, journal, defaults));
-    let handler = RUN.scope(run.clone(), handle(run.clone(), start, on_bug));
+    let run = Arc::new(Shared::new(context.clone(), task, journal, defaults, on_bug));
+    let handler = RUN.scope(run.clone(), handle(run.clone(), start));
     let turns = Turns::new(run.clone(), BODY.scope(None, handler).boxed());
     let driver = Driver {
         run,
@@ -58,7 +58,7 @@ pub(crate) async fn drive(
     match stop {
         Stop::Report(outcome) => outcome,
         Stop::Panic(panic) => std::panic::resume_unwind(panic),
-        Stop::Leave | Stop::Misuse(_) | Stop::Restart(_) => match context.leave().await {},
+        Stop::Leave | Stop::Misuse(_) | Stop::StepBug { .. } | Stop::Restart(_) => match context.leave().await {},
     }
 }
 
@@ -115,6 +115,12 @@ impl Driver<'_> {
             Stop::Misuse(reason) => {
                 tracing::error!(execution = %self.key.0, reason, "steps are misused; the execution waits for new code");
                 Write::misuse(&reason, self.run.state().journal.misuses as usize)
+            }
+            Stop::StepBug { reason, failed } => {
+                tracing::error!(execution = %self.key.0, reason, "a step has failed; the execution waits for new code");
+                let state = self.run.state();
+                let Write { entries, park } = Write::misuse(&reason, state.journal.misuses as usize);
+                Write { entries: [state.forget_bugs(failed), entries].concat(), park }
             }
             Stop::Restart(carried) => self.run.state().restart_write(carried),
             stop @ Stop::Report(HandlerOutcome::Complete(_)) => {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub(crate) type Start = Box<dyn FnOnce(Arc<Shared>) -> BoxFuture<'static, HandlerOutcome> + Send>;
 
 /// Awaits the handler, and makes its end the end of the run.
-pub(super) async fn handle(run: Arc<Shared>, start: Start, on_bug: OnBug) {
+pub(super) async fn handle(run: Arc<Shared>, start: Start) {
     let (ended, raised) = with_raised(AssertUnwindSafe(async { start(run.clone()).await }).catch_unwind()).await;
     run.context.note_return();
     let mut state = run.state();
@@ -22,12 +22,18 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start, on_bug: OnBug) {
         return;
     }
     let has_steps = state.journal.is_begun || !state.queue.is_empty();
-    let parks = |category: &str| on_bug == OnBug::Park && has_steps && !is_retried(&run, category);
+    let may_park = run.on_bug == OnBug::Park && has_steps;
+    let parks = |category: &str| may_park && !is_retried(&run, category);
+    let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
+
     let stop = match ended {
         Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => {
             Stop::Misuse(format!("the handler's arguments no longer fit: {reason}"))
         }
-        Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_bug && parks(&category) => bug(&reason),
+        Ok(HandlerOutcome::Fail { reason, .. }) if may_park && is_step_bug => {
+            Stop::StepBug { reason: format!("a step needs new code: {reason}"), failed: state.failed.clone() }
+        }
+        Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_converted() && parks(&category) => bug(&reason),
         Err(panic) if parks(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
         Ok(HandlerOutcome::Suspend(_)) => Stop::Misuse("a handler with steps suspends by Steps::wait".to_owned()),
         Ok(delay @ HandlerOutcome::Delay(_)) => {
@@ -43,8 +49,9 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start, on_bug: OnBug) {
             let unseen = state.choosing.iter().map(ToString::to_string).collect();
             state.forgetting = Some([std::mem::take(&mut state.failed), raised.steps, unseen].concat());
         }
-        _ if !state.choosing.is_empty() => state.give_up(),
-        _ => {}
+        // After a step's bug, the next run awaits the dropped steps again.
+        _ if state.choosing.is_empty() || matches!(stop, Stop::StepBug { .. }) => {}
+        _ => state.give_up(),
     }
     state.stop(stop);
 }

@@ -124,12 +124,17 @@ impl State {
             !matches!(journal.stored(name), Some(Stored::Result { .. }))
         });
         self.queue.extend(lifted.into_iter().map(lift_entry));
-        let names: Vec<_> = names.into_iter().collect();
-        self.queue.extend(names.chunks(FORGET_NAMES_MAX).map(|names| forget_entry(names.to_vec())));
+        self.queue.extend(forget_entries(names));
     }
 }
 
-fn lift_entry(seq: u64) -> NewEntry {
+/// Returns the entries that make these steps run again.
+pub(super) fn forget_entries(names: BTreeSet<String>) -> Vec<NewEntry> {
+    let names: Vec<_> = names.into_iter().collect();
+    names.chunks(FORGET_NAMES_MAX).map(|names| forget_entry(names.to_vec())).collect()
+}
+
+pub(super) fn lift_entry(seq: u64) -> NewEntry {
     let mut entry = NewEntry::new(EntryKind::Forget);
     entry.of = Some(seq);
     entry

@@ -50,6 +50,7 @@
 
 mod asks;
 mod bodies;
+mod bugs;
 mod cache;
 mod child;
 mod children;

@@ -1,4 +1,4 @@
-//! Defines the defaults of steps, and the reaction to a bug between steps.
+//! Defines the defaults of steps, and the reaction to a bug.
 
 use crate::worker::HandlerError;
 use leasehold_core::policy::{Backoff, RetryPolicy};
@@ -91,10 +91,11 @@ impl StepDefaults {
     }
 }
 
-/// The reaction to a bug outside a body, once a step is stored and the task's retries are spent.
+/// The reaction to a bug in a workflow, once a step is stored and the retries are spent.
 ///
-/// A bug is a panic, or an error that `?` has converted. A [`StepFailed`](super::StepFailed) is none,
-/// and neither is a [`HandlerError`](crate::HandlerError) whose class the handler has chosen.
+/// Between steps, a bug is a panic or an error that `?` has converted. An uncaught [`StepFailed`](super::StepFailed)
+/// is a bug if a message did not decode, or if the body panicked and its retry policy allows it to run again.
+/// The failure of a child is never a bug, and neither is a [`HandlerError`] whose class the handler has chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnBug {

@@ -47,6 +47,11 @@ impl State {
         if let Some(names) = self.forgetting.take_if(|_| self.queue.is_empty()) {
             self.forget(names);
         }
+        if let Some(Stop::StepBug { failed, .. }) = &self.stop
+            && self.queue.is_empty()
+        {
+            self.resume_siblings(&failed.clone());
+        }
         let entries = self.next_entries();
         // The final error of a refused child or sleep ends the wait for it, and a `forget` may free a message.
         let is_final =

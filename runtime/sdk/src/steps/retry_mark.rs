@@ -19,6 +19,7 @@ tokio::task_local! {
 pub(super) struct Try {
     label: String,
     /// True in a later attempt of a message. Its readers may rely on marks alone.
+    /// Also true after a park for this step's bug: the try before was final, so it has not withdrawn its frames.
     owes_mark: bool,
     has_emitted: AtomicBool,
 }
@@ -27,7 +28,8 @@ impl Try {
     /// Observes the frames of a body.
     pub fn observe<'a, T: 'a>(site: &Site, body: BoxFuture<'a, T>) -> (Arc<Self>, BoxFuture<'a, T>) {
         let label = site.run.state().journal.label(&site.name);
-        let owes_mark = site.run.context.actor().is_some() && site.run.task.claimed.attempt_index.0 > 0;
+        let has_parked = site.run.state().journal.bugs.tries_before_park(&site.name).is_some();
+        let owes_mark = has_parked || (site.run.context.actor().is_some() && site.run.task.claimed.attempt_index.0 > 0);
         let this = Arc::new(Self { label, owes_mark, has_emitted: AtomicBool::new(false) });
         (this.clone(), TRY.scope(this, body).boxed())
     }

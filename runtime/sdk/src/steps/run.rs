@@ -3,10 +3,10 @@
 use super::child::Child;
 use super::failed::StepFailed;
 use super::handle::{Steps, encode};
+use super::journal::bugs::BUG_PREFIX;
 use super::journal::{Journal, Record, Stored};
 use super::name::{Step, StepName};
-use super::options::OnError;
-use super::options::StepDefaults;
+use super::options::{OnBug, OnError, StepDefaults};
 use super::order::Place;
 use super::retry_mark::Try;
 use super::site::{Blocked, Site};
@@ -15,7 +15,7 @@ use crate::codec::Codec;
 use crate::worker::{HandlerError, IntoOutcome, category};
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
-use leasehold_core::backoff::{delay_ms, should_retry};
+use leasehold_core::backoff::{FailureClass, delay_ms, should_retry};
 use leasehold_core::policy::{Backoff, RetryPolicy};
 use leasehold_core::steps::{EntryKind, NewEntry};
 use leasehold_fleet::{HandlerOutcome, panic_message};
@@ -226,7 +226,7 @@ pub(super) fn storable<T: Serialize + DeserializeOwned>(value: &T, codec: &Codec
 
 /// Turns the panic of a body into a failed try.
 pub(super) fn panicked<T>(panic: Box<dyn std::any::Any + Send>) -> Result<T, HandlerError> {
-    Err(HandlerError::transient(panic_message(&*panic)).with_category(category::HANDLER_PANIC))
+    Err(HandlerError::panicked(panic_message(&*panic)))
 }
 
 fn unstorable(reason: String) -> HandlerError {
@@ -245,6 +245,16 @@ pub(super) struct Queued {
     after: Option<u64>,
     backoff: Option<Duration>,
     took: Duration,
+}
+
+/// The error of one try.
+struct FailedTry {
+    reason: String,
+    category: String,
+    class: FailureClass,
+    /// The least pause before the next try.
+    least_ms: u64,
+    is_panic: bool,
 }
 
 impl Site {
@@ -320,7 +330,8 @@ impl Site {
             };
             // After a cancel the engine waits only for the bodies of an execution that has a journal.
             state.must_write |= is_shielded && state.has_version_2 && !state.has_journal;
-            Ok(Next::Try(self.step(&state.journal, retry_count)))
+            let earlier_tries = state.journal.bugs.tries_before_park(name).unwrap_or(0);
+            Ok(Next::Try(self.step(&state.journal, earlier_tries + retry_count)))
         });
         let next = next.await;
         if is_shielded && matches!(next, Ok(Next::Try(_))) {
@@ -342,6 +353,27 @@ impl Site {
         HandlerError::transient(format!("the try took longer than {timeout:?}")).with_category(category::STEP_TIMEOUT)
     }
 
+    /// Returns the `error` of a try: with a backoff while retries are left, and else final or marked as a bug.
+    fn failure_entry(&self, step: &Step, policy: &RetryPolicy, failure: &FailedTry) -> NewEntry {
+        let FailedTry { reason, category, class, least_ms, is_panic } = failure;
+        let allows_retry = |retries_used| should_retry(Some(policy), retries_used, Some(*class), category);
+        let earlier_tries = self.run.state().journal.bugs.tries_before_park(&self.name);
+        // Code that has fixed a bug gets all retries again.
+        let retries_used = step.retry_count.saturating_sub(earlier_tries.unwrap_or(0));
+
+        let is_bug = self.run.on_bug == OnBug::Park && *is_panic && allows_retry(0);
+        if is_bug && (earlier_tries.is_some() || !allows_retry(retries_used)) {
+            return error_entry(Some(step.name()), &format!("{BUG_PREFIX}{reason}"), category);
+        }
+
+        let mut entry = error_entry(Some(step.name()), reason, category);
+        if allows_retry(retries_used) {
+            let backoff_ms = delay_ms(&policy.backoff, retries_used, self.run.context.engine().entropy().unit());
+            entry.sleep_ms = Some(backoff_ms.max(*least_ms));
+        }
+        entry
+    }
+
     /// Runs one try, and queues its `result` or its `error`.
     pub async fn attempt(
         &self,
@@ -350,7 +382,7 @@ impl Site {
         is_shielded: bool,
         body: BoxFuture<'_, Result<NewEntry, HandlerError>>,
     ) -> Result<Queued, StepFailed> {
-        let (context, host) = (&self.run.context, self.run.context.engine());
+        let context = &self.run.context;
         if context.token().is_cancelled() {
             return self.end(Stop::Leave).await;
         }
@@ -370,15 +402,12 @@ impl Site {
         // The error of a body that was cancelled or misused must not use up a retry.
         let counts = !context.token().is_cancelled() && !matches!(self.run.state().stop, Some(Stop::Misuse(_)));
         let least_ms = tried.as_ref().err().map_or(0, HandlerError::retry_after_ms);
+        let is_panic = tried.as_ref().is_err_and(HandlerError::is_panic);
         let entry = match tried.map_err(IntoOutcome::into_outcome) {
             Ok(entry) => Ok(entry),
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
-                let (mut entry, policy) = (error_entry(Some(step.name()), &reason, &category), options.into_policy());
-                if should_retry(Some(&policy), step.retry_count, Some(class), &category) {
-                    let backoff_ms = delay_ms(&policy.backoff, step.retry_count, host.entropy().unit());
-                    entry.sleep_ms = Some(backoff_ms.max(least_ms));
-                }
-                Ok(entry)
+                let failure = FailedTry { reason, category, class, least_ms, is_panic };
+                Ok(self.failure_entry(step, &options.into_policy(), &failure))
             }
             Err(HandlerOutcome::Fail { reason, .. }) => {
                 if is_shielded && context.is_lease_lost() {

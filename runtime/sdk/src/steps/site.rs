@@ -3,7 +3,7 @@
 use super::Name;
 use super::failed::StepFailed;
 use super::journal::{Failure, Journal, Stored};
-use super::options::StepDefaults;
+use super::options::{OnBug, StepDefaults};
 use super::order::{Place, Turn};
 use super::state::{Need, State, Stop, Ticket};
 use crate::worker::Coded;
@@ -29,6 +29,7 @@ pub(crate) struct Shared {
     pub(super) context: Coded,
     pub(super) task: Task,
     pub(super) defaults: StepDefaults,
+    pub(super) on_bug: OnBug,
     /// The monotonic time at which half of the attempt timeout is used.
     pub(super) half_time: Duration,
     /// True if an earlier run has given up a step.
@@ -39,7 +40,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(context: Coded, task: Task, journal: Journal, defaults: StepDefaults) -> Self {
+    pub(super) fn new(context: Coded, task: Task, journal: Journal, defaults: StepDefaults, on_bug: OnBug) -> Self {
         let (half_time, has_given_up) = (super::link::half_time(&context, &task), !journal.given_up.is_empty());
         let mut state = State::new(journal);
         state.has_version_2 = context.steps().is_some_and(|steps| steps.version >= Some(2));
@@ -48,7 +49,16 @@ impl Shared {
             state.void_labels = state.journal.void_labels();
             state.order.inherited = context.steps().map_or(0, |steps| steps.length);
         }
-        Self { context, task, defaults, half_time, has_given_up, is_taken: false.into(), state: Mutex::new(state) }
+        Self {
+            context,
+            task,
+            defaults,
+            on_bug,
+            half_time,
+            has_given_up,
+            is_taken: false.into(),
+            state: Mutex::new(state),
+        }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

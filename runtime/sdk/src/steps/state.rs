@@ -63,6 +63,11 @@ pub(super) enum Stop {
     Report(HandlerOutcome),
     Panic(Box<dyn Any + Send>),
     Misuse(String),
+    /// Parks for the uncaught bug of a step. `failed` has the failed steps that the handler has just seen.
+    StepBug {
+        reason: String,
+        failed: Vec<String>,
+    },
     Restart(bytes::Bytes),
     /// Gives the task back.
     Leave,

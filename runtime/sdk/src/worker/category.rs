@@ -16,7 +16,7 @@ pub const EXTRACTOR_MISSING_STATE: &str = "extractor_missing_state";
 /// The handler asks for what only a worker in the engine's process has.
 pub const EXTRACTOR_NOT_REMOTE: &str = "extractor_not_remote";
 
-/// The payload is not what the handler asks for.
+/// The payload is not what the handler asks for. It is retried whatever `retryable_categories` lists.
 pub const EXTRACTOR_PAYLOAD_DECODE: &str = "extractor_payload_decode";
 
 /// The worker has no handler for this kind of execution.

@@ -167,8 +167,8 @@ pub trait FromCall: Sized + Send {
     fn from_call(call: &Call) -> Result<Self, Rejection>;
 }
 
-/// The payload, read as JSON. What is no such JSON fails the attempt for good
-/// with `extractor_payload_decode`.
+/// The payload, read as JSON. A payload that does not decode fails the attempt
+/// with `extractor_payload_decode`, and uses the task's retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Payload<P>(pub P);
 
@@ -177,8 +177,8 @@ impl<P: DeserializeOwned + Send> FromCall for Payload<P> {
         serde_json::from_slice(&call.task.payload).map(Self).map_err(|error| Rejection {
             reason: format!("the payload is not a {}: {error}", type_name::<P>()),
             category: category::EXTRACTOR_PAYLOAD_DECODE,
-            // The same bytes will not decode next time either. A message waits for new code, since others wait for it.
-            class: if call.actor().is_some() { FailureClass::Transient } else { FailureClass::Permanent },
+            // During a deploy, the retry may reach a worker with newer code.
+            class: FailureClass::Transient,
         })
     }
 }

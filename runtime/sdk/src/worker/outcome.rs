@@ -24,13 +24,36 @@ tokio::task_local! {
 pub(crate) struct Raised {
     /// The failed steps that it stands for.
     pub steps: Vec<String>,
-    /// True if `?` has converted it, and the handler has chosen no class.
-    pub is_bug: bool,
-    /// True if it is permanent only because a step has failed for good.
-    is_spent: bool,
+    cause: Cause,
     /// True if the database asks for a repeat of the transaction.
     #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
     is_conflict: bool,
+}
+
+/// What has decided the class of an error.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Cause {
+    /// The handler or the SDK has chosen the class.
+    #[default]
+    Chosen,
+    /// `?` has converted another error.
+    Converted,
+    /// The body of a step has panicked.
+    Panic,
+    /// It is permanent only because a step has failed for good.
+    FailedStep,
+}
+
+impl Raised {
+    /// Returns true if `?` has converted the error, and the handler has chosen no class.
+    pub fn is_converted(&self) -> bool {
+        self.cause == Cause::Converted
+    }
+
+    /// Returns the step whose failure the handler has passed on without choosing a class.
+    pub fn uncaught_step(&self) -> Option<&str> {
+        self.steps.first().filter(|_| self.cause == Cause::FailedStep).map(String::as_str)
+    }
 }
 
 /// A converted error equals the transient one with its message.
@@ -153,6 +176,17 @@ impl HandlerError {
         Self::new(message, FailureClass::Permanent)
     }
 
+    /// Returns the failure of a step whose body has panicked.
+    pub(crate) fn panicked(message: String) -> Self {
+        let mut error = Self::transient(message).with_category(category::HANDLER_PANIC);
+        error.raises.cause = Cause::Panic;
+        error
+    }
+
+    pub(crate) fn is_panic(&self) -> bool {
+        self.raises.cause == Cause::Panic
+    }
+
     /// Names the category, which `retryable_categories` go by.
     #[must_use]
     pub fn with_category(mut self, category: impl Into<Cow<'static, str>>) -> Self {
@@ -176,13 +210,16 @@ impl HandlerError {
     /// Changes the class.
     #[must_use]
     pub fn with_class(mut self, class: FailureClass) -> Self {
-        (self.class, self.retry_at, self.raises.is_bug, self.raises.is_spent) = (class, None, false, false);
+        self.class = class;
+        self.retry_at = None;
+        self.raises.cause = Cause::Chosen;
         self
     }
 
     /// Names the failed steps that it stands for.
     pub(crate) fn raising(mut self, names: Vec<String>, is_rejection: bool) -> Self {
-        (self.raises.steps, self.raises.is_spent) = (names, !is_rejection);
+        self.raises.steps = names;
+        self.raises.cause = if is_rejection { Cause::Chosen } else { Cause::FailedStep };
         self
     }
 
@@ -204,7 +241,7 @@ impl HandlerError {
     /// Returns the category that is stored.
     fn marked_category(&self) -> String {
         let rejects = self.class == FailureClass::Permanent
-            && !self.raises.is_spent
+            && self.raises.cause != Cause::FailedStep
             && !category::UNCHOSEN.contains(&&*self.category)
             && IN_MAILBOX.try_with(|()| ()).is_ok();
         [if rejects && !is_rejection(&self.category) { REJECTED } else { "" }, &self.category].concat()
@@ -251,8 +288,7 @@ impl<E: Error> From<E> for HandlerError {
         }
         let raises = Raised {
             steps: Vec::new(),
-            is_bug: true,
-            is_spent: false,
+            cause: Cause::Converted,
             #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
             is_conflict: std::iter::successors(error.source(), |error| (*error).source())
                 .any(crate::transact::is_conflict),

@@ -27,10 +27,15 @@ fn unreadable(name: &str, cause: impl std::fmt::Display) -> HandlerError {
     HandlerError::permanent(format!("{name}: {cause}")).with_category(category::EXTRACTOR_PAYLOAD_DECODE)
 }
 
+/// A value of another type is retried, because a worker with newer code may decode it.
+fn undecodable(name: &str, cause: &serde_json::Error) -> HandlerError {
+    HandlerError::transient(format!("{name}: {cause}")).with_category(category::EXTRACTOR_PAYLOAD_DECODE)
+}
+
 impl Upstreams {
     /// Reads the member's own payload as JSON.
     pub fn payload<T: DeserializeOwned>(&self) -> Result<T, HandlerError> {
-        serde_json::from_slice(&self.payload_bytes()?).map_err(|error| unreadable("payload", error))
+        serde_json::from_slice(&self.payload_bytes()?).map_err(|error| undecodable("payload", &error))
     }
 
     /// Returns the member's own payload; `null` if it has none.
@@ -43,7 +48,7 @@ impl Upstreams {
 
     /// Reads an upstream's result as JSON.
     pub fn result<T: DeserializeOwned>(&self, name: &str) -> Result<T, HandlerError> {
-        serde_json::from_slice(&self.result_bytes(name)?).map_err(|error| unreadable(name, error))
+        serde_json::from_slice(&self.result_bytes(name)?).map_err(|error| undecodable(name, &error))
     }
 
     /// Returns an upstream's result; `null` if it completed without one.

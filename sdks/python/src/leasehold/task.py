@@ -177,7 +177,11 @@ class TaskOptions(Options, total=False):
     step_defaults: StepDefaults
     """Applies to each step that does not set its own. The task's `retries` do not."""
     on_bug: OnBug
-    """With `park`, an unexpected exception between steps waits for new code once the retries are spent."""
+    """With `park`, a bug makes the workflow wait for new code once its retries are spent, and starts no undo.
+
+    A bug is an unexpected exception after a step, a `NameError`, `AttributeError`, `ImportError` or `TypeError` in a
+    step, or a message that does not fit its type.
+    """
 
 
 def check_step_options(options: Mapping[str, Any], known: Any) -> None:

@@ -44,8 +44,9 @@ export interface StepSettings {
   /** Applies to each step that does not set its own. A task's `retries` do not. */
   stepDefaults?: StepDefaults;
   /**
-   * With `park`, an unexpected error outside a body makes the execution wait for new code, and starts no undo.
-   * That holds once a step is stored and the task's retries are spent. The default is `fail`.
+   * With `park`, a bug makes the workflow wait for new code once its retries are spent, and starts no undo.
+   * A bug is an unexpected error after a step, a `ReferenceError` or a `TypeError` without a cause in a step,
+   * or a message that does not fit its schema. The default is `fail`.
    */
   onBug?: "fail" | "park";
 }

@@ -8,6 +8,8 @@ import { performance } from "../core/timers.js";
 import { UndecodedSignal } from "../worker/coding.js";
 import { isLockout } from "../worker/lease.js";
 import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone, TOO_OLD } from "../worker/outcome.js";
+import { isProgrammingError } from "./bugs.js";
+import { BUG_PREFIX } from "./journal.js";
 import { PATIENCE_MS } from "./order.js";
 import type { Try } from "./run.js";
 import { inBody, type Site } from "./site.js";
@@ -27,6 +29,8 @@ type Verdict =
   | { type: "retry"; failure: Failure; sleepMs: number }
   /** The error allows no retry. */
   | { type: "final"; failure: Failure }
+  /** A programming error is final. It parks the execution, unless the handler catches it. */
+  | { type: "bug"; failure: Failure }
   /** The step has no try left. */
   | { type: "exhausted"; failure: Failure };
 
@@ -44,6 +48,11 @@ export class Attempt {
     private readonly next: Try,
     private readonly policy: StepDefaults,
   ) {}
+
+  /** The failed tries that count against `retries`. Code that has fixed a bug gets all retries again. */
+  get #retriesUsed(): number {
+    return this.next.step.retryCount - (this.site.state.journal.parkedSteps.get(this.site.name) ?? 0);
+  }
 
   /** Never settles if the try ends the run. */
   async make(work: Work): Promise<Queued> {
@@ -85,7 +94,9 @@ export class Attempt {
     }
     if (lease.reason || lease.host.isStopping) return undefined;
     const options = () => ({ attributes: { name } });
-    body.output = { label: state.journal.label(name), owesMark: !!lease.task.actor && lease.task.attempt_index > 0 };
+    // The try before a park was final, so it has not withdrawn its frames.
+    const owesMark = state.journal.parkedSteps.has(name) || (!!lease.task.actor && lease.task.attempt_index > 0);
+    body.output = { label: state.journal.label(name), owesMark };
     body.step = this.next.step;
     const call = () => inBody(body, () => work(this.next));
     const start = () =>
@@ -137,6 +148,8 @@ export class Attempt {
         return this.#retry(verdict.failure, verdict.sleepMs);
       case "final":
         return this.#giveUp(verdict.failure);
+      case "bug":
+        return this.#giveUp({ ...verdict.failure, reason: fitted(BUG_PREFIX + verdict.failure.reason, 4096) });
       case "exhausted":
         return this.#giveUp(this.#withRetriesHint(verdict.failure));
     }
@@ -152,7 +165,11 @@ export class Attempt {
     lease.log.warn(`A try of the step ${JSON.stringify(name)} has failed: ${outcome.reason}`);
     const categories = retriedCategories(this.policy, error, outcome);
     if (!checkRetryOn(log, outcome, categories)) return { type: "final", failure: outcome };
-    const sleepMs = pauseAfter(this.policy, this.next.step.retryCount);
+
+    const sleepMs = pauseAfter(this.policy, this.#retriesUsed);
+    const isBug = state.settings.onBug === "park" && this.policy.retries !== 0 && isProgrammingError(error);
+    if (isBug && (sleepMs === undefined || state.journal.parkedSteps.has(name)))
+      return { type: "bug", failure: outcome };
     if (sleepMs === undefined) return { type: "exhausted", failure: outcome };
     const leastMs = (error instanceof Transient && error.retryAfterMs) || 0;
     return { type: "retry", failure: outcome, sleepMs: Math.max(sleepMs, leastMs) };
@@ -164,7 +181,7 @@ export class Attempt {
     const entry = this.#timed({ kind: "error", name, reason, category, sleep_ms: sleepMs });
     this.#avoidPark(sleepMs, entry.took_ms!);
     state.push(entry);
-    return { errors: this.next.step.retryCount + 1 };
+    return { errors: this.#retriesUsed + 1 };
   }
 
   /**

@@ -43,6 +43,12 @@ function reserve(site: Site, topic: string, seq: number): boolean {
   return true;
 }
 
+/** Parks if the workflow asks for that, because a skipped message is lost even to code that could decode it. */
+function reportUndecodable(site: Site, seq: number, error: unknown): void {
+  if (site.state.settings.onBug === "park") site.misuse(`message ${seq} needs new code: ${messageOf(error)}`);
+  else site.log.warn(`Message ${seq} stays untaken: ${messageOf(error)}`);
+}
+
 /** Queues a `result` for each new message. That of an unreadable one takes nothing, and makes later code skip it too. */
 async function take<T>(site: Site, seqs: number[], schema: Schema<T> | undefined): Promise<void> {
   const { state } = site;
@@ -51,7 +57,7 @@ async function take<T>(site: Site, seqs: number[], schema: Schema<T> | undefined
     if (state.journal.steps.has(name)) continue;
     const of = await decode(state.journal.messages.get(seq)!.value, schema, "the message").then(
       () => seq,
-      (error: unknown) => void site.log.warn(`Message ${seq} stays untaken: ${messageOf(error)}`),
+      (error: unknown) => void reportUndecodable(site, seq, error),
     );
     if (!of) state.taking.delete(seq);
     if (!state.stop) state.push({ kind: "result", name, of });

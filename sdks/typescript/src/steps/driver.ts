@@ -2,7 +2,7 @@
 //
 //   steps    check the journal, queue entries and state their needs      steps, run, attempt, children, choice, wait
 //   state    holds the queue and the needs; the plan reads them          state, site, plan
-//   driver   plans a write whenever the handler has come to rest         driver, ending, cache
+//   driver   plans a write whenever the handler has come to rest         driver, ending, bugs, cache
 //   order    hands the outcomes to the handler, one at a time            order
 //   journal  folds entries into the outcome of each name                 journal
 import type { Wire } from "../api/types.js";
@@ -13,6 +13,7 @@ import { clearTimeout, performance, setTimeout } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
 import { failure, LEAVE, type Outcome, postpone } from "../worker/outcome.js";
 import { checkAdoption, findAdoption } from "./adoption.js";
+import { forgetBugs } from "./bugs.js";
 import { type Cache, nextPage, readEntries } from "./cache.js";
 import { forgetFailures, logRemains, observe } from "./ending.js";
 import type { Entry, Journal } from "./journal.js";
@@ -47,9 +48,12 @@ export async function drive(
   if (stop.type === "complete") logRemains(state);
   let outcome: Outcome;
   if (stop.type === "misuse") {
-    lease.log.error(`Steps are misused, so the execution waits for new code: ${stop.reason}`);
+    const cause = stop.failed ? "A step has failed" : "Steps are misused";
+    lease.log.error(`${cause}, so the execution waits for new code: ${stop.reason}`);
     settings.testing?.onMisuse(stop.reason);
-    outcome = (await driver.write(state, misuseWrite(state, stop.reason), true)) ?? LEAVE;
+    const write = misuseWrite(state, stop.reason);
+    if (stop.failed) write.entries.unshift(...forgetBugs(state, stop.failed));
+    outcome = (await driver.write(state, write, true)) ?? LEAVE;
   } else if (stop.type === "restart") {
     const entries: NewEntry[] = [{ kind: "forget", floor: journal.nextFloor(), value: stop.value }];
     outcome = (await driver.write(state, { entries }, true)) ?? LEAVE;

@@ -1,7 +1,8 @@
 // Turns the end of a handler into the end of its run, and decides what a later run repeats.
 import type { Encoded } from "../core/codec.js";
-import { Permanent, StepFailed, Transient } from "../core/errors.js";
-import { type Failure, outcomeOf } from "../worker/outcome.js";
+import { StepFailed } from "../core/errors.js";
+import { type Failure, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";
+import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withUndelivered } from "./bugs.js";
 import type { State } from "./state.js";
 
 /** Makes the end of the handler, or an unhandled rejection, the end of the run. */
@@ -16,13 +17,19 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
     const outcome = outcomeOf(state.lease, error);
     if (outcome.type === "delay") checkDelay(state);
     if (outcome.type !== "fail") return state.end(outcome);
-    if (outcome.category === "extractor_payload_decode" && state.journal.isBegun && state.named.size === 0) {
+    if (outcome.category === PAYLOAD_DECODE && state.journal.isBegun && state.named.size === 0) {
       // An earlier run has read this payload, so the deployment is at fault.
       return state.end({ type: "misuse", reason: `the handler's arguments no longer fit: ${outcome.reason}` });
     }
-    if (state.settings.onBug === "park" && state.journal.isBegun && isBug(error) && isLast(state, outcome)) {
+
+    const mayPark = state.settings.onBug === "park" && state.journal.isBegun;
+    if (mayPark && isUncaughtStepBug(state, error)) {
+      return state.end({ type: "misuse", reason: `a step needs new code: ${outcome.reason}`, failed: state.failed });
+    }
+    if (mayPark && !leaves(error).every(isDeliberate) && isLast(state, outcome)) {
       return state.end({ type: "misuse", reason: `the handler, which has thrown outside a step: ${outcome.reason}` });
     }
+
     state.raised = state.failed.concat(error instanceof StepFailed ? error.forgets : []);
     state.end(outcome);
   }
@@ -41,12 +48,6 @@ function checkDelay({ failed: [name], journal, lease }: State): void {
   journal.delayedOn = seq;
 }
 
-/** `Promise.any` wraps the failures of its steps. */
-function isBug(error: unknown): boolean {
-  if (error instanceof AggregateError && error.errors.length > 0) return error.errors.some(isBug);
-  return !(error instanceof Permanent || error instanceof Transient);
-}
-
 /** Returns true if no retry would follow. An older server does not send the limit, and a park is the safe guess. */
 function isLast({ lease: { task } }: State, { category }: Failure): boolean {
   const retryOn = task.terms?.retryable_categories ?? [];
@@ -56,8 +57,7 @@ function isLast({ lease: { task } }: State, { category }: Failure): boolean {
 /** Queues what makes a later run repeat the failed steps that the handler has raised, or has not got to see. */
 export function forgetFailures(state: State): void {
   const { steps, givenUp } = state.journal;
-  const undelivered = state.order.pending.flatMap(({ forgets }) => forgets ?? []);
-  const failed = new Set([...state.raised!, ...state.unraised, ...undelivered]);
+  const failed = withUndelivered(state, state.raised!);
   state.raised = undefined;
   for (const [name, { seq, error }] of givenUp) {
     const hasFallback = error
@@ -67,7 +67,7 @@ export function forgetFailures(state: State): void {
     // The engine skips the undo of a forgotten result.
     if (steps.get(name)?.kind === "result") failed.delete(name);
   }
-  for (const names = [...failed].sort(); names.length > 0;) state.push({ kind: "forget", names: names.splice(0, 256) });
+  for (const entry of forgetEntries(failed)) state.push(entry);
 }
 
 /** Logs what a completed execution leaves behind. */

@@ -20,7 +20,7 @@ export type Stored =
   | { kind: "child"; id: string; endedBy?: number; value?: Encoded; failure?: Failure };
 
 /** The state of a name, with its last entry and the number of its failed tries. */
-export type Step = Stored & { seq: number; errors: number };
+export type Step = Stored & { seq: number; errors: number; isBug: boolean };
 
 /** The place of an outcome: the entry that decides it. The timers that an entry ends come before it, by their time. */
 export interface Place {
@@ -40,6 +40,9 @@ export const INNER = "leasehold.inner/";
 /** Names the entry that keeps the unstable defaults of an actor's state for the later runs of a message. */
 export const DEFAULTS = "leasehold.defaults";
 
+/** Begins the stored reason of a step's final error if that may park the execution. Handlers do not see it. */
+export const BUG_PREFIX = "[programming error] ";
+
 const NAME_BYTES_MAX = 256;
 
 /** The most forgotten steps whose frames are withdrawn at once. More marks would push text out of the stream. */
@@ -56,14 +59,24 @@ function failureOf({ reason, category, outcome }: Entry): Failure {
   return { reason: reason ?? `the child has ended as ${state}`, category: category ?? state };
 }
 
+/** Recognises a marked error, and a choice that has stored `{"unreadable": …}` in place of the name of a branch. */
+function recordsBug({ kind, reason, of, value }: Entry): boolean {
+  if (kind === "error") return !!reason?.startsWith(BUG_PREFIX);
+  return kind === "result" && !!of && typeof value === "string" && value.startsWith("{");
+}
+
 export class Journal {
   /** The `seq` of the last known entry. */
   length: number;
   bytes = 0;
   /** True once a worker has written to it. */
   isBegun = false;
-  /** The misuses since a step was last stored. */
+  /** The parks for misuse or a bug since a step last succeeded or began to wait. */
   misuses = 0;
+  /** The steps whose bug has parked the execution, with their failed tries up to the last park. */
+  readonly parkedSteps = new Map<string, number>();
+  /** The same for bugs that are forgotten. Only a park right after that tells them from those of a replay. */
+  readonly #forgottenBugs = new Map<string, number>();
   /** The value of the last restart. */
   carried: Encoded;
   readonly steps = new Map<string, Step>();
@@ -116,6 +129,11 @@ export class Journal {
       if (name) changed.push(name);
     }
     return changed;
+  }
+
+  /** Returns true if a step has failed with a programming error, or has taken a message that it cannot decode. */
+  hasBug(name: string): boolean {
+    return this.steps.get(name)?.isBug ?? false;
   }
 
   /** Returns the `seq` that a step's key includes. */
@@ -199,6 +217,7 @@ export class Journal {
       if (kind === "error") {
         this.isBegun = true;
         this.misuses = this.misuses + 1;
+        for (const [step, tries] of this.#forgottenBugs) this.parkedSteps.set(step, tries);
       }
     } else if (kind === "result") {
       return this.#store(name, entry, {
@@ -221,7 +240,9 @@ export class Journal {
     } else if ((kind === "error" || kind === "sleep") && typeof wakeAt === "number") {
       return this.#store(name, entry, { kind: kind === "error" ? "backoff" : kind, wakeAt });
     } else if (kind === "error") {
-      return this.#store(name, entry, { kind: "failed", failure: failureOf(entry) });
+      const failure = failureOf(entry);
+      if (recordsBug(entry)) failure.reason = failure.reason.slice(BUG_PREFIX.length);
+      return this.#store(name, entry, { kind: "failed", failure });
     } else if (kind === "spawn" && !entry.undoes) {
       return this.#store(name, entry, { kind: "child", id: entry.child_id! });
     } else if (kind === "spawn" && this.steps.get(name)?.seq === entry.undoes) {
@@ -233,9 +254,10 @@ export class Journal {
     return undefined;
   }
 
-  #store(name: string, { seq, kind }: Entry, stored: Stored): string {
+  #store(name: string, entry: Entry, stored: Stored): string {
+    const { seq, kind } = entry;
     const errors = (this.#remove(name)?.errors ?? 0) + Number(kind === "error");
-    const step: Step = Object.assign(stored, { seq, errors });
+    const step: Step = Object.assign(stored, { seq, errors, isBug: recordsBug(entry) });
     if (step.kind === "result" && step.of) this.#untaken.get(this.messages.get(step.of)?.topic ?? "")?.delete(step.of);
     if (step.kind === "child") this.#spawns.set(seq, name);
     if (step.kind === "child") this.adoptable.delete(name);
@@ -245,7 +267,8 @@ export class Journal {
       this.#earliest = Math.min(this.#earliest, step.wakeAt);
     }
     this.isBegun = true;
-    this.misuses = 0;
+    if (kind !== "error" && !step.isBug) this.misuses = 0;
+    if (this.#forgottenBugs.size > 0) this.#forgottenBugs.clear();
     this.steps.set(name, step);
     return name;
   }
@@ -262,11 +285,14 @@ export class Journal {
   /** Makes a step run again. A result gives up its key and its message. */
   #forget(name: string): void {
     const step = this.#remove(name);
+    if (step?.isBug) this.#forgottenBugs.set(name, (this.parkedSteps.get(name) ?? 0) + step.errors);
+    this.parkedSteps.delete(name);
+
     if (step?.kind === "failed" || (step?.kind === "result" && !step.of)) this.#bodiesForgotten.add(name);
     if (step?.kind === "child") this.adoptable.set(name, step.seq);
     if (step?.kind === "close") this.closedTopics.delete(step.topic);
     if (step?.kind !== "result") return;
-    this.forgotAt = this.#last!.at;
+    if (!step.isBug) this.forgotAt = this.#last!.at;
     this.#forgotten.set(name, step.seq);
     const topic = step.of && this.messages.get(step.of)?.topic;
     if (topic) this.#untaken.set(topic, new Set([...this.#untaken.get(topic)!, step.of!].sort((a, b) => a - b)));
@@ -303,7 +329,8 @@ export class Journal {
 
   /** Keeps only the untaken messages. */
   #beginAnew(entry: Entry): void {
-    for (const map of [this.steps, this.#forgotten, this.#spawns, this.#timers]) map.clear();
+    for (const map of [this.steps, this.#forgotten, this.#spawns, this.#timers, this.parkedSteps, this.#forgottenBugs])
+      map.clear();
     for (const map of [this.givenUp, this.adoptable, this.closedTopics, this.#undoing, this.#bodiesForgotten])
       map.clear();
     this.forgotAt = entry.at;

@@ -143,7 +143,7 @@ function nextTry(site: Site, queued: Queued | undefined, isShielded: boolean): C
   const body = state.beginBody(isShielded);
   const step = {
     name,
-    retryCount: stored?.errors ?? 0,
+    retryCount: (state.journal.parkedSteps.get(name) ?? 0) + (stored?.errors ?? 0),
     key: () => stepKey(execution_id, created_at, generation, name),
     get signal() {
       return signalOf(body);

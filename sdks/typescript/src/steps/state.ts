@@ -58,7 +58,11 @@ export interface Waiter {
 
 /** The way in which a run ends, once its bodies have ended and its entries are stored. */
 export type Stop =
-  Outcome | { type: "misuse"; reason: string } | { type: "restart"; value: Encoded } | { type: "rerun" };
+  | Outcome
+  /** After a bug in a step, `failed` has the failed steps that the handler has just seen. */
+  | { type: "misuse"; reason: string; failed?: string[] }
+  | { type: "restart"; value: Encoded }
+  | { type: "rerun" };
 
 /** A running body. `abandon` is called if it can never end. */
 export interface Body {

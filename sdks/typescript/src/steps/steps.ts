@@ -145,7 +145,10 @@ export class Steps {
     return site.watch(new Choice(site, branches).make().then(({ value }) => value));
   }
 
-  /** Returns the untaken messages of a topic that fit `returns`, oldest first. Later sends to it are refused. */
+  /**
+   * Returns the untaken messages of a topic, oldest first. Later sends to it are refused.
+   * A message that does not fit `returns` is skipped, or parks the execution under `onBug: "park"`.
+   */
   close<T = unknown>(name: StepName, topic: string, options: { returns?: Schema<T> } = {}): Promise<T[]> {
     const site = this.#site(name).claim();
     const { returns, ...rest } = options;

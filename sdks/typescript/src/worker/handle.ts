@@ -3,7 +3,7 @@
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, decode, encode, type Encoded, parse, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
-import { CodecError, messageOf, Permanent } from "../core/errors.js";
+import { CodecError, messageOf, Permanent, Transient } from "../core/errors.js";
 import { STEP_RETRIES, type StepSettings, type Task } from "../core/task.js";
 import { inSpan, KIND_CONSUMER, linksTo } from "../core/telemetry.js";
 import type { Cache } from "../steps/cache.js";
@@ -16,7 +16,7 @@ import { Context } from "./context.js";
 import { publish } from "./current.js";
 import type { Lease } from "./lease.js";
 import { MessageRun, type MethodRegistration } from "./method.js";
-import { checkRetryOn, LEAVE, type Outcome, outcomeOf, postpone, report, TOO_OLD } from "./outcome.js";
+import { checkRetryOn, LEAVE, type Outcome, outcomeOf, PAYLOAD_DECODE, postpone, report, TOO_OLD } from "./outcome.js";
 import { Rejections } from "./rejections.js";
 import { park } from "./undecoded.js";
 
@@ -72,7 +72,7 @@ export function handle(lease: Lease, deployment: Deployment, cache: Cache, catal
     const outcome = await dispatch(lease, deployment, cache, catalogue);
     if (outcome.type === "fail") {
       fail?.(outcome.reason);
-      checkRetryOn(lease.log, outcome, retryOn);
+      if (outcome.category !== PAYLOAD_DECODE) checkRetryOn(lease.log, outcome, retryOn);
     }
     return outcome;
   });
@@ -184,7 +184,8 @@ export async function invoke(
   try {
     payload = task.input ? await decode(stored, task.input, "the payload") : parse(stored, "the payload");
   } catch (error) {
-    throw new Permanent(messageOf(error), { category: "extractor_payload_decode" });
+    // During a deploy, the retry may reach a worker with newer code.
+    throw new Transient(messageOf(error), { category: PAYLOAD_DECODE });
   }
   if (steps !== NO_STEPS && task.input) await checkDefaults(stored, task.input, payload, "the payload", lease.log);
   // The lease may have ended while a large value was read.
@@ -202,7 +203,7 @@ export async function invoke(
     lease.returnedAt = lease.now();
   }
   // It may have returned early, with half its work.
-  if (lease.reason) throw lease.signal.reason;
+  if (lease.mayHaveStoppedEarly) throw lease.signal.reason;
   if (!lease.frames.isFlushed) await lease.frames.flush();
   return encodeResult(lease, task, value);
 }

@@ -9,7 +9,6 @@ import {
   isRejection,
   messageOf,
   Permanent,
-  StepFailed,
   Transient,
 } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
@@ -37,6 +36,9 @@ export type Outcome =
 
 export const LEAVE = { type: "leave" } as const;
 
+/** The category of a payload that does not decode. The server retries it whatever `retryOn` lists. */
+export const PAYLOAD_DECODE = "extractor_payload_decode";
+
 export const TOO_OLD = "upgrade all its nodes, and run `leasehold migrate`";
 
 export function failure(reason: string, category: string, isPermanent: boolean): Failure {
@@ -49,9 +51,6 @@ export function outcomeOf(lease: Lease, error: unknown): Outcome {
   if (error instanceof Delay) return { type: "delay", until: error.until.getTime() };
   if (lease.task.actor && error instanceof Permanent) {
     const { message, category } = error;
-    // A deployment can heal an unreadable argument.
-    if (category === "extractor_payload_decode" && !(error instanceof StepFailed))
-      return failure(message, category, false);
     return failure(message, isRejection(error) ? `rejected:${category}` : category, true);
   }
   if (error instanceof Permanent || error instanceof Transient) {
@@ -72,7 +71,7 @@ export function checkRetryOn(
   return false;
 }
 
-const isError = (value: unknown): value is Error =>
+export const isError = (value: unknown): value is Error =>
   value instanceof Error || builtin("node:util").types.isNativeError(value);
 
 function classOf(error: unknown): string {

@@ -1,11 +1,13 @@
 //! Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing.
 
+pub(super) mod bugs;
 #[cfg(test)]
 pub(super) mod tests;
 
 use super::Name;
 use super::order::Place;
 use crate::worker::category::STEP_TIMEOUT;
+use bugs::{BUG_PREFIX, Bugs};
 use bytes::Bytes;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
@@ -80,8 +82,9 @@ pub(super) struct Journal {
     pub bytes: usize,
     /// True once a worker has written to it.
     pub is_begun: bool,
-    /// The misuses since a step was last stored.
+    /// The parks for misuse or a bug since a step last succeeded or began to wait.
     pub misuses: u32,
+    pub bugs: Bugs,
     /// The value of the last restart.
     pub carried: Option<Bytes>,
     /// The `seq` of the last stored step, or 0.
@@ -258,7 +261,7 @@ impl Journal {
                 let stored = timer.map_or_else(|| Stored::Failed(failure(entry)), Stored::Backoff);
                 return Some(self.store(name, entry, stored));
             }
-            (EntryKind::Error, None) => (self.is_begun, self.misuses) = (true, self.misuses.saturating_add(1)),
+            (EntryKind::Error, None) => self.count_misuse(),
             (EntryKind::Sleep, Some(name)) => return Some(self.store(name, entry, Stored::Sleep(timer?))),
             (EntryKind::Spawn, Some(name)) if entry.undoes.is_none() => {
                 return Some(self.store(name, entry, Stored::Child { id: entry.child_id, end: None }));
@@ -324,6 +327,12 @@ impl Journal {
         None
     }
 
+    fn count_misuse(&mut self) {
+        self.is_begun = true;
+        self.misuses = self.misuses.saturating_add(1);
+        self.bugs.park();
+    }
+
     fn store(&mut self, name: &str, entry: &StepEntry, stored: Stored) -> Name {
         let errors = self.remove(name).map_or(0, |record| record.errors) + u32::from(entry.kind == EntryKind::Error);
         self.void.remove(name);
@@ -343,7 +352,13 @@ impl Journal {
             }
             Stored::Result { .. } | Stored::Failed(_) | Stored::Closed => {}
         }
-        (self.is_begun, self.misuses, self.last_step) = (true, 0, entry.seq);
+
+        self.bugs.store(&name, entry, errors);
+        if entry.kind != EntryKind::Error && !self.bugs.contains(&name) {
+            self.misuses = 0;
+        }
+        self.is_begun = true;
+        self.last_step = entry.seq;
         self.records.insert(name.clone(), Record { seq: entry.seq, errors, stored });
         name
     }
@@ -360,6 +375,7 @@ impl Journal {
 
     /// Makes a step run again. A result gives up its key and its message.
     fn forget(&mut self, name: &str) {
+        self.bugs.forget(name);
         if matches!(self.stored(name), Some(Stored::Result { of: None, .. } | Stored::Failed(_))) {
             self.void.insert(name.into());
         }
@@ -400,8 +416,9 @@ impl Journal {
 /// Reads the failure of an `error` or an `ended`.
 fn failure(entry: &StepEntry) -> Failure {
     let state = entry.outcome.map_or("failed", PublicState::as_str);
+    let reason = entry.reason.as_deref().map(|reason| reason.strip_prefix(BUG_PREFIX).unwrap_or(reason).to_owned());
     Failure {
-        reason: entry.reason.clone().unwrap_or_else(|| format!("the child has ended as {state}")),
+        reason: reason.unwrap_or_else(|| format!("the child has ended as {state}")),
         category: entry.category.clone().unwrap_or_else(|| state.to_owned()),
     }
 }

@@ -17,9 +17,10 @@ from .._transport import is_outage
 from .._values import Json, ms
 from ..actors.state import Unreadable
 from ..errors import CodecError, Delay, LeaseholdError, Permanent, Refused, Transient
+from ..steps.bugs import is_deliberate, is_uncaught_step_bug
 from ..steps.cache import Cache
 from ..steps.driver import drive
-from ..steps.entries import Misuse, Rerun
+from ..steps.entries import Misuse, Rerun, StepBug
 from ..steps.journal import Journal
 from ..steps.run import Run, Settings
 from ..task import Backoff, OnBug, policy_of
@@ -58,12 +59,32 @@ def _prepare_retry(lease: Lease, handler: Handler, error: BaseException, report:
     terms = lease.terms or policy_of(handler.options).get("retry_policy", {})
     if failure["failure_class"] != "transient":
         return False
-    if (listed := terms.get("retryable_categories")) and (category := failure["failure_category"]) not in listed:
+    # The server retries an undecodable payload whatever is listed.
+    listed = None if isinstance(error, Undecodable) else terms.get("retryable_categories")
+    if listed and (category := failure["failure_category"]) not in listed:
         if (base := retried_as(decisive(error), category, retry_on)) not in listed:
             lease.warn_once(category, "%s is not retried, because its retry_on lacks %r", category)
             return False
         failure["failure_category"] = base
     return bool(lease.task["retry_count"] < terms.get("max_retries", 0))
+
+
+def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retried: bool) -> Misuse | None:
+    """Returns the reason why a workflow whose handler has failed waits for new code, if it does."""
+    if isinstance(error, Undecodable) and run.journal.is_begun:
+        return Misuse(f"the handler's arguments no longer fit: {error}")
+    if _awaits_carried(error):
+        return Misuse("steps.carried returns its value at once; remove the await before it")
+    if not run.parks_on_bug or is_retried:
+        return None
+
+    reason = report.arguments["failure_reason"]
+    if is_uncaught_step_bug(run, error):
+        return StepBug(reason, run.outcomes.failed)
+    has_steps = run.journal.is_begun or run.queue or run.late
+    if has_steps and not any(map(is_deliberate, leaves(error))):
+        return Misuse(f"the handler has a bug: {reason}")
+    return None
 
 
 def _log_failure(lease: Lease, handler: Handler, error: BaseException, report: Report) -> None:
@@ -209,6 +230,7 @@ class Attempts:
 
     async def _with_steps(self, lease: Lease, handler: Handler, journal: Journal) -> Report | None:
         ending = None
+        parks_on_bug = (handler.task.on_bug or self.on_bug) == "park"
         defaults = (PATIENT_STEPS if lease.mailbox.get("on_failure") == "pause" else {}) | self.step_defaults
         if not lease.terms and (timeout := handler.options.get("timeout")):
             lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
@@ -216,7 +238,9 @@ class Attempts:
             lease.frames.void_labels = journal.void_labels()
         try:
             while ending is None or isinstance(ending, Rerun):
-                run = Run(lease, journal, self.settings, defaults | handler.task.step_defaults)
+                run = Run(
+                    lease, journal, self.settings, defaults | handler.task.step_defaults, parks_on_bug=parks_on_bug
+                )
                 task = run.start(self._handle(lease, handler, run))
                 lease.on_interrupt = partial(_unwind, run, task)
                 ending = await drive(run)
@@ -257,12 +281,8 @@ class Attempts:
             elif report.operation == "fail":
                 _log_failure(lease, handler, error, report)
                 is_retried = _prepare_retry(lease, handler, error, report)
-                if run and isinstance(error, Undecodable) and run.journal.is_begun:
-                    run.end(Misuse(f"the handler's arguments no longer fit: {error}"))
-                elif run and _awaits_carried(error):
-                    run.end(Misuse("steps.carried returns its value at once; remove the await before it"))
-                elif run and not is_retried and self._parks(run, handler, error):
-                    run.end(Misuse(f"the handler has a bug: {report.arguments['failure_reason']}"))
+                if run and (cause := _reason_to_park(run, error, report, is_retried=is_retried)):
+                    run.end(cause)
                 elif run:
                     run.outcomes.fail(raised_steps(error))
             elif run and isinstance(decisive(error), Delay):
@@ -280,14 +300,6 @@ class Attempts:
                 remedy = "raise Delay in the step's body, or return it from on_error"
                 text = f"%s delays again on the stored error of step %r, which no run retries; {remedy}"
                 run.lease.warn_once("", text, name)
-
-    def _parks(self, run: Run, handler: Handler, error: BaseException) -> bool:
-        """Returns true if an unexpected exception is to wait for new code, and not to fail the execution."""
-        return (
-            (handler.task.on_bug or self.on_bug) == "park"
-            and bool(run.journal.is_begun or run.queue or run.late)
-            and not any(isinstance(leaf, Permanent | Transient) for leaf in leaves(error))
-        )
 
     async def _report(self, lease: Lease, report: Report) -> bool:
         """Returns false if a finish has stored nothing, and its front must run again, alone."""

@@ -99,12 +99,8 @@ def failed(error: BaseException, now: int = 0) -> Report:
 def failed_under(lease: Lease, error: BaseException) -> Report:
     """As `failed`, with the rules of a mailbox if the task has one."""
     report = failed(error, lease.now())
-    if lease.mailbox and report.operation == "fail":
-        failure, category = report.arguments, report.arguments["failure_category"]
-        if category == "extractor_payload_decode" and not raised_steps(error):
-            failure["failure_class"] = "transient"  # A deployment can heal it.
-        elif is_rejection(error):
-            failure["failure_category"] = fitted(REJECTED + category, 256)
+    if lease.mailbox and report.operation == "fail" and is_rejection(error):
+        report.arguments["failure_category"] = fitted(REJECTED + report.arguments["failure_category"], 256)
     return report
 
 

@@ -168,7 +168,10 @@ class Steps(ChildSteps, CurrentSteps):
     @overload
     async def close(self, name: Name, topic: str, *, returns: Any = ...) -> list[Any]: ...
     async def close(self, name: Name, topic: str, *, returns: Any = Any) -> list[Any]:
-        """Returns the untaken messages of a topic that fit `returns`, and makes the server refuse later ones."""
+        """Returns the untaken messages of a topic, and makes the server refuse later ones.
+
+        A message that does not fit `returns` is skipped, or parks the execution under `on_bug="park"`.
+        """
         run, full = self._run, self._claim(name)
         values = await run.outcomes.deliver(
             full, lambda: close(run, full, topic, returns), lambda: run.journal.place(full)

@@ -183,7 +183,8 @@ class Choice:
 async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | None]:
     """Closes a topic, and takes each of its untaken messages as the step `name/seq`.
 
-    The step of an unreadable message takes nothing, and makes later code skip it too.
+    The step of an unreadable message takes nothing, and makes later code skip it too. Under `on_bug="park"` the
+    execution waits for code that can decode the message.
     """
     journal = run.journal
 
@@ -210,6 +211,8 @@ async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | N
             entry.members["of"] = seq
             run.taking.add(seq)
         except Misfit as error:
+            if run.parks_on_bug:
+                await run.halt(Misuse(f'step "{name}": message {seq} needs new code: {error}'))
             run.lease.log.warning("step %r of %s cannot read message %d: %s", name, run.lease.id, seq, error)
         run.write(entry)
     if rest:

@@ -10,7 +10,7 @@ from .._worker.lease import LeaseLost, is_for_content
 from .._worker.outcome import GIVE_BACK, Report, failed, later
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from .cache import catch_up, read
-from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Parked, Restart, error_entry
+from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Parked, Restart, StepBug, error_entry
 from .parking import Parking
 from .run import Run
 
@@ -31,14 +31,16 @@ async def drive(run: Run) -> Ending:
     try:
         ending = await driver.advance()
         if isinstance(ending, Misuse):
-            lease.log.error("%s misuses steps, and waits for new code: %s", lease.id, ending)
+            cause = "has a failed step" if isinstance(ending, StepBug) else "misuses steps"
+            lease.log.error("%s %s, and waits for new code: %s", lease.id, cause, ending)
             if on_misuse := run.settings.on_misuse:
                 on_misuse(str(ending))
                 return failed(Permanent(str(ending), category="step_misused"))
             entry = error_entry(None, str(ending), "step_misused")
             entry.members["sleep_ms"] = min(1000 << min(run.journal.misuses, 16), 3_600_000)
             park = {"until_length": 2**64 - 1, "waits_for": [{"kind": "error", "name": ""}]}
-            ending = await driver.write([entry], park) or GIVE_BACK
+            forgets = run.outcomes.forget_bugs(ending) if isinstance(ending, StepBug) else []
+            ending = await driver.write([*forgets, entry], park) or GIVE_BACK
         elif isinstance(ending, Restart):
             entry = Entry({"kind": "forget", "floor": run.journal.next_floor()}, ending.carried)
             ending = await driver.write([entry], None, may_park=True) or GIVE_BACK
@@ -91,6 +93,8 @@ class _Driver:
                     return ending
             elif run.ending and not (run.bodies or run.late or run.final_errors):
                 run.queue += run.outcomes.forgettings()
+                if isinstance(run.ending, StepBug):
+                    run.queue += run.outcomes.resume_siblings(run.ending)
                 if not run.queue:
                     return run.ending
             else:

@@ -83,6 +83,14 @@ class Misuse(BaseException):
     """A fault of the handler's code. The run records it and parks; it never reaches the handler."""
 
 
+class StepBug(Misuse):
+    """An uncaught bug of a step. `failed` has the failed steps that the handler has just seen."""
+
+    def __init__(self, reason: str, failed: Sequence[str]) -> None:
+        super().__init__(f"a step needs new code: {reason}")
+        self.failed = frozenset(failed)
+
+
 @dataclass(frozen=True)
 class Restart:
     carried: Encoded

@@ -22,6 +22,9 @@ VOID_MAX = 1000
 
 TIMED_OUT = "step_timeout"
 
+BUG_PREFIX = "[programming error] "
+"""Begins the stored reason of a step's final error if that may park the execution. Handlers do not see it."""
+
 Place = tuple[float, float]
 """The place of an outcome: the `seq` that has decided it, and a time that puts the earliest sleep first in a tie."""
 
@@ -43,6 +46,7 @@ class Record:
     child_id: str | None = None
     has_undo: bool = False
     topic: str | None = None
+    is_bug: bool = False
 
 
 class GivenUp(NamedTuple):
@@ -82,7 +86,11 @@ class Journal:
         self.messages = {seq: message for seq, message in self.messages.items() if seq in self._untaken[message[0]]}
         self.size = sum(ENTRY_BYTES + len(value or b"") for _, value in self.messages.values())
         self.misuses = 0
-        """The misuses since a step was last stored."""
+        """The parks for misuse or a bug since a step last succeeded or began to wait."""
+        self.parked_steps: dict[str, int] = {}
+        """The steps whose bug has parked the execution, with their failed tries up to the last park."""
+        self._forgotten_bugs: dict[str, int] = {}
+        """The same for bugs that are forgotten. Only a park right after that tells them from those of a replay."""
         self.given_up: dict[str, GivenUp] = {}
         self.former_children: dict[str, int] = {}
         """The forgotten spawns whose children a new spawn of the same name may adopt."""
@@ -111,6 +119,10 @@ class Journal:
         if last:
             self._last = _identity(last)
         return changed
+
+    def has_bug(self, name: str) -> bool:
+        """Returns true if a step has failed with a programming error, or has taken a message that it cannot decode."""
+        return name in self.records and self.records[name].is_bug
 
     def generation(self, name: str) -> int:
         """Returns the `seq` that a step's key includes."""
@@ -163,13 +175,14 @@ class Journal:
         seq, name = entry["seq"], entry.get("name")
         match entry["kind"]:
             case "result" if name:
-                self._store(name, Record("result", seq, 0, seq, value, of=entry.get("of"), has_undo="undo" in entry))
+                self._store(name, _result(entry, value))
             case "error" if name and entry.get("wake_at") is None:
-                self._store(name, Record("failed", seq, 1, seq, failure=_failure(entry)))
+                self._store(name, _final_error(entry))
             case "error" if name:
                 self._store(name, Record("backoff", seq, 1, wake_at=entry["wake_at"]))
             case "error":
                 self.is_begun, self.misuses = True, self.misuses + 1
+                self.parked_steps |= self._forgotten_bugs
             case "sleep" if name:
                 self._store(name, Record("sleep", seq, 0, wake_at=entry["wake_at"]))
             case "spawn" if name and entry.get("undoes") is None:
@@ -230,12 +243,22 @@ class Journal:
             heapq.heappush(self._timers, (record.wake_at, record.seq, name))
         if record.kind == "child":
             self._spawns[record.seq] = name
-        self.records[name], self.is_begun, self.misuses, self.last_step = record, True, 0, record.seq
+
+        if record.kind not in ("failed", "backoff") and not record.is_bug:
+            self.misuses = 0
+        self._forgotten_bugs.clear()
+        self.records[name] = record
+        self.is_begun = True
+        self.last_step = record.seq
 
     def _forget(self, name: str) -> None:
         """Makes a step run again. A result gives up its key and its message."""
+        earlier_tries = self.parked_steps.pop(name, 0)
         if not (record := self.records.pop(name, None)):
             return
+        if record.is_bug:
+            self._forgotten_bugs[name] = earlier_tries + record.errors
+
         self._spawns.pop(record.seq, None)
         if record.kind in ("result", "failed") and record.of is None:
             self._bodies_forgotten.add(name)
@@ -260,6 +283,19 @@ class Journal:
 
 def _identity(entry: Json) -> tuple[object, ...]:
     return entry["at"], entry["kind"], entry.get("name"), value_of(entry)
+
+
+def _result(entry: Json, value: bytes | None) -> Record:
+    record = Record("result", entry["seq"], 0, entry["seq"], value, of=entry.get("of"), has_undo="undo" in entry)
+    # A choice stores the name of its branch, or {"unreadable": ...} if it cannot decode its message.
+    record.is_bug = record.of is not None and value is not None and value.startswith(b"{")
+    return record
+
+
+def _final_error(entry: Json) -> Record:
+    reason, category = _failure(entry)
+    failure = reason.removeprefix(BUG_PREFIX), category
+    return Record("failed", entry["seq"], 1, entry["seq"], failure=failure, is_bug=reason.startswith(BUG_PREFIX))
 
 
 def _failure(entry: Json) -> tuple[str, str]:

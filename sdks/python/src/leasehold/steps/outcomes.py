@@ -6,12 +6,12 @@ That decides which steps stay pending in later runs, and which ones run again af
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._worker.threads import users_line
 from ..errors import StepFailed
-from .entries import DEFAULTS, EARLIER_WAIT, Entry, Need, Rerun, other_kind
+from .entries import DEFAULTS, EARLIER_WAIT, Entry, Need, Rerun, StepBug, other_kind
 from .journal import Place
 from .order import START
 
@@ -22,6 +22,12 @@ T = TypeVar("T")
 
 FORGET_NAMES_MAX = 256
 DOUBTS_MAX = 2
+
+
+def _forget_entries(steps: Iterable[str]) -> list[Entry]:
+    names = sorted(steps)
+    pages = (names[at : at + FORGET_NAMES_MAX] for at in range(0, len(names), FORGET_NAMES_MAX))
+    return [Entry({"kind": "forget", "names": page}) for page in pages]
 
 
 class Outcomes:
@@ -199,10 +205,21 @@ class Outcomes:
         }
         # Forgetting a hidden result would drop its undo.
         hidden = {name for name in given_up if name in records and records[name].kind == "result"}
-        names = sorted((fatal | unseen) - hidden - (given_up.keys() - lifted.keys()))
-        pages = (names[at : at + FORGET_NAMES_MAX] for at in range(0, len(names), FORGET_NAMES_MAX))
+        names = (fatal | unseen) - hidden - (given_up.keys() - lifted.keys())
         lifts = [Entry({"kind": "forget", "of": seq}) for seq in lifted.values()]
-        return [*lifts, *(Entry({"kind": "forget", "names": page}) for page in pages)]
+        return [*lifts, *_forget_entries(names)]
+
+    def resume_siblings(self, bug: StepBug) -> list[Entry]:
+        """Returns the entries that let the steps go on which were cancelled only because of this bug."""
+        return [
+            Entry({"kind": "forget", "of": one.seq})
+            for name, one in self._journal.given_up.items()
+            if bug.failed.intersection(self._causes.get(name, ()))
+        ]
+
+    def forget_bugs(self, bug: StepBug) -> list[Entry]:
+        """Returns the entries that forget this run's bugs. Other failures stay, as does the timeout of a `receive`."""
+        return _forget_entries(filter(self._journal.has_bug, bug.failed.union(self._undelivered)))
 
     def log_leftovers(self) -> None:
         """Names the effects and messages that a completed handler has not seen."""

@@ -45,8 +45,11 @@ def _cancel_once(task: asyncio.Task[Any], _: object) -> None:
 
 
 class Run:
-    def __init__(self, lease: Lease, journal: Journal, settings: Settings, step_defaults: Json) -> None:
+    def __init__(
+        self, lease: Lease, journal: Journal, settings: Settings, step_defaults: Json, *, parks_on_bug: bool
+    ) -> None:
         self.lease, self.journal, self.settings, self.step_defaults = lease, journal, settings, step_defaults
+        self.parks_on_bug = parks_on_bug
         self.is_stopping = settings.is_stopping
         self.queue: deque[Entry] = deque()
         self.final_errors: dict[str, Entry] = {}

@@ -23,6 +23,7 @@ from ..errors import Delay, LeaseholdError, Permanent, Transient
 from ..task import STEP_RETRIES, Backoff, Child, StepDefaults, check_step_options
 from .body import Body, Outcome
 from .branches import current_body
+from .bugs import is_programming_error, marked_as_bug
 from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, error_entry, other_kind
 from .journal import TIMED_OUT
 from .parking import hold_max, spare_time
@@ -174,7 +175,7 @@ class Tries:
             return self._queued[1]
         if record and not record.ended_by:
             return Need.one("error", name)
-        return step_of(run, name, record.errors if record else 0)
+        return step_of(run, name, run.journal.parked_steps.get(name, 0) + (record.errors if record else 0))
 
     async def _try(self, step: Step, body: Try) -> None:
         """Runs one try, and queues its `result` or its `error`."""
@@ -184,6 +185,8 @@ class Tries:
         limit = ms(self._options.get("timeout", 0), "timeout") / 1000 or None
         self._body = Body(run, step.name, self._end_late if self._is_shielded else None)
         owes_mark = bool(run.lease.mailbox) and run.lease.task["attempt_index"] > 0
+        # The try before a park was final, so it has not withdrawn its frames.
+        owes_mark |= step.name in run.journal.parked_steps
         self._output = Output(run.journal.label(step.name), owes_mark)
         run.bodies[self._body] = asyncio.current_task()
         try:
@@ -336,10 +339,23 @@ class Tries:
         if may_retry and not retried_as(decisive(error), category, options.get("retry_on", ())):
             run.lease.warn_once(category, "%s does not retry step %r, whose retry_on lacks %r", step.name, category)
             may_retry = False
-        if may_retry and step.retry_count < options.get("retries", STEP_RETRIES):
-            pause_ms = _pause_ms(options.get("backoff", Backoff()), step.retry_count)
-            entry.members["sleep_ms"] = max(pause_ms, *map(_least_pause_ms, leaves(error)))
+        if may_retry:
+            self._plan_next_try(step, error, entry)
         return entry
+
+    def _plan_next_try(self, step: Step, error: BaseException, entry: Entry) -> None:
+        """Gives the entry a backoff while retries are left, or marks it as a bug for which the execution may park."""
+        parked_steps = self._run.journal.parked_steps
+        retries = self._options.get("retries", STEP_RETRIES)
+        # Code that has fixed a bug gets all retries again.
+        retries_used = step.retry_count - parked_steps.get(step.name, 0)
+        is_bug = self._run.parks_on_bug and retries > 0 and is_programming_error(error)
+
+        if is_bug and (retries_used >= retries or step.name in parked_steps):
+            entry.members["reason"] = marked_as_bug(entry.members["reason"], error)
+        elif retries_used < retries:
+            pause_ms = _pause_ms(self._options.get("backoff", Backoff()), retries_used)
+            entry.members["sleep_ms"] = max(pause_ms, *map(_least_pause_ms, leaves(error)))
 
 
 def _least_pause_ms(error: BaseException) -> int:

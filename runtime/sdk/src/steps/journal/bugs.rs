@@ -1,0 +1,56 @@
+//! Tracks the steps that have failed with a programming error, or with a message that they cannot decode.
+
+use crate::steps::Name;
+use leasehold_core::steps::{EntryKind, StepEntry};
+use std::collections::HashMap;
+
+/// Begins the stored reason of a step's final error if that may park the execution. Handlers do not see it.
+pub(in crate::steps) const BUG_PREFIX: &str = "[programming error] ";
+
+/// The steps with a bug, each with the number of its failed tries.
+#[derive(Debug, Default)]
+pub(in crate::steps) struct Bugs {
+    stored: HashMap<Name, u32>,
+    /// Only a park right after the `forget` tells these from the steps that are forgotten for a replay.
+    forgotten: HashMap<Name, u32>,
+    parked: HashMap<Name, u32>,
+}
+
+impl Bugs {
+    /// Returns true if the stored outcome of this step is a bug.
+    pub fn contains(&self, name: &str) -> bool {
+        self.stored.contains_key(name)
+    }
+
+    /// Returns the failed tries of a step up to the last park, if its bug has parked the execution.
+    pub fn tries_before_park(&self, name: &str) -> Option<u32> {
+        self.parked.get(name).copied()
+    }
+
+    pub(super) fn store(&mut self, name: &Name, entry: &StepEntry, errors: u32) {
+        self.forgotten.clear();
+        if records_bug(entry) {
+            self.stored.insert(name.clone(), self.tries_before_park(name).unwrap_or(0) + errors);
+        } else {
+            self.stored.remove(name);
+        }
+    }
+
+    pub(super) fn forget(&mut self, name: &str) {
+        self.parked.remove(name);
+        self.forgotten.extend(self.stored.remove_entry(name));
+    }
+
+    pub(super) fn park(&mut self) {
+        self.parked.extend(self.forgotten.drain());
+    }
+}
+
+fn records_bug(entry: &StepEntry) -> bool {
+    match entry.kind {
+        EntryKind::Error => entry.reason.as_ref().is_some_and(|reason| reason.starts_with(BUG_PREFIX)),
+        // A choice stores the name of its branch, or `{"unreadable": …}` if it cannot decode its message.
+        EntryKind::Result => entry.of.is_some() && entry.bytes().is_some_and(|value| value.starts_with(b"{")),
+        _ => false,
+    }
+}
