@@ -108,6 +108,12 @@ def test_refused_items_are_resent_together_and_keep_their_order(mock_server, pau
     assert (stored, set(pauses)) == (list(range(1000)), {2})
 
 
+def test_a_commit_that_the_store_has_rolled_back_is_resent_in_bulk(mock_server, pauses):
+    replies = [[{"Error": {"status": 500, "code": "retry_exhausted"}}] * 2, [created(0), created(1)]]
+    runs = Client(mock_server(lambda *_: (200, replies.pop(0)))).submit_many("t", range(2))
+    assert [run.id for run in runs] == ["0", "1"]
+
+
 def test_a_refusal_after_a_lost_response_leaves_the_outcome_unknown(mock_server, pauses):
     replies = [(502, b"")]
     url = mock_server(lambda *_: replies.pop() if replies else (200, [{"Error": BUSY}] * 2))

@@ -153,3 +153,22 @@ test("a refusal after a lost response leaves the outcome unknown", async () => {
   const client = clientOf(() => replies.shift()!);
   await times(2, () => expect(client.submit("t")).rejects.toMatchObject({ name: "OutcomeUnknown" }));
 });
+
+test.each([
+  ["retry_exhausted", 2],
+  ["partition_unavailable", 21],
+  ["outcome_unknown", 21],
+])("items that fail with %s are resent over one connection", async (code, expected) => {
+  let requests = 0;
+  let open = 0;
+  let most = 0;
+  const client = clientOf(async (payloads) => {
+    if (++requests === 1) return Response.json(payloads.map(() => ({ Error: { status: 503, code, error: "" } })));
+    most = Math.max(most, ++open);
+    await setImmediate();
+    open--;
+    return Response.json(payloads.length > 1 ? payloads.map(created) : created(payloads[0]!));
+  });
+  await times(20, (n) => client.submit("t", n));
+  expect([requests, most]).toEqual([expected, 1]);
+});

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import groupby
 
 from ._io import Event
-from ._overload import is_overload, send_batch
+from ._overload import is_busy, send_batch
 from ._placement import Placement
 from ._transport import Transport, is_outage
 from ._values import Json
@@ -217,7 +217,7 @@ class Outbox:
         unknown = OutcomeUnknown("the server could not confirm the submit, which may have taken effect")
         doubted = []
         for create, result in zip(batch, results, strict=True):
-            if is_overload(result) or isinstance(result, Unreachable):
+            if is_busy(result) or isinstance(result, Unreachable):
                 create.answer = unknown if create.may_be_stored else result
             elif not isinstance(result, Refused):
                 create.answer = result
@@ -267,7 +267,7 @@ def _keys(batch: list[Create]) -> set[Hashable]:
 
 def _is_server_down(answer: object) -> bool:
     """A full mailbox or a moving partition does not count, because other creates may succeed."""
-    return isinstance(answer, Unreachable | OutcomeUnknown) or is_overload(answer)
+    return isinstance(answer, Unreachable | OutcomeUnknown) or is_busy(answer)
 
 
 def _unsent(error: Exception) -> Exception:

@@ -31,6 +31,11 @@ def is_overload(error: object) -> bool:
     return isinstance(error, Refused) and error.status == 429 and subject_of(error) not in _LASTING_LIMITS
 
 
+def is_busy(error: object) -> bool:
+    """Also counts a commit that a slow store has rolled back, as it may at the start of a burst."""
+    return is_overload(error) or (isinstance(error, Refused) and error.code == "retry_exhausted")
+
+
 def advised_pause(error: object) -> float:
     """Returns the seconds of the server's `Retry-After`, or 0."""
     return (error.envelope.get("retry_after_ms") or 0) / 1000 if isinstance(error, Refused) else 0
@@ -80,14 +85,14 @@ class Backoff:
 async def send_batch(
     io: Io, items: list[T], send: Callable[[list[T]], Awaitable[list[Json | LeaseholdError]]]
 ) -> list[Json | LeaseholdError]:
-    """Sends a batch, and resends the items that were refused for overload together and in order.
+    """Sends a batch, and resends the items that a busy node has refused together and in order.
 
     Only the first request raises its error. The time limit starts again whenever an item gets through.
     """
     results = await send(items)
     backoff = Backoff(OVERLOAD_MAX)
     sent = len(items)
-    while refused := [at for at, result in enumerate(results) if is_overload(result)]:
+    while refused := [at for at, result in enumerate(results) if is_busy(result)]:
         if len(refused) < sent:
             backoff = Backoff(OVERLOAD_MAX)
         if not await backoff.wait(io, max(advised_pause(results[at]) for at in refused)):
@@ -97,7 +102,7 @@ async def send_batch(
         try:
             later = await send([items[at] for at in refused])
         except LeaseholdError as error:
-            return [error if is_overload(result) else result for result in results]
+            return [error if is_busy(result) else result for result in results]
         for at, result in zip(refused, later, strict=True):
             results[at] = result
     return results

@@ -2,7 +2,7 @@
 import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
-import { isOverload, sendBatch } from "../api/overload.js";
+import { isBusy, isOverload, sendBatch } from "../api/overload.js";
 import type { Answer, Wire } from "../api/types.js";
 import { withValue } from "../core/codec.js";
 import { hasFault, isOutage, OutcomeUnknown, Refused } from "../core/errors.js";
@@ -92,9 +92,7 @@ export class Sends {
     return turns.map(({ items }) => {
       const own = answers.splice(0, items.length);
       // Alone, the request of a key whose partition moves is repeated until that is over.
-      return own.every((answer) => answer instanceof Refused && isOutage(answer) && !isOverload(answer))
-        ? undefined
-        : own;
+      return own.every((answer) => answer instanceof Refused && isOutage(answer) && !isBusy(answer)) ? undefined : own;
     });
   }
 

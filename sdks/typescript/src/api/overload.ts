@@ -1,5 +1,5 @@
 // The retry rule for HTTP 429. Such a call had no effect, so it is sent again after a pause.
-import { advisedMs, Refused } from "../core/errors.js";
+import { advisedMs, isRefused, Refused } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Reply } from "./transport.js";
@@ -14,6 +14,9 @@ const LASTING_LIMITS: unknown[] = ["store", "mailbox", "bulk_jobs", "backups", "
 export function isOverload(error: unknown): boolean {
   return error instanceof Refused && error.status === 429 && !LASTING_LIMITS.includes(error.details?.subject);
 }
+
+/** Also counts a commit that a slow store has rolled back, as it may at the start of a burst. */
+export const isBusy = (error: unknown): boolean => isOverload(error) || isRefused(error, "retry_exhausted");
 
 /** Reads `Retry-After`. A date counts from the response's `Date`, because this machine's clock may be wrong. */
 export function retryAfterMs(reply: Reply): number | undefined {
@@ -51,7 +54,7 @@ export class Backoff {
 }
 
 /**
- * Sends a batch, and resends the items that were refused for overload together and in order.
+ * Sends a batch, and resends the items that a busy node has refused together and in order.
  * Only the first request throws its error. The time limit starts again whenever an item gets through.
  */
 export async function sendBatch<Item, Result>(
@@ -61,8 +64,8 @@ export async function sendBatch<Item, Result>(
   const results = await send(items);
   let backoff = new Backoff(OVERLOAD_MAX_MS);
   let sent = items.length;
-  while (results.some(isOverload)) {
-    const refused = results.flatMap((result, at) => (isOverload(result) ? at : []));
+  while (results.some(isBusy)) {
+    const refused = results.flatMap((result, at) => (isBusy(result) ? at : []));
     if (refused.length < sent) backoff = new Backoff(OVERLOAD_MAX_MS);
     if (!(await backoff.wait(Math.max(...refused.map((at) => advisedMs(results[at])))))) break;
 
@@ -71,7 +74,7 @@ export async function sendBatch<Item, Result>(
       const later = await send(refused.map((at) => items[at]!));
       refused.forEach((at, index) => (results[at] = later[index]!));
     } catch (error) {
-      return results.map((result) => (isOverload(result) ? (error as Error) : result));
+      return results.map((result) => (isBusy(result) ? (error as Error) : result));
     }
   }
   return results;

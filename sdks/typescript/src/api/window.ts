@@ -1,6 +1,6 @@
 // Limits the open requests of a batcher, so that a burst goes at the server's pace and over few connections.
 import { OutcomeUnknown, Unreachable } from "../core/errors.js";
-import { isOverload } from "./overload.js";
+import { isBusy } from "./overload.js";
 
 /** Four full requests keep the SDK, the node and the store busy at the same time. */
 const ITEMS_MAX = 1024;
@@ -10,7 +10,7 @@ const REQUESTS_MAX = 8;
 
 /** A full mailbox or a moving partition does not count, because other calls may succeed. */
 const isServerDown = (result: unknown) =>
-  result instanceof Unreachable || result instanceof OutcomeUnknown || isOverload(result);
+  result instanceof Unreachable || result instanceof OutcomeUnknown || isBusy(result);
 
 export class RequestWindow {
   #requests = 0;

@@ -2,11 +2,11 @@
 import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
 import { type Call, type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
-import { isOverload, sendBatch } from "../api/overload.js";
+import { isBusy, sendBatch } from "../api/overload.js";
 import type { Wire } from "../api/types.js";
 import { RequestWindow } from "../api/window.js";
 import { type Encoded, valueMember } from "../core/codec.js";
-import { hasFault, isOutage, isRefused, OutcomeUnknown, Unreachable } from "../core/errors.js";
+import { hasFault, isOutage, isRefused, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
 import { generatedKey } from "./ids.js";
 import { isMisplaced, type Placed, Placement } from "./placement.js";
@@ -48,7 +48,7 @@ const isUnknown = (error: unknown) => isRefused(error, ...UNKNOWN_OUTCOMES);
 /** Returns true for an outage that has had its retries, or gets none. Sending each create alone would only add load. */
 const isFinal = (error: unknown) =>
   error instanceof Unreachable ||
-  isOverload(error) ||
+  isBusy(error) ||
   (isRefused(error, "resource_exhausted") && error.details?.subject === "store");
 
 /** Returns the JSON of a create without its first brace. Cutting that off later would copy the payload. */
@@ -149,10 +149,8 @@ export class Creator {
   async #sendMany(submits: Submit[]): Promise<(Created | Error)[]> {
     await this.#placement.place(submits);
     const hasTokens = this.#tokens.isUsable;
-    const inOrder = serializer();
     const isSafe = ({ needsToken }: Submit) => hasTokens || !needsToken;
-    const again = (submit: Submit) =>
-      inOrder(submit.key, () => inLine(submit, () => this.#sendOne(submit))).catch((error: Error) => error);
+    const again = this.#oneByOne();
     const repeatable = submits.every(isSafe);
     let hasLostResponse = false;
     let isHalted = false;
@@ -163,7 +161,7 @@ export class Creator {
     };
     const afterUnknown = async (submit: Submit, error: OutcomeUnknown) => {
       const isRepeatable = submit.id === undefined ? isSafe(submit) : !isHalted && (await this.#mayRepeat([submit]));
-      return isRepeatable ? again(submit) : error;
+      return isRepeatable ? again(submit, error) : error;
     };
 
     let results: (Created | Error)[];
@@ -185,10 +183,34 @@ export class Creator {
       if (isFinal(result)) return hasLostResponse ? unknown() : result;
       if (isUnknown(result)) return afterUnknown(submit, unknown());
       return isOutage(result) || isMisplaced(result) || (submit.needsToken && refusesToken(result))
-        ? again(submit)
+        ? again(submit, result)
         : result;
     });
     return Promise.all(outcomes);
+  }
+
+  /**
+   * Returns a function that resends a failed item of a bulk alone. One at a time, they keep their order and need no
+   * further connection. Once a retry has failed too, the other items with the same first error keep that error.
+   */
+  #oneByOne(): (submit: Submit, first: Error) => Promise<Created | Error> {
+    const inTurn = serializer();
+    const givenUp = new Set<string>();
+    return (submit, first) =>
+      inTurn("", async () => {
+        const cause = first instanceof Refused ? first.code : first.name;
+        if (isOutage(first) && givenUp.has(cause)) {
+          submit.line?.note(first);
+          return first;
+        }
+        try {
+          return await inLine(submit, () => this.#sendOne(submit));
+        } catch (error) {
+          if (!isOutage(error)) return error as Error;
+          givenUp.add(cause);
+          return first instanceof OutcomeUnknown ? first : (error as Error);
+        }
+      });
   }
 
   async #bulk(submits: Submit[], options: Pick<Call, "repeatable" | "mayRepeat">): Promise<(Created | Error)[]> {

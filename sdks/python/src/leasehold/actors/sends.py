@@ -12,7 +12,7 @@ from collections.abc import Hashable
 
 from .._io import Event
 from .._outbox import Create, Outbox, concerns_all, fail
-from .._overload import is_overload, send_batch
+from .._overload import is_busy, is_overload, send_batch
 from .._transport import Transport, is_outage
 from .._values import Json
 from ..errors import LeaseholdError, OutcomeUnknown, Refused
@@ -108,7 +108,7 @@ class Sends(Outbox):
                 one.is_apart = True
         else:
             for one, answer in zip(batch, answers, strict=True):
-                if isinstance(answer, Refused) and is_outage(answer) and not is_overload(answer):
+                if isinstance(answer, Refused) and is_outage(answer) and not is_busy(answer):
                     one.is_apart = True
                 else:
                     one.answer = answer
