@@ -4,9 +4,15 @@ use crate::connection::Connection;
 use crate::error::CliError;
 use crate::output;
 use clap::Args;
-use leasehold_contract::{Bulk, CancelGroup};
+use leasehold_client::TokioTimer;
+use leasehold_contract::CancelGroup;
+use leasehold_contract::retry::cancel_all;
 use leasehold_core::ids::Namespace;
 use serde_json::json;
+use std::time::Duration;
+
+/// The time after which a silent node's request goes to the next address.
+const REQUEST_DEADLINE: Duration = Duration::from_secs(35);
 
 /// Cancel all open work of a group, with all its descendants.
 #[derive(Args, Debug)]
@@ -31,16 +37,18 @@ impl CancelAllArgs {
         let mut first = CancelGroup::new(&self.group);
         first.namespace.clone_from(&self.namespace);
         first.reason.clone_from(&self.reason);
-        let mut next = Some(first);
-        let mut cancelled = 0;
-        while let Some(args) = next {
+
+        // A wrong address or a frozen server fails here. Later, the cancellation waits for the server to come back.
+        server.ask(server.routes().capabilities()).await?;
+        let server = server.unwatched();
+        let engine = server.patient().clone().deadline(REQUEST_DEADLINE);
+        let progress = |cancelled| {
             if cancelled > 0 {
                 output::advance(&format!("cancelled so far: {cancelled}"), self.connection.json);
             }
-            let answer = server.ask(server.patient().cancel_group(args.clone())).await?;
-            cancelled += answer.cancelled;
-            next = args.following(answer);
-        }
+        };
+        let cancelled = server.ask(Box::pin(cancel_all(&engine, &TokioTimer::default(), first, progress))).await?;
+
         if self.connection.json {
             output::json(&json!({"cancelled": cancelled}));
             return Ok(());

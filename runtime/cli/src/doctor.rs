@@ -159,7 +159,8 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
     let mut findings = Vec::from_iter(access::plain_token(all.urls(), args.token.as_deref()));
     let mut first = None;
     for server in all.each() {
-        let server = server.watched(Watch::with_notice());
+        // An overload is a finding, so it is reported instead of waited for.
+        let server = server.watched(Watch::with_notice()).retrying_overload(Duration::ZERO);
         if answers(&server, &mut findings).await {
             first.get_or_insert(server);
         }

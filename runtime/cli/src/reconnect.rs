@@ -7,6 +7,7 @@ use crate::server::Server;
 use crate::watch::Watch;
 use crate::{output, time};
 use clap::Args;
+use leasehold_contract::retry::OVERLOAD_MAX;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -29,7 +30,8 @@ impl Reconnect {
         command: String,
         poll: impl Fn(Server) -> F,
     ) -> Result<T, CliError> {
-        let server = connection.server()?.watched(Watch::silent());
+        let server =
+            connection.server()?.watched(Watch::silent()).retrying_overload(self.reconnect_for.min(OVERLOAD_MAX));
         let mut away_since = None;
         loop {
             let cause = match poll(server.clone()).await {

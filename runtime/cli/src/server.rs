@@ -8,8 +8,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use leasehold_client::{
-    Authority, Cause, Client, DEADLINE_DEFAULT, Download, Error, HttpEngine, Request, Response, Routes,
+    Authority, Cause, Client, DEADLINE_DEFAULT, Download, Error, HttpEngine, Request, Response, Routes, TokioTimer,
 };
+use leasehold_contract::retry::{Backoff, OVERLOAD_MAX, is_overload};
 use leasehold_contract::{EngineError, EngineResult, Maintenance};
 use leasehold_core::time::TimestampMs;
 use std::cell::Cell;
@@ -39,6 +40,7 @@ pub(crate) struct Server {
     pub engine: HttpEngine,
     patient: HttpEngine,
     watch: Option<Watch>,
+    overload_limit: Duration,
 }
 
 impl Server {
@@ -65,7 +67,14 @@ impl Server {
             error
         });
         let patient = codec::applied(engine.clone().patience(FEED_PATIENCE));
-        Self { clients, engine: codec::applied(engine), patient, watch }
+        Self { clients, engine: codec::applied(engine), patient, watch, overload_limit: Duration::ZERO }
+            .retrying_overload(OVERLOAD_MAX)
+    }
+
+    /// Sets how long each call retries a 429.
+    pub fn retrying_overload(self, limit: Duration) -> Self {
+        let engine = self.engine.retrying_overload(limit);
+        Self { engine, patient: self.patient.retrying_overload(limit), overload_limit: limit, ..self }
     }
 
     /// Trusts the authorities in this file, if one is given, instead of the system's.
@@ -119,6 +128,11 @@ impl Server {
         Self { watch: Some(watch), ..self }
     }
 
+    /// Leaves a silent server to the deadline of each request.
+    pub fn unwatched(self) -> Self {
+        Self { watch: None, ..self }
+    }
+
     /// Returns the first address.
     pub fn url(&self) -> &str {
         self.clients[0].url()
@@ -164,16 +178,27 @@ impl Server {
 
     /// Sends a request that is no operation to the first address.
     pub async fn send(&self, request: Request<'_>) -> Result<Response, ClientError> {
-        let response = self.guard(self.clients[0].send(request)).await?;
-        if response.status.is_success() { Ok(response) } else { Err(refused(&response)) }
+        let timer = TokioTimer::default();
+        let mut backoff = Backoff::new(self.overload_limit);
+        loop {
+            let response = self.guard(self.clients[0].send(request.clone())).await?;
+            if response.status.is_success() {
+                return Ok(response);
+            }
+            wait_for_retry(&response, &mut backoff, &timer).await?;
+        }
     }
 
     pub async fn download(&self, request: Request<'_>) -> Result<Download, ClientError> {
-        let download = self.guard(self.clients[0].download(request)).await?;
-        if !download.status().is_success() {
-            return Err(refused(&self.guard(download.finish(DEADLINE_DEFAULT)).await?));
+        let timer = TokioTimer::default();
+        let mut backoff = Backoff::new(self.overload_limit);
+        loop {
+            let download = self.guard(self.clients[0].download(request.clone())).await?;
+            if download.status().is_success() {
+                return Ok(download);
+            }
+            wait_for_retry(&self.guard(download.finish(DEADLINE_DEFAULT)).await?, &mut backoff, &timer).await?;
         }
-        Ok(download)
     }
 
     /// Awaits a call for as long as the server shows signs of life.
@@ -186,7 +211,13 @@ impl Server {
     }
 }
 
-fn refused(response: &Response) -> ClientError {
+/// Waits after a 429 for overload. Returns any other refusal, and a 429 whose time for retries is over.
+async fn wait_for_retry(response: &Response, backoff: &mut Backoff, timer: &TokioTimer) -> Result<(), ClientError> {
+    if let Some(error) = response.too_many_requests().filter(is_overload)
+        && backoff.wait(timer, error.retry_after_ms()).await
+    {
+        return Ok(());
+    }
     let envelope = serde_json::from_slice(&response.bytes).unwrap_or_default();
-    ClientError::Refused(Box::new(Refusal { status: response.status, envelope }))
+    Err(ClientError::Refused(Box::new(Refusal { status: response.status, envelope })))
 }

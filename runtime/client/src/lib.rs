@@ -24,6 +24,7 @@ mod engine;
 mod error;
 mod filter;
 mod message;
+mod overload;
 mod rounds;
 mod servers;
 mod tls;
@@ -39,6 +40,8 @@ pub use error::Error;
 pub use filter::Filter;
 pub use hyper::{Method, StatusCode};
 pub use message::{DEADLINE_DEFAULT, Download, Request, Response};
+#[doc(hidden)]
+pub use overload::TokioTimer;
 pub use servers::Cause;
 pub use tls::Authority;
 pub use {leasehold_contract as contract, leasehold_core as core, leasehold_wire as wire};

@@ -1,6 +1,7 @@
 //! Requests and responses.
 
 use crate::error::Error;
+use crate::overload::retry_after_ms;
 use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -72,6 +73,7 @@ pub struct Response {
     pub bytes: Bytes,
     /// The header with the final state of an execution.
     pub(crate) state: Option<HeaderValue>,
+    pub(crate) retry_after_ms: Option<u64>,
 }
 
 /// A response whose body is still arriving.
@@ -105,8 +107,9 @@ impl Download {
     pub(crate) async fn collect(self) -> Result<Response, Error> {
         let status = self.status();
         let state = self.0.headers().get(STATE_HEADER).cloned();
+        let retry_after_ms = retry_after_ms(self.0.headers());
         match Limited::new(self.0.into_body(), BODY_BYTES_MAX).collect().await {
-            Ok(body) => Ok(Response { status, bytes: body.to_bytes(), state }),
+            Ok(body) => Ok(Response { status, bytes: body.to_bytes(), state, retry_after_ms }),
             Err(error) if error.is::<LengthLimitError>() => Err(Error::TooLarge(BODY_BYTES_MAX)),
             Err(error) => Err(Error::broken(&*error)),
         }

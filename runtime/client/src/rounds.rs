@@ -1,5 +1,7 @@
 //! Decides if a call tries all addresses again, and pauses before it does.
 
+use crate::overload::TokioTimer;
+use leasehold_contract::retry::Backoff;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -13,18 +15,36 @@ pub(crate) struct Rounds {
     pause: Option<Duration>,
     has_broken: bool,
     is_first: bool,
+    /// The advice of a 429 in this round, or zero if it had none.
+    overload_ms: Option<u64>,
+    backoff: Backoff,
+    timer: TokioTimer,
 }
 
 impl Rounds {
     /// The time that the call asks the server to wait does not use up the patience.
-    pub fn new(patience: Duration, wait: Duration) -> Self {
+    pub fn new(patience: Duration, wait: Duration, overload_limit: Duration) -> Self {
         let patience = if patience.is_zero() { patience } else { patience.saturating_add(wait) };
-        Self { began: Instant::now(), patience, pause: None, has_broken: false, is_first: true }
+        Self {
+            began: Instant::now(),
+            patience,
+            pause: None,
+            has_broken: false,
+            is_first: true,
+            overload_ms: None,
+            backoff: Backoff::new(overload_limit),
+            timer: TokioTimer::default(),
+        }
     }
 
     /// Notes that a node expects the call to succeed later.
     pub fn come_back_after(&mut self, ms: Option<u64>) {
         self.pause = Some(Duration::from_millis(ms.unwrap_or(0)).max(PAUSE_MIN));
+    }
+
+    /// Notes that a node or a proxy was too busy for the call.
+    pub fn overloaded(&mut self, advice_ms: Option<u64>) {
+        self.overload_ms = Some(advice_ms.unwrap_or(0));
     }
 
     /// Notes a broken connection, also one that a proxy reports. Behind a load balancer, the next one may reach another node.
@@ -34,6 +54,13 @@ impl Rounds {
 
     /// Waits for the next round. Returns false if there is none.
     pub async fn next(&mut self) -> bool {
+        if let Some(advice_ms) = self.overload_ms.take() {
+            let has_time = self.backoff.wait(&self.timer, Some(advice_ms)).await;
+            // A long overload must not use up the retries for a restart.
+            self.began = Instant::now();
+            return has_time;
+        }
+
         let at_once = (std::mem::take(&mut self.is_first) && self.has_broken).then_some(Duration::ZERO);
         let fits = |pause: &Duration| *pause < self.patience.saturating_sub(self.began.elapsed());
         let Some(pause) = self.pause.or(at_once).filter(fits) else { return false };

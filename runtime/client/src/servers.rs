@@ -7,6 +7,7 @@ use crate::message::{Download, Request, Response};
 use crate::rounds::Rounds;
 use bytes::Bytes;
 use hyper::StatusCode;
+use leasehold_contract::retry::is_overload;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_wire::Envelope;
@@ -21,6 +22,15 @@ pub(crate) struct Times {
     pub deadline: Duration,
     /// The time within which further rounds may begin.
     pub patience: Duration,
+    /// The time for which a 429 is retried.
+    pub overload: Duration,
+}
+
+impl Times {
+    /// Returns the time for which a 429 is retried, which is at most the deadline.
+    pub fn overload_limit(self) -> Duration {
+        self.overload.min(self.deadline)
+    }
 }
 
 /// The cause of a failed request, in the terms of HTTP.
@@ -94,7 +104,7 @@ impl Servers {
         let _in_flight = self.in_flight.clone();
         let first = if call.is_for_one_node { 0 } else { self.preferred.load(Ordering::Relaxed) };
         let (mut index, mut unknown) = (first, None);
-        let mut rounds = Rounds::new(times.patience.min(times.deadline), call.wait);
+        let mut rounds = Rounds::new(times.patience.min(times.deadline), call.wait, times.overload_limit());
         loop {
             let client = &self.clients[index];
             let answer = exchange(client, call.request(times.deadline)?, streams).await;
@@ -110,14 +120,15 @@ impl Servers {
                     (map(call.name, Cause::Refused(response.status, own.as_ref()), error), true)
                 }
                 Ok(Answer::Whole(response)) => match read(call, response, &**map) {
-                    Err(error) if is_a_move(&error) || call.repeatable && is_surplus(&error) => {
+                    Err(error) if is_a_move(&error) => {
                         rounds.come_back_after(error.retry_after_ms());
                         (error, false)
                     }
-                    Err(error) if is_of_the_address(&error) => {
-                        let is_refusal = matches!(error.root(), EngineError::ResourceExhausted { .. });
-                        (error, !is_refusal)
+                    Err(error) if is_overload(&error) => {
+                        rounds.overloaded(error.retry_after_ms());
+                        (error, false)
                     }
+                    Err(error) if is_of_the_address(&error) => (error, true),
                     // This address did not judge the call, so an earlier try may still have taken effect.
                     Err(error) if error.is_retryable() || matches!(error.code(), "unauthorized" | "unavailable") => {
                         return Err(unknown.unwrap_or(error));
@@ -135,6 +146,9 @@ impl Servers {
             };
             if matches!(error, EngineError::OutcomeUnknown { .. }) {
                 unknown = Some(error.clone());
+            }
+            if call.is_for_one_node && is_overload(&error) && rounds.next().await {
+                continue;
             }
             let failed = index;
             index = (index + 1) % self.clients.len();
@@ -187,12 +201,7 @@ async fn exchange(client: &Client, request: Request<'_>, streams: bool) -> Resul
 
 /// Returns true if another address may answer better.
 fn is_of_the_address(error: &EngineError) -> bool {
-    matches!(
-        error.root(),
-        EngineError::Transport { .. }
-            | EngineError::OutcomeUnknown { .. }
-            | EngineError::ResourceExhausted { pool: "server", .. }
-    )
+    matches!(error.root(), EngineError::Transport { .. } | EngineError::OutcomeUnknown { .. })
 }
 
 /// Returns true if a node did nothing because its work is moving to another.
@@ -203,15 +212,11 @@ pub(crate) fn is_a_move(error: &EngineError) -> bool {
     )
 }
 
-/// Returns true if a node has refused a read for which its store has no capacity.
-fn is_surplus(error: &EngineError) -> bool {
-    matches!(error.root(), EngineError::ResourceExhausted { pool: "read queue", .. })
-}
-
 fn read(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answer>> {
     if response.status.is_success() {
         return Ok(Some(Answer::Whole(response)));
     }
+    let limited = response.too_many_requests();
     let Response { status, bytes, .. } = response;
     // A proxy's own page is not repeated: it may echo the request's headers.
     let foreign =
@@ -225,7 +230,8 @@ fn read(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answe
     if let Some(cause) = &envelope.cause {
         tracing::debug!(op = call.name, ?cause, "the server's store is in trouble");
     }
-    Err(map(call.name, Cause::Refused(status, own.as_ref()), envelope.into_error(status.as_u16(), call.name)))
+    let error = limited.unwrap_or_else(|| envelope.into_error(status.as_u16(), call.name));
+    Err(map(call.name, Cause::Refused(status, own.as_ref()), error))
 }
 
 /// Returns the error of a call that only a proxy has answered. Its page is not repeated: it may echo headers.

@@ -43,6 +43,8 @@ mod quotas;
 mod reads;
 mod replays;
 mod retention;
+#[doc(hidden)]
+pub mod retry;
 mod schedules;
 mod stats;
 mod steps;

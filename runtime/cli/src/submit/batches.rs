@@ -10,9 +10,11 @@ use crate::{output, progress, tasks};
 use bytes::Bytes;
 use leasehold_client::StatusCode;
 use leasehold_client::wire::{CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreatedItem};
+use leasehold_contract::retry::OVERLOAD_MAX;
 use leasehold_contract::{BULK_MAX, DIFFERS_UNKNOWN, FindExecution, Looking};
 use leasehold_core::ids::{ExecutionId, Namespace};
 use serde_json::json;
+use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// The life of the keys. The usual day would not outlast an interruption before a weekend.
@@ -180,7 +182,12 @@ impl Batches {
         if done / NOTE_EVERY > before / NOTE_EVERY && !as_json && !progress::is_shown() {
             output::note(&format!("submitted {done} of {all}"));
         }
-        // While some rows get through, the refused ones are sent again at once.
+
+        let busy = refusal.as_ref().filter(|error| error.status == 429);
+        if let Some(advice_ms) = busy.and_then(|error| error.envelope.retry_after_ms) {
+            crate::time::pause(Duration::from_millis(advice_ms).min(OVERLOAD_MAX)).await;
+        }
+        // While some rows get through, the server does not count as away.
         let Some(error) = refusal.filter(|_| done == before) else { return Ok(None) };
         let status = StatusCode::from_u16(error.status).map_err(|error| ClientError::Garbled(error.to_string()))?;
         Err(ClientError::Refused(Box::new(Refusal { status, envelope: json!(error.envelope) })).into())

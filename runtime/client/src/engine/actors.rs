@@ -3,7 +3,9 @@
 use super::batch::Item;
 use super::{HttpEngine, is_key};
 use crate::call::Call;
+use crate::overload::{TokioTimer, is_busy};
 use hyper::Method;
+use leasehold_contract::retry::resend_refused;
 use leasehold_contract::{
     EngineResult, FinishMessages, FinishedMessage, MessagesFinished, ReadActor, SEND_WAIT_MS_MAX, SendToActor,
     SentToActor,
@@ -39,6 +41,18 @@ impl HttpEngine {
     }
 
     pub(super) async fn post_alone(&self, args: &SendToActor) -> EngineResult<SentToActor> {
+        let mut sent = self.post_once(args).await?;
+        let resend = |items| {
+            let mut rest = args.clone();
+            rest.items = items;
+            async move { Ok(self.post_once(&rest).await?.items) }
+        };
+        let limit = self.times.overload_limit();
+        resend_refused(&TokioTimer::default(), limit, &args.items, &mut sent.items, is_busy, resend).await;
+        Ok(sent)
+    }
+
+    async fn post_once(&self, args: &SendToActor) -> EngineResult<SentToActor> {
         let wait = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
         let call = call!(send_to_actor, args.name).repeatable(has_keys(args)).waiting(wait);
         let answer: SendToActorAnswer = self.call(call.json(args)).await?;

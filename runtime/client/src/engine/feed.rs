@@ -90,11 +90,12 @@ impl Reader {
             self.events = stream::empty().boxed();
             self.events = loop {
                 let passes = error.is_retryable() || matches!(error, EngineError::StreamDisconnected { .. });
-                if !(passes && self.row.repeatable) || since.elapsed() > PATIENCE {
+                let advice = Duration::from_millis(error.retry_after_ms().unwrap_or(0));
+                if !(passes && self.row.repeatable) || since.elapsed() + advice > PATIENCE {
                     return Err(error);
                 }
                 tracing::debug!(op = self.row.name, %error, "a feed resumes");
-                sleep_until(Instant::now() + since.elapsed().clamp(PAUSE_MIN, PAUSE_MAX)).await;
+                sleep_until(Instant::now() + since.elapsed().clamp(PAUSE_MIN, PAUSE_MAX).max(advice)).await;
                 match self.engine.open(resume()).await {
                     Ok(events) => break events,
                     Err(later) => error = later,

@@ -3,35 +3,32 @@
 //! A call goes by its own route if it is alone or large, or if the common request has certainly done nothing for it.
 
 use super::HttpEngine;
-use super::availability::{Availability, NO_ROUTE};
+use super::availability::Availability;
 use super::batch::BYTES_MAX;
+use super::creates::Creates;
 use super::gather::gather;
-use super::routes::is_identified;
-use crate::servers::is_a_move;
+use super::window::Window;
 use futures::future::{BoxFuture, join_all};
 use leasehold_contract::{ActorMessage, EngineError, EngineResult, SEND_ITEMS_MAX, SendToActor, SentToActor};
-use leasehold_wire::{
-    Base64, CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreatedItem, unreadable,
-};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// About the bytes of the JSON of a create or a message, without its payload and policy.
-const FRAME_BYTES: usize = 256;
+pub(super) const FRAME_BYTES: usize = 256;
 
 /// The calls of one client that are not sent yet.
 #[derive(Debug)]
 pub(super) struct Merger {
-    creates: Arc<Queue<CreateExecutionRequest>>,
+    pub creates: Arc<Queue<Creates>>,
     sends: Arc<Queue<SendToActor>>,
     /// A proxy may pass on only the route of a single create.
-    bulks: Availability,
+    pub bulks: Availability,
     /// A server before 0.4.0 refuses a message with a key of its own.
     item_keys: Availability,
 }
 
 /// The answer of a merged call, or `None` if it must go by its own route.
-type Merged<T> = Option<EngineResult<<T as Mergeable>::Answer>>;
+pub(super) type Merged<T> = Option<EngineResult<<T as Mergeable>::Answer>>;
 
 /// A call that can share a request.
 pub(super) trait Mergeable: Clone + Send + Sync + 'static {
@@ -44,7 +41,7 @@ pub(super) trait Mergeable: Clone + Send + Sync + 'static {
 
     fn goes_with(&self, other: &Self) -> bool;
 
-    /// Returns an answer for each of at least two calls.
+    /// Returns an answer for each call.
     fn send(engine: &HttpEngine, calls: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>>;
 }
 
@@ -57,9 +54,10 @@ enum Sent<T: Mergeable> {
 
 type Pending<T> = (T, oneshot::Sender<Sent<T>>);
 
-struct Queue<T: Mergeable> {
+pub(super) struct Queue<T: Mergeable> {
     calls: Mutex<Vec<Pending<T>>>,
     requests: Arc<Semaphore>,
+    window: Option<Window>,
 }
 
 /// Leaves out the calls, which hold users' data.
@@ -82,28 +80,35 @@ impl<T: Mergeable> Drop for Flush<T> {
 
 impl<T: Mergeable> Queue<T> {
     /// Further calls gather while so many requests are unanswered.
-    fn new(requests: usize) -> Arc<Self> {
-        Arc::new(Self { calls: Mutex::default(), requests: Arc::new(Semaphore::new(requests)) })
+    fn new(requests: usize, window: Option<Window>) -> Arc<Self> {
+        Arc::new(Self { calls: Mutex::default(), requests: Arc::new(Semaphore::new(requests)), window })
     }
 
     fn calls(&self) -> MutexGuard<'_, Vec<Pending<T>>> {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns true if the call is the first in the queue.
+    fn push(&self, pending: Pending<T>) -> bool {
+        let mut calls = self.calls();
+        calls.push(pending);
+        calls.len() == 1
+    }
+
     /// Sends a call with those that are made meanwhile, or else awaits `alone`.
-    async fn call(
+    pub async fn call(
         self: &Arc<Self>,
         engine: &HttpEngine,
         call: T,
         alone: BoxFuture<'_, EngineResult<T::Answer>>,
     ) -> EngineResult<T::Answer> {
         let (port, sent) = oneshot::channel();
-        let is_first = {
-            let mut calls = self.calls();
-            calls.push((call, port));
-            calls.len() == 1
-        };
-        if is_first {
+        if self.window.is_some() && call.size().0 >= SEND_ITEMS_MAX {
+            // It fills a request, so it has nothing to wait for but the window.
+            let queue = self.clone();
+            let engine = engine.clone();
+            tokio::spawn(async move { queue.send(&engine, vec![(call, port)], None).await });
+        } else if self.push((call, port)) {
             tokio::spawn(self.clone().flush(Flush(Some(self.clone())), engine.clone()));
         }
         match sent.await {
@@ -115,19 +120,59 @@ impl<T: Mergeable> Queue<T> {
 
     async fn flush(self: Arc<Self>, mut owner: Flush<T>, engine: HttpEngine) {
         let permit = gather(&self.requests, SEND_ITEMS_MAX, &|| self.calls().len()).await.map(Arc::new);
+        // Calls go on gathering while the window is full.
+        let room = match &self.window {
+            Some(window) => window.open(0).await.map(drop),
+            None => Ok(()),
+        };
+
         owner.0 = None;
         let mut calls = std::mem::take(&mut *self.calls());
         calls.retain(|(_, port)| !port.is_closed());
-        let (engine, permit) = (&engine, &permit);
-        let send = |request: Vec<Pending<T>>| async move {
-            let (calls, ports): (Vec<_>, Vec<_>) = request.into_iter().unzip();
-            let answers = if calls.len() == 1 { vec![None] } else { T::send(engine, calls).await };
-            for (port, answer) in ports.into_iter().zip(answers) {
-                drop(port.send(answer.map_or_else(|| Sent::Alone(permit.clone()), Sent::Together)));
+        if let Err(error) = room {
+            for (_, port) in calls {
+                drop(port.send(Sent::Together(Err(error.clone()))));
             }
-        };
-        join_all(split(calls).into_iter().map(send)).await;
+            return;
+        }
+        join_all(split(calls).into_iter().map(|request| self.send(&engine, request, permit.clone()))).await;
     }
+
+    async fn send(&self, engine: &HttpEngine, request: Vec<Pending<T>>, permit: Option<Arc<OwnedSemaphorePermit>>) {
+        let (calls, mut ports): (Vec<_>, Vec<_>) = request.into_iter().unzip();
+        let answers = match &self.window {
+            // A single call is sent here too. A caller that stops polling its future would keep its slot for ever.
+            Some(window) => tokio::select! {
+                biased;
+                () = all_closed(&mut ports) => return,
+                answers = send_within(window, engine, calls) => answers,
+            },
+            None if calls.len() == 1 => vec![None],
+            None => T::send(engine, calls).await,
+        };
+
+        for (port, answer) in ports.into_iter().zip(answers) {
+            drop(port.send(answer.map_or_else(|| Sent::Alone(permit.clone()), Sent::Together)));
+        }
+    }
+}
+
+/// Waits until all callers have dropped their futures.
+async fn all_closed<T>(ports: &mut [oneshot::Sender<T>]) {
+    for port in ports {
+        port.closed().await;
+    }
+}
+
+async fn send_within<T: Mergeable>(window: &Window, engine: &HttpEngine, calls: Vec<T>) -> Vec<Merged<T>> {
+    let items = calls.iter().map(|call| call.size().0).sum();
+    let slot = match window.open(items).await {
+        Ok(slot) => slot,
+        Err(error) => return calls.iter().map(|_| Some(Err(error.clone()))).collect(),
+    };
+    let answers = T::send(engine, calls).await;
+    slot.close(answers.first().and_then(|answer| answer.as_ref()?.as_ref().err()));
+    answers
 }
 
 /// Sorts calls into requests.
@@ -148,52 +193,8 @@ fn split<T: Mergeable>(calls: Vec<Pending<T>>) -> Vec<Vec<Pending<T>>> {
 }
 
 /// Returns true if the server or a proxy has refused a whole request for its form, which one call may have caused.
-fn is_refused_unread(error: &EngineError) -> bool {
+pub(super) fn is_refused_unread(error: &EngineError) -> bool {
     matches!(error.root().code(), "invalid_input" | "payload_too_large" | "unavailable")
-}
-
-impl Mergeable for CreateExecutionRequest {
-    type Answer = CreateExecutionAnswer;
-
-    const OP: &'static str = "create_execution";
-
-    fn size(&self) -> (usize, usize) {
-        let payload = self.input_payload.as_ref().map_or(0, Base64::size);
-        let policy = self.policy.as_ref().map_or(0, |policy| policy.get().len());
-        let tags: usize = self.tags.iter().map(|(key, value)| key.len() + value.len()).sum();
-        (1, FRAME_BYTES + payload + policy + tags)
-    }
-
-    /// A request is repeated only if all its creates may be.
-    fn goes_with(&self, other: &Self) -> bool {
-        is_identified(self) == is_identified(other)
-    }
-
-    fn send(engine: &HttpEngine, executions: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>> {
-        let count = executions.len();
-        let is_repeatable = executions.iter().all(is_identified);
-        let answer = move |item| match item {
-            CreatedItem::Accepted(answer) => Some(Ok(answer)),
-            CreatedItem::Refused { error } => {
-                let error = error.into_error(Self::OP);
-                // Its own route has the rules for trying again.
-                let may_succeed = is_a_move(&error) || is_repeatable && error.is_retryable();
-                (!may_succeed).then_some(Err(error))
-            }
-        };
-        Box::pin(async move {
-            let engine = HttpEngine { error_map: engine.noticing_no_route(), ..engine.clone() };
-            match engine.routes().create_executions(&CreateExecutionsRequest { executions }).await {
-                Ok(items) if items.0.len() == count => items.0.into_iter().map(answer).collect(),
-                Ok(_) => vec![Some(Err(unreadable("not one answer for each execution"))); count],
-                Err(error) if is_refused_unread(&error) => {
-                    engine.merger.iter().filter(|_| error == NO_ROUTE).for_each(|merger| merger.bulks.pause());
-                    vec![None; count]
-                }
-                Err(error) => vec![Some(Err(error)); count],
-            }
-        })
-    }
 }
 
 impl Mergeable for SendToActor {
@@ -245,23 +246,12 @@ impl HttpEngine {
     pub fn merging(self) -> Self {
         // A request of sends stays open until their results come, so one slow actor must not take all.
         let merger = Merger {
-            creates: Queue::new(1),
-            sends: Queue::new(16),
+            creates: Queue::new(1, Some(Window::new())),
+            sends: Queue::new(16, None),
             bulks: Availability::default(),
             item_keys: Availability::default(),
         };
         Self { merger: Some(Arc::new(merger)), ..self }
-    }
-
-    pub(super) async fn create_merged(
-        &self,
-        request: &CreateExecutionRequest,
-        alone: BoxFuture<'_, EngineResult<CreateExecutionAnswer>>,
-    ) -> EngineResult<CreateExecutionAnswer> {
-        match self.merger.as_ref().filter(|merger| merger.bulks.is_open()) {
-            Some(merger) => merger.creates.call(self, request.clone(), alone).await,
-            None => alone.await,
-        }
     }
 
     pub(super) async fn send_merged(&self, args: &SendToActor) -> EngineResult<SentToActor> {

@@ -11,6 +11,7 @@ mod access;
 mod actors;
 mod availability;
 mod batch;
+mod creates;
 mod derived;
 mod exchange;
 mod executions;
@@ -26,6 +27,7 @@ mod routes;
 mod steps;
 mod suspension;
 mod waits;
+mod window;
 mod work;
 
 pub use routes::Routes;
@@ -35,6 +37,7 @@ use crate::client::Client;
 use crate::filter::Filter;
 use crate::servers::{Cause, ErrorMap, Servers, Times};
 use bytes::Bytes;
+use leasehold_contract::retry::OVERLOAD_MAX;
 use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identity, Supports, Version};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
@@ -51,7 +54,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The engine of a server. Clones share their connections.
 ///
 /// A call goes on to the next address if it certainly did nothing, or if it is safe to repeat.
-/// It tries all addresses again while partitions move; see [`Self::patience`]. Further retries are the caller's.
+/// It tries all addresses again while partitions move, and after a 429; see [`Self::patience`].
+/// Further retries are the caller's.
 ///
 /// # Errors
 ///
@@ -92,7 +96,7 @@ impl HttpEngine {
         let known = Arc::new(Mutex::new(Capabilities { identity, supports: Supports::new() }));
         Self {
             servers: Arc::new(Servers::new(vec![client])),
-            times: Times { deadline: DEADLINE, patience: PATIENCE },
+            times: Times { deadline: DEADLINE, patience: PATIENCE, overload: OVERLOAD_MAX },
             renewal_deadline: None,
             waits: waits::Waits::default(),
             error_map: ErrorMap(Arc::new(|_, _, error| error)),
@@ -122,11 +126,19 @@ impl HttpEngine {
 
     /// Sets the time within which a call tries all addresses again; 10 s by default, and at most the deadline.
     ///
-    /// It does so after the pause that a node advises with `partition_unavailable`, while it drains, or for a surplus read.
+    /// It does so after the pause that a node advises with `partition_unavailable`, or while it drains.
     /// A repeatable call also does so once after a broken connection or a proxy's 5xx.
     /// The wait that a call asks for is added. With zero, each address is tried once.
+    ///
+    /// It also sets how long a 429 for overload is retried, which is 30 s by default.
     pub fn patience(self, patience: Duration) -> Self {
-        Self { times: Times { patience, ..self.times }, ..self }
+        Self { times: Times { patience, overload: patience, ..self.times }, ..self }
+    }
+
+    /// Sets only how long a 429 is retried. Call it after [`Self::patience`].
+    #[doc(hidden)]
+    pub fn retrying_overload(self, overload: Duration) -> Self {
+        Self { times: Times { overload, ..self.times }, ..self }
     }
 
     /// Passes the error of each failed request through `map`, with the operation's name and the cause.

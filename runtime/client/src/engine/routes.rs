@@ -86,7 +86,15 @@ impl<'a> Routes<'a> {
 
     /// Creates an execution as [`Self::create_execution`] does. A merging engine may send it together with others.
     pub fn submit(self, request: &'a wire::CreateExecutionRequest) -> Pending<'a, wire::CreateExecutionAnswer> {
-        Box::pin(self.0.create_merged(request, Box::pin(async move { self.create_execution(request).await })))
+        Box::pin(async move { self.0.create_merged(vec![request.clone()]).await?.remove(0) })
+    }
+
+    /// Acts as [`Self::submit`] for creates that stay in one request. Those refused for overload are sent again.
+    pub fn submit_many(
+        self,
+        requests: Vec<wire::CreateExecutionRequest>,
+    ) -> Pending<'a, Vec<EngineResult<wire::CreateExecutionAnswer>>> {
+        Box::pin(self.0.create_merged(requests))
     }
 
     /// Creates executions. The call is repeated only if each has an id or a key.

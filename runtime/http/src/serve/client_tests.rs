@@ -130,7 +130,8 @@ async fn a_refused_token_and_the_pages_of_a_proxy_have_their_codes() {
         (page(StatusCode::TOO_MANY_REQUESTS).await, "resource_exhausted"),
         (page(StatusCode::BAD_GATEWAY).await, "transport"),
     ] {
-        let error = HttpEngine::new(client).read_execution_state(Harness::UNKNOWN.parse().unwrap()).await.unwrap_err();
+        let engine = HttpEngine::new(client).retrying_overload(Duration::ZERO);
+        let error = engine.read_execution_state(Harness::UNKNOWN.parse().unwrap()).await.unwrap_err();
         assert!(error.code() == code && !error.to_string().contains("hunter2"), "{error}");
     }
 }

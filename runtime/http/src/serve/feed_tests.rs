@@ -103,7 +103,7 @@ async fn the_client_resumes_after_a_stop_and_after_cuts_within_an_item() {
 async fn feeds_leave_connections_to_other_callers() {
     let api = Harness::new().await;
     let limits = ConnectionLimits { max_connections: Some(4), ..ConnectionLimits::default() };
-    let engine = HttpEngine::new(client(listen(api.router.clone(), limits).await));
+    let engine = HttpEngine::new(client(listen(api.router.clone(), limits).await)).patience(std::time::Duration::ZERO);
     let mut feeds = Vec::new();
     for _ in 0..3 {
         feeds.push(engine.subscribe_events(Subscribe::default()).await.unwrap());

@@ -1,7 +1,9 @@
 //! Cancels all work of a group.
 
+use super::overload::ClockTimer;
 use super::target::Target;
 use futures::future::{BoxFuture, FutureExt};
+use leasehold_contract::retry::cancel_all;
 use leasehold_contract::{CancelGroup, EngineResult};
 use leasehold_core::ids::Namespace;
 use std::sync::Arc;
@@ -19,7 +21,8 @@ both_clients!(
     impl Clients {
         /// Cancels all open work of a [group](super::Submission::group), and returns once no member is open.
         ///
-        /// Work that is submitted after its start goes on, and so do undos and hooks. After an error, call it again.
+        /// Work that is submitted after its start goes on, and so do undos and hooks.
+        /// The call continues through an outage of up to 90 s. After an error, call it again.
         pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
             CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }
         }
@@ -41,14 +44,7 @@ impl CancelAll {
 
     async fn send(mut self) -> EngineResult<u64> {
         self.args.namespace = self.namespace.map(Namespace::try_new).transpose()?;
-        let mut next = Some(self.args);
-        let mut cancelled = 0;
-        while let Some(args) = next {
-            let answer = self.target.engine().cancel_group(args.clone()).await?;
-            cancelled += answer.cancelled;
-            next = args.following(answer);
-        }
-        Ok(cancelled)
+        cancel_all(self.target.engine(), &ClockTimer(self.target.clock()), self.args, |_| ()).await
     }
 }
 

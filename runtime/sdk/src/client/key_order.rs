@@ -1,32 +1,40 @@
-//! Keeps one client's submissions of a key in order, because the last to arrive wins.
+//! Keeps one client's submissions of a key in order, because the order of arrival decides which one wins.
 
 use super::draft::Draft;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::OwnedMutexGuard;
 
-/// A kind and a key.
-type Key = (Arc<str>, String);
+/// A key, with its kind if it counts only within that.
+type Key = (Option<Arc<str>>, String);
+
+/// Counts the calls that have entered.
+type Queue = tokio::sync::Mutex<u64>;
 
 #[derive(Default)]
-pub(super) struct KeyOrder(Mutex<HashMap<Key, Weak<tokio::sync::Mutex<()>>>>);
+pub(super) struct KeyOrder(Mutex<HashMap<Key, Weak<Queue>>>);
 
 impl KeyOrder {
     /// Waits for the earlier submissions of these keys. Later ones wait until the guards are dropped.
-    pub async fn enter(&self, drafts: &[Draft]) -> Vec<OwnedMutexGuard<()>> {
+    pub async fn enter(&self, drafts: &[Draft]) -> Vec<OwnedMutexGuard<u64>> {
         let mut guards = Vec::new();
         // Two batches take their keys in the same order, so neither blocks the other for good.
         for key in drafts.iter().filter_map(key_of).collect::<BTreeSet<_>>() {
             // With Tokio's budget spent, the call would yield before it has joined the queue.
-            guards.push(tokio::task::unconstrained(self.queue(key).lock_owned()).await);
+            let mut guard = tokio::task::unconstrained(self.queue(key).lock_owned()).await;
+            *guard += 1;
+            guards.push(guard);
         }
         guards
     }
 
-    fn queue(&self, key: Key) -> Arc<tokio::sync::Mutex<()>> {
+    fn queue(&self, key: Key) -> Arc<Queue> {
         let mut queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if queues.len() == queues.capacity() {
             queues.retain(|_, queue| queue.strong_count() > 0);
+            // Otherwise a nearly full map would be swept again for each new key.
+            let live = queues.len();
+            queues.reserve(live);
         }
         let queue = queues.get(&key).and_then(Weak::upgrade).unwrap_or_default();
         queues.insert(key, Arc::downgrade(&queue));
@@ -34,6 +42,33 @@ impl KeyOrder {
     }
 }
 
+/// The position of a call in the queues of its keys.
+#[cfg(feature = "engine")]
+pub(super) struct Position(Vec<(Arc<Queue>, u64)>);
+
+#[cfg(feature = "engine")]
+impl Position {
+    pub fn of(guards: &[OwnedMutexGuard<u64>]) -> Self {
+        Self(guards.iter().map(|guard| (OwnedMutexGuard::mutex(guard).clone(), **guard)).collect())
+    }
+
+    /// Takes the keys again for a retry. Returns `None` if a later call has entered, which a retry would overwrite.
+    pub async fn reenter(self) -> Option<Vec<OwnedMutexGuard<u64>>> {
+        let mut guards = Vec::new();
+        for (queue, position) in self.0 {
+            let guard = queue.lock_owned().await;
+            if *guard != position {
+                return None;
+            }
+            guards.push(guard);
+        }
+        Some(guards)
+    }
+}
+
 fn key_of(draft: &Draft) -> Option<Key> {
-    draft.keys.mode.as_ref().map(|(_, _, key)| (draft.args.execution_kind.clone(), key.clone()))
+    match &draft.keys.mode {
+        Some((_, _, key)) => Some((Some(draft.args.execution_kind.clone()), key.clone())),
+        None => draft.args.idempotency_key.as_deref().filter(|key| !key.is_empty()).map(|key| (None, key.to_owned())),
+    }
 }

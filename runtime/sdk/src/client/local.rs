@@ -2,24 +2,30 @@
 
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
-use super::key_order::KeyOrder;
+use super::key_order::{KeyOrder, Position};
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
+use super::overload::{ClockTimer, retrying};
 use super::seen_limits::SeenLimits;
 use super::target::{Outboxes, Target, in_order, sendable};
 use super::{Flow, Submission};
 use crate::codec::Codec;
+use futures::FutureExt;
 use leasehold_actors::EngineHandle;
 use leasehold_actors::events::Subscription;
 use leasehold_backend::{Clock, Entropy};
+use leasehold_contract::retry::{OVERLOAD_MAX, is_overload, resend_refused};
 use leasehold_contract::{
-    CreateExecution, DeliverSignal, Engine, EngineError, EngineResult, Executions, FlowNodeSpec, FlowSpec, Flows,
-    SignalOutcome, SubmitFlowOutcome, Suspension,
+    CreateExecution, CreateOutcome, DeliverSignal, Engine, EngineError, EngineResult, Executions, FlowNodeSpec,
+    FlowSpec, Flows, SignalOutcome, SubmitFlowOutcome, Suspension,
 };
 use leasehold_core::command::Operation;
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
@@ -31,10 +37,56 @@ pub struct Client {
 
 pub(super) struct Local(EngineHandle, SeenLimits, Outboxes, Codec, KeyOrder);
 
+type Results = Vec<EngineResult<CreateOutcome>>;
+
 impl Local {
-    /// Keeps a submission from overtaking an earlier one of its key that waits for the codec's store.
-    async fn turns(&self, drafts: &[Draft]) -> Vec<OwnedMutexGuard<()>> {
-        if self.3.is_set() { self.4.enter(drafts).await } else { Vec::new() }
+    /// Sends creates, and retries those that are refused for overload. `turns` holds their keys.
+    async fn create_all<F: Future<Output = Results>>(
+        &self,
+        creates: &[(CreateExecution, bool)],
+        mut turns: Vec<OwnedMutexGuard<u64>>,
+        send: impl Fn(Vec<(CreateExecution, bool)>) -> F,
+    ) -> Results {
+        // The engine keeps the order of arrival. Holding a key until the commit would cost a commit for each submit.
+        let position = Position::of(&turns);
+        let mut results = {
+            let mut first_try = pin!(send(creates.to_vec()));
+            poll_fn(|cx| {
+                let polled = first_try.as_mut().poll(cx);
+                if !self.3.is_set() {
+                    turns.clear();
+                }
+                polled
+            })
+            .await
+        };
+        if !results.iter().any(|result| result.as_ref().is_err_and(is_overload)) {
+            return results;
+        }
+
+        let turns = if turns.is_empty() { position.reenter().await } else { Some(turns) };
+        if turns.is_some() {
+            let resend = |refused| send(refused).map(Ok);
+            Box::pin(resend_refused(
+                &ClockTimer(self.clock()),
+                OVERLOAD_MAX,
+                creates,
+                &mut results,
+                is_overload,
+                resend,
+            ))
+            .await;
+        }
+        results
+    }
+
+    async fn create_one(&self, (args, minted): (CreateExecution, bool)) -> Results {
+        vec![if minted { self.0.create_new_execution(args).await } else { self.0.create_execution(args).await }]
+    }
+
+    async fn create_many(&self, creates: Vec<(CreateExecution, bool)>) -> Results {
+        let count = creates.len();
+        self.0.create_new_executions(creates).await.unwrap_or_else(|error| vec![Err(error); count])
     }
 }
 
@@ -191,19 +243,22 @@ impl Target for Local {
         &self.2
     }
 
+    fn overload_limit(&self) -> Duration {
+        OVERLOAD_MAX
+    }
+
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {
-        let _turn = self.turns(std::slice::from_ref(&submission)).await;
+        let turns = self.4.enter(std::slice::from_ref(&submission)).await;
         submission.encode(self, None).await?;
-        let (args, minted) = place(&self.0, submission)?;
-        if minted { self.0.create_new_execution(args).await } else { self.0.create_execution(args).await }.map(created)
+        let creates = [place(&self.0, submission)?];
+        self.create_all(&creates, turns, |mut one| self.create_one(one.remove(0))).await.remove(0).map(created)
     }
 
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
-        let _turns = self.turns(&submissions).await;
+        let turns = self.4.enter(&submissions).await;
         encode_all(self, &mut submissions).await;
         let (commands, places) = sendable(submissions.into_iter().map(|submission| place(&self.0, submission)));
-        let count = commands.len();
-        let replies = self.0.create_new_executions(commands).await.unwrap_or_else(|error| vec![Err(error); count]);
+        let replies = self.create_all(&commands, turns, |many| self.create_many(many)).await;
         in_order(places, replies.into_iter().map(|reply| reply.map(created)))
     }
 
@@ -213,12 +268,26 @@ impl Target for Local {
         let spec = declare(&self.0, flow)?;
         let member = |node: &FlowNodeSpec| (node.name.clone(), node.execution.execution_id);
         let (flow_id, members) = (spec.flow_id, spec.nodes.iter().map(member).collect());
-        let outcome = if minted { self.0.submit_new_flow(spec).await? } else { self.0.submit_flow(spec).await? };
+        // A large flow is stored in several commands, so a retry must look for the parts that exist.
+        let is_new = AtomicBool::new(minted);
+        let submit = || async {
+            let spec = spec.clone();
+            if is_new.swap(false, Ordering::Relaxed) {
+                self.0.submit_new_flow(spec).await
+            } else {
+                self.0.submit_flow(spec).await
+            }
+        };
+        let outcome = retrying(self, submit).await?;
         Ok(SubmittedFlow { flow_id, members, duplicate: matches!(outcome, SubmitFlowOutcome::AlreadySatisfied { .. }) })
     }
 
     async fn signal(&self, args: DeliverSignal, is_new: bool) -> EngineResult<SignalOutcome> {
-        if is_new { self.0.deliver_new_signal(args).await } else { self.0.deliver_signal(args).await }
+        let deliver = || async {
+            let args = args.clone();
+            if is_new { self.0.deliver_new_signal(args).await } else { self.0.deliver_signal(args).await }
+        };
+        retrying(self, deliver).await
     }
 
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>> {

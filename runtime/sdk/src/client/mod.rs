@@ -31,6 +31,7 @@ mod local;
 mod operator;
 mod outbox;
 mod outcome;
+mod overload;
 mod quotas;
 #[cfg(feature = "remote")]
 mod remote;
@@ -70,6 +71,7 @@ use leasehold_contract::{
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
+use overload::retrying;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -127,7 +129,7 @@ both_clients!(
         ///
         /// Returns the error from the store.
         pub async fn inspect(&self, id: ExecutionId) -> EngineResult<Option<ExecutionSnapshot>> {
-            self.engine().describe_execution(id).await
+            retrying(&*self.target, || self.engine().describe_execution(id)).await
         }
 
         /// Returns the stored result, or `None`. It does not wait for the end; [`Self::wait`] does.
@@ -136,7 +138,8 @@ both_clients!(
         ///
         /// Returns the error from the store.
         pub async fn result(&self, id: ExecutionId) -> EngineResult<Option<Bytes>> {
-            self.target.codec().open_bytes(self.engine().get_execution_result(id).await?).await
+            let stored = retrying(&*self.target, || self.engine().get_execution_result(id)).await?;
+            self.target.codec().open_bytes(stored).await
         }
 
         /// Cancels an execution that waits or runs. Its open children are cancelled, and its undos run.
@@ -152,7 +155,7 @@ both_clients!(
                 source: CommandSource::OperatorOverride,
                 fence: FenceTriple::NONE,
             };
-            self.engine().cancel_execution(args).await
+            retrying(&*self.target, || self.engine().cancel_execution(args.clone())).await
         }
 
         /// Runs an execution that has ended once more, and logs the warnings of the engine.

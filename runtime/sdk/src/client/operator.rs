@@ -1,5 +1,6 @@
 //! Moves executions in time and replays flows.
 
+use super::overload::retrying;
 use super::target::Target;
 use leasehold_contract::{
     EngineResult, ExecutionStatus, Operator, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
@@ -11,7 +12,8 @@ both_clients!(
     impl Clients {
         /// Returns an execution's state, its progress, and the reason for which it waits or has failed.
         pub async fn status(&self, id: ExecutionId) -> EngineResult<Option<ExecutionStatus>> {
-            let Some(mut status) = self.engine().read_execution_status(id).await? else { return Ok(None) };
+            let found = retrying(&*self.target, || self.engine().read_execution_status(id)).await?;
+            let Some(mut status) = found else { return Ok(None) };
             self.target.codec().open_reason(&mut status.failure_reason).await;
             self.target.codec().open_reason(&mut status.reason).await;
             Ok(Some(status))

@@ -14,8 +14,7 @@ use crate::remote::{Addresses, RemoteError};
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::HttpEngine;
 use leasehold_client::wire::{
-    CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreateFlowAnswer, CreateFlowRequest,
-    CreatedItem, ReadTokenAnswer, unreadable,
+    CreateExecutionAnswer, CreateExecutionRequest, CreateFlowAnswer, CreateFlowRequest, ReadTokenAnswer, unreadable,
 };
 use leasehold_contract::{
     DeliverSignal, Engine, EngineError, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work,
@@ -207,13 +206,8 @@ impl Remote {
 
     async fn send_batch(&self, executions: Vec<CreateExecutionRequest>) -> Vec<EngineResult<Created>> {
         let count = executions.len();
-        let reply = |item| match item {
-            CreatedItem::Accepted(answer) => Ok(compared(answer)),
-            CreatedItem::Refused { error } => Err(error.into_error("create_executions")),
-        };
-        match self.engine.routes().create_executions(&CreateExecutionsRequest { executions }).await {
-            Ok(answer) if answer.0.len() == count => answer.0.into_iter().map(reply).collect(),
-            Ok(_) => vec![Err(unreadable("not one answer for each execution")); count],
+        match self.engine.routes().submit_many(executions).await {
+            Ok(results) => results.into_iter().map(|result| result.map(compared)).collect(),
             Err(error) => vec![Err(error); count],
         }
     }
@@ -265,6 +259,10 @@ impl Target for Remote {
 
     fn outboxes(&self) -> &Outboxes {
         &self.outboxes
+    }
+
+    fn overload_limit(&self) -> Duration {
+        Duration::ZERO
     }
 
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {

@@ -1,5 +1,6 @@
 //! Finds and explains executions, and changes many at once.
 
+use super::overload::retrying;
 use leasehold_contract::{
     ApprovalPage, BULK_WAIT_MS_MAX, Bulk, BulkReport, DescribeBulk, EngineError, EngineResult, ExplainExecution,
     Explanation, FindExecution, FoundExecution, ListApprovals, Looking, SearchExecutions, SearchPage, StartBulk,
@@ -10,7 +11,7 @@ both_clients!(
     impl Clients {
         /// Returns a page of the executions that match, newest first. Only an absent `next` marks the end.
         pub async fn search(&self, search: SearchExecutions) -> EngineResult<SearchPage> {
-            self.engine().search_executions(search).await
+            retrying(&*self.target, || self.engine().search_executions(search.clone())).await
         }
 
         /// Returns the execution that holds a key. It does not find the key of a message or of an ordered execution.

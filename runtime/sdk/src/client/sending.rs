@@ -3,12 +3,14 @@
 use super::asked::{AskError, Asked, Sent};
 use super::codec::corrected;
 use super::outbox::{Destination, is_passing};
+use super::overload::ClockTimer;
 use super::target::{Letter, Target};
 use super::warnings::judge_duplicate;
 use crate::codec::Role;
 use crate::durable::check_send;
 use crate::steps::Child;
 use futures::future::{BoxFuture, FutureExt};
+use leasehold_contract::retry::{is_overload, resend_refused};
 use leasehold_contract::{ActorMessage, EngineError, EngineResult, SendToActor, SentMessage};
 use leasehold_core::trace::TraceContext;
 use serde::de::DeserializeOwned;
@@ -180,9 +182,15 @@ async fn deliver(
     }
     let (clock, began, mut is_repeat) = (target.clock(), target.clock().monotonic(), false);
     loop {
-        let answer = target.engine().send_to_actor(args.clone()).await;
-        let mut items = answer.map_or_else(|error| vec![Err(error); args.items.len()], |sent| sent.items);
-        // A lack of room goes to the caller at once, unless an earlier try may have stored the message.
+        let mut items = send_once(&*target, args.clone()).await;
+        let resend = |refused| {
+            let mut rest = args.clone();
+            rest.items = refused;
+            send_once(&*target, rest).map(Ok)
+        };
+        resend_refused(&ClockTimer(clock), target.overload_limit(), &args.items, &mut items, is_overload, resend).await;
+
+        // A lack of room that remains goes to the caller, unless an earlier try may have stored the message.
         let is_open = |error: &EngineError| is_passing(error) && (is_repeat || error.code() != "resource_exhausted");
         if !items.iter().any(|item| item.as_ref().is_err_and(is_open)) {
             return items;
@@ -198,4 +206,9 @@ async fn deliver(
         is_repeat = true;
         clock.sleep(elapsed.clamp(PAUSES.0, PAUSES.1)).await;
     }
+}
+
+async fn send_once(target: &dyn Target, args: SendToActor) -> Vec<EngineResult<SentMessage>> {
+    let count = args.items.len();
+    target.engine().send_to_actor(args).await.map_or_else(|error| vec![Err(error); count], |sent| sent.items)
 }

@@ -1,6 +1,7 @@
 //! Sends messages to executions, lists their journals, and replays them from a step.
 
 use super::CREATOR;
+use super::overload::retrying;
 use super::target::Target;
 use crate::codec::Role;
 use futures::future::{BoxFuture, FutureExt};
@@ -75,7 +76,7 @@ impl IntoFuture for Message {
             let (target, mut args) = (self.target, self.args?);
             let mut encoder = target.codec().encoder(target.engine(), || target.entropy().uuid());
             encoder.json(&mut args.value, Role::Value).await?;
-            target.engine().send_message(args).await
+            retrying(&*target, || target.engine().send_message(args.clone())).await
         }
         .boxed()
     }

@@ -48,6 +48,9 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns how long the SDK retries a refusal for overload. It is zero if the engine does that itself.
+    fn overload_limit(&self) -> Duration;
+
     async fn create(&self, submission: Draft) -> EngineResult<Created>;
 
     /// Returns an answer for each submission, in order.

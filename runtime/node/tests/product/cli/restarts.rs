@@ -4,6 +4,8 @@ use crate::cli::{Server, command, end};
 use leasehold_services::{Connection, TcpProxy};
 use serde_json::Value;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::watch;
 
@@ -74,4 +76,27 @@ async fn a_wait_that_is_given_up_ends_with_3_and_names_the_way_back() {
     let (url, set_open) = gate(server.address);
     set_open(false);
     server.run(&["wait", &id, "--url", &url, "--reconnect-for", "1ms"]).await.says(3, "`leasehold wait fp");
+}
+
+/// Answers the first `count` requests that contain `part` with this status, and forwards all others.
+fn refusing(to: SocketAddr, part: &'static str, status: u16, count: usize) -> String {
+    let seen = Arc::new(AtomicUsize::new(0));
+    let tap = move |link: &Connection, bytes: &[u8]| {
+        if String::from_utf8_lossy(bytes).contains(part) && seen.fetch_add(1, Ordering::Relaxed) < count {
+            return link
+                .reply(format!("HTTP/1.1 {status} No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").as_bytes());
+        }
+        link.send(bytes)
+    };
+    format!("http://{}", TcpProxy::tapped(to.port(), move || Some(tap.clone())).unwrap().detach())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_submit_outlasts_a_rate_limit_and_cancel_all_an_outage() {
+    let server = Server::start().await;
+    let limited = refusing(server.address, "POST /", 429, 2);
+    server.json(&["submit", "greet", "--group", "org", "--url", &limited]).await;
+
+    let down = refusing(server.address, "POST /", 502, 5);
+    assert_eq!(server.json(&["cancel-all", "--group", "org", "--url", &down]).await["cancelled"], 1);
 }

@@ -133,7 +133,7 @@ async fn a_key_with_any_characters_is_the_same_in_a_submission_and_in_a_path() {
 #[tokio::test]
 async fn many_submissions_keep_their_order_and_fail_alone() {
     let rig = Rig::start().await;
-    let (url, requests) = listen(&rig, "/v1/executions/bulk", PASS);
+    let (url, requests) = listen(&rig, "POST /v1/executions", PASS);
     let remote = RemoteClient::new(&url, None).unwrap();
     let elsewhere = ExecutionId::from_parts(99, uuid::Uuid::from_u128(1));
     let sized = |kib: usize| remote.submit("mail", vec![0; kib << 10]);

@@ -1,0 +1,136 @@
+//! The retry rules that the Rust clients and the command line share. This module is not a stable API.
+//!
+//! `tests/sdks/vectors/overload.json` ties the rule for overload to those of the Python and TypeScript SDKs.
+
+use crate::{Bulk, CancelGroup, EngineError, EngineResult};
+use std::pin::Pin;
+use std::time::Duration;
+
+/// How long a client retries a call that is refused for overload.
+pub const OVERLOAD_MAX: Duration = Duration::from_secs(30);
+
+/// How long the cancellation of a group waits for a server to come back.
+const OUTAGE_MAX: Duration = Duration::from_secs(90);
+
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// These refusals last until an operator acts or a long job ends, so the caller gets them immediately.
+const LASTING_LIMITS: [&str; 6] = ["store", "mailbox", "bulk_jobs", "backups", "key changes", "missing_node"];
+
+/// The clock of a retry loop.
+pub trait Timer: Sync {
+    /// Returns the monotonic time.
+    fn now(&self) -> Duration;
+
+    /// Waits for this long.
+    fn sleep(&self, time: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
+}
+
+/// Returns true if a node or a proxy was too busy for a call, and a retry is likely to succeed soon.
+pub fn is_overload(error: &EngineError) -> bool {
+    matches!(error.root(), EngineError::ResourceExhausted { pool, .. } if !LASTING_LIMITS.contains(pool))
+}
+
+/// The pauses between the tries of one call.
+#[derive(Debug)]
+pub struct Backoff {
+    limit: Duration,
+    first_failure: Option<Duration>,
+    pause: Duration,
+}
+
+impl Backoff {
+    /// Allows retries for `limit`, counted from the first failure.
+    pub const fn new(limit: Duration) -> Self {
+        Self { limit, first_failure: None, pause: PAUSE_MIN }
+    }
+
+    /// Waits for the next try, at least as long as advised. Returns false immediately if that would pass the limit.
+    pub async fn wait(&mut self, timer: &dyn Timer, advice_ms: Option<u64>) -> bool {
+        let now = timer.now();
+        let elapsed = now.saturating_sub(*self.first_failure.get_or_insert(now));
+        let pause = self.pause.max(Duration::from_millis(advice_ms.unwrap_or(0)));
+        if pause > self.limit.saturating_sub(elapsed) {
+            return false;
+        }
+
+        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        timer.sleep(pause).await;
+        true
+    }
+}
+
+/// Resends the items of a batch whose error `is_retried`, together and in order, and updates their `results`.
+///
+/// `send` returns one result for each item. The `limit` starts again whenever an item gets through.
+pub async fn resend_refused<I: Clone, T, F: Future<Output = EngineResult<Vec<EngineResult<T>>>>>(
+    timer: &dyn Timer,
+    limit: Duration,
+    items: &[I],
+    results: &mut [EngineResult<T>],
+    is_retried: fn(&EngineError) -> bool,
+    send: impl Fn(Vec<I>) -> F,
+) {
+    let mut backoff = Backoff::new(limit);
+    let mut sent = items.len();
+    loop {
+        let refused: Vec<_> = (0..results.len()).filter(|at| results[*at].as_ref().is_err_and(is_retried)).collect();
+        if refused.len() < sent {
+            backoff = Backoff::new(limit);
+        }
+        let advice_ms = refused.iter().filter_map(|at| results[*at].as_ref().err()?.retry_after_ms()).max();
+        if refused.is_empty() || !backoff.wait(timer, advice_ms).await {
+            return;
+        }
+
+        sent = refused.len();
+        let batch = refused.iter().map(|at| items[*at].clone()).collect();
+        match send(batch).await {
+            Ok(later) => refused.into_iter().zip(later).for_each(|(at, result)| results[at] = result),
+            Err(error) => {
+                for at in refused {
+                    results[at] = Err(error.clone());
+                }
+                return;
+            }
+        }
+    }
+}
+
+/// Cancels a group until no member is open, also through an outage. Returns the number of cancelled members.
+///
+/// `progress` gets the number so far before each further request.
+pub async fn cancel_all<E: Bulk + ?Sized>(
+    engine: &E,
+    timer: &dyn Timer,
+    mut args: CancelGroup,
+    progress: impl Fn(u64),
+) -> EngineResult<u64> {
+    let mut cancelled = 0;
+    let mut backoff = Backoff::new(OUTAGE_MAX);
+    // A wrong address or a stopped engine must fail immediately.
+    let mut has_started = false;
+    loop {
+        match engine.cancel_group(args.clone()).await {
+            Ok(response) => {
+                cancelled += response.cancelled;
+                // The cursor carries the cut-off, so a retry cannot move it.
+                let Some(next) = args.following(response) else { return Ok(cancelled) };
+                args = next;
+                has_started = true;
+                backoff = Backoff::new(OUTAGE_MAX);
+                progress(cancelled);
+            }
+            Err(error) => {
+                let may_have_run =
+                    matches!(error.root(), EngineError::OutcomeUnknown { .. } | EngineError::Timeout { .. });
+                has_started |= may_have_run;
+                let is_temporary = may_have_run || is_overload(&error) || (has_started && error.is_retryable());
+                if !is_temporary || !backoff.wait(timer, error.retry_after_ms()).await {
+                    return Err(error);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Retries the calls that an engine in this process refuses for overload. `HttpEngine` does the same for a server.
+
+use super::target::Target;
+use futures::future::BoxFuture;
+use leasehold_backend::Clock;
+use leasehold_contract::EngineResult;
+use leasehold_contract::retry::{Backoff, Timer, is_overload};
+use std::time::Duration;
+
+/// A client's clock, for the retry rules.
+pub(super) struct ClockTimer<'c>(pub &'c dyn Clock);
+
+impl Timer for ClockTimer<'_> {
+    fn now(&self) -> Duration {
+        self.0.monotonic()
+    }
+
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.sleep(time))
+    }
+}
+
+pub(super) async fn retrying<T, F: Future<Output = EngineResult<T>>>(
+    target: &dyn Target,
+    call: impl Fn() -> F,
+) -> EngineResult<T> {
+    let mut backoff = Backoff::new(target.overload_limit());
+    loop {
+        let error = match call().await {
+            Err(error) if is_overload(&error) => error,
+            result => return result,
+        };
+        if !backoff.wait(&ClockTimer(target.clock()), error.retry_after_ms()).await {
+            return Err(error);
+        }
+    }
+}
