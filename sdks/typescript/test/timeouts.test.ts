@@ -69,15 +69,16 @@ test("after a block, handlers that only wait get all slots again", async () => {
 
 test("a frozen worker reports its finished tasks, and returns the others without ever starting them", async () => {
   const { url, client } = await server();
-  const plain = await client.submit("say", "plain", { ...LIMITED, priority: 9 });
+  const large = "é".repeat(600);
+  const plain = await client.submit("say", large, { ...LIMITED, priority: 9 });
   const failure = await client.submit("fail", "failure", { ...LIMITED, priority: 8 });
   const workflow = await client.submit("workflow", "workflow", { ...LIMITED, priority: 7 });
   const blocker = await client.submit("block", "blocks", { priority: 6 });
   const unstarted = await times(2, (at) => client.submit("say", "too late", at ? LIMITED : {}));
   const app = blocking({ url });
-  expect(await times(4, () => app.line())).toEqual(["plain", "failure", "workflow", "blocks"]);
+  expect(await times(4, () => app.line())).toEqual([large, "failure", "workflow", "blocks"]);
 
-  expect([await plain.result(), await workflow.result()]).toEqual(["plain", "workflow"]);
+  expect([await plain.result(), await workflow.result()]).toEqual([large, "workflow"]);
   await expect(failure.result()).rejects.toThrow("failed: failure");
   const other = worker({ url }).on("say", (_, __, ctx) => ctx.attempt);
   await other.start();

@@ -6,6 +6,7 @@
 import { VIA_SOURCE } from "../api/proxy.js";
 import { BLOCK_MS } from "./blocks.js";
 import { OVERDUE_PAUSE_MS } from "./lease.js";
+import { REPORT_BYTES } from "./shared-reports.js";
 import { START_STATES, WAIT_SHARE } from "./start.js";
 
 export const SOURCE = `
@@ -37,15 +38,17 @@ let watching;
 parentPort.on("message", ({ add = [], drop = [], helped, finished, report }) => {
   // Every other message is a tick. A report may come between two handlers that block in a row.
   if (report) {
-    if (leases.has(finished)) leases.get(finished).report = report;
+    if (leases.has(finished)) Object.assign(leases.get(finished), { report, reports: undefined });
     return;
   }
 
   tickedAt = performance.now();
   isReported = false;
-  for (const [key, id, kind, handle, states, index, limitMs, leftMs, hasQuota] of add) {
+  for (const [key, id, kind, handle, states, index, limitMs, leftMs, hasQuota, reports] of add) {
     const limitAt = tickedAt + leftMs;
-    leases.set(key, { key, id, kind, handle, states, index, limitMs, limitAt, hasQuota, renewedAt: tickedAt, nextCallAt: 0 });
+    leases.set(key, {
+      key, id, kind, handle, states, index, limitMs, limitAt, hasQuota, reports, renewedAt: tickedAt, nextCallAt: 0,
+    });
     running.set(key, leases.get(key));
   }
   for (const key of drop) {
@@ -136,6 +139,14 @@ async function sendItem(lease, item) {
   return status === 408 || status === 429 || status >= 500 ? undefined : response?.outcome;
 }
 
+function takeSharedReport(lease) {
+  const { reports, index } = lease;
+  const length = reports && Atomics.load(reports.lengths, index);
+  if (!length) return undefined;
+  lease.reports = undefined;
+  return Buffer.from(reports.bytes.buffer, index * ${REPORT_BYTES}, length).toString();
+}
+
 async function sendReport(lease) {
   const { report } = lease;
   if ((await sendItem(lease, report)) && lease.report === report) lease.report = undefined;
@@ -166,6 +177,7 @@ function callDue(lease, now) {
     return mayExpire || blockedMs > Math.min(FROZEN_MS, lease.limitMs * ${WAIT_SHARE}) ? giveBack : undefined;
   }
   if (blockedMs === 0) return undefined;
+  lease.report ??= takeSharedReport(lease);
   if (lease.report) return sendReport;
   return lease.hasQuota && now - lease.refusedAt < graceMs ? keepQuotaSlot : undefined;
 }

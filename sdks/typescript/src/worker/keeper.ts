@@ -60,7 +60,8 @@ export class Keeper {
 
   /** Gives the thread a copy of a report, as an item of a batch. It sends the copy only if the event loop blocks. */
   backUp(lease: Lease, report: string): void {
-    this.#thread?.postMessage({ finished: this.#keys.get(lease), report });
+    const { delivery, index } = lease.start;
+    if (!delivery.reports.write(index, report)) this.#thread?.postMessage({ finished: this.#keys.get(lease), report });
   }
 
   /** The thread learns of it with the next message. */
@@ -148,5 +149,6 @@ function entry([key, { task, start, limitMs, ageMs }]: [number, Lease]) {
   const { states, unreadMs } = start.delivery;
   const leftMs = limitMs - ageMs - unreadMs;
   const hasQuota = !!task.terms?.quota_policy_id;
-  return [key, task.id, task.execution_kind, task.handle, states, start.index, limitMs, leftMs, hasQuota];
+  const reports = limitMs < Infinity ? start.delivery.reports : undefined;
+  return [key, task.id, task.execution_kind, task.handle, states, start.index, limitMs, leftMs, hasQuota, reports];
 }

@@ -1,6 +1,7 @@
 // Decides whether a claimed task may still start. Its timeout counts from the claim, so a task that has waited in this
 // worker goes back to the server, and gets its full time with the next claim.
 import type { Lease } from "./lease.js";
+import { SharedReports } from "./shared-reports.js";
 
 /** A task leaves `waiting` once. The worker and the keeper's thread both try that with an atomic exchange. */
 export const START_STATES = { waiting: 0, started: 1, returned: 2 };
@@ -15,6 +16,7 @@ export class Delivery {
   /** One of `START_STATES` for each task, in memory that the keeper's thread shares. */
   readonly states: Uint8Array;
   startedCount = 0;
+  #reports?: SharedReports;
 
   constructor(
     count: number,
@@ -24,6 +26,10 @@ export class Delivery {
     readonly blockedBeforeMs: number,
   ) {
     this.states = new Uint8Array(new SharedArrayBuffer(count));
+  }
+
+  get reports(): SharedReports {
+    return (this.#reports ??= new SharedReports(this.states.length));
   }
 }
 
