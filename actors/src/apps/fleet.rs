@@ -12,6 +12,7 @@ use crate::services::leases::work::worker_spec;
 use crate::supervision::Role;
 use crate::write::dispatcher::{DispatcherHandle, WorkerKey};
 use futures::future::BoxFuture;
+use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
     Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker,
@@ -93,6 +94,10 @@ impl Host for EngineHandle {
 
     fn fault(&self, error: &EngineError) -> Fault {
         Fault::of(error)
+    }
+
+    fn background(&self) -> Background {
+        self.env.tasks.background().clone()
     }
 
     fn logs_outage(&self) -> bool {

@@ -4,6 +4,7 @@ use super::roles::Role;
 use super::tree::{Presence, Tree};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use leasehold_backend::background::Background;
 use leasehold_backend::{StoreError, StoreResult, urgency};
 use leasehold_core::partition::Partition;
 use leasehold_fleet::panic_message;
@@ -11,6 +12,7 @@ use ractor::ActorCell;
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -24,6 +26,7 @@ struct Owner {
     /// Ends the tasks in an order that a seed repeats.
     ended: CancellationToken,
     on_panic: Box<dyn Fn(String) + Send + Sync>,
+    background: Background,
 }
 
 /// Starts tasks for one owner.
@@ -61,7 +64,13 @@ impl Scope {
         on_panic: impl Fn(String) + Send + Sync + 'static,
     ) -> Self {
         let ended = CancellationToken::new();
-        Self(Arc::new(Owner { tree: tree.clone(), partition, ended, on_panic: Box::new(on_panic) }))
+        let background = Background::current();
+        Self(Arc::new(Owner { tree: tree.clone(), partition, ended, on_panic: Box::new(on_panic), background }))
+    }
+
+    /// Returns the node's own runtime.
+    pub fn background(&self) -> &Background {
+        &self.0.background
     }
 
     /// Runs work until it ends or the owner does.
@@ -86,6 +95,14 @@ impl Scope {
         ended: CancellationToken,
         work: BoxFuture<'static, ()>,
     ) -> JoinHandle<()> {
+        let runtime = match role {
+            // The caller has entered the runtime of the heartbeats.
+            Role::Heartbeat => None,
+            Role::KeyedActor => self.0.background.application(),
+            _ => self.0.background.elsewhere(),
+        };
+        let _entered = runtime.map(Handle::enter);
+
         let scope = self.clone();
         tokio::spawn(async move {
             let _presence = presence;

@@ -15,6 +15,8 @@
 //! data: a late writer, a thawed process or a second node cannot get past it.
 
 mod audit;
+#[doc(hidden)]
+pub mod background;
 mod batch;
 mod clock;
 #[doc(hidden)]

@@ -8,6 +8,7 @@
 //! * A read that has its place outlasts its caller. After a stall each caller gets its place just before it gives up.
 //!   If it took its connection along, the next one would have to log in first, and would fare the same.
 
+use crate::background::Background;
 use crate::{Clock, StoreError, StoreResult, urgency};
 use std::collections::{BTreeMap, HashMap};
 use std::pin::{Pin, pin};
@@ -42,6 +43,7 @@ pub struct ReadGate {
     turn_count: u32,
     queue: Mutex<Queue>,
     answers: Arc<Answers>,
+    background: Background,
 }
 
 /// The reads that have succeeded.
@@ -118,6 +120,7 @@ impl ReadGate {
             turn_count: caller_places.max(1) as u32,
             queue: Mutex::default(),
             answers: Arc::default(),
+            background: Background::current(),
         }
     }
 
@@ -126,7 +129,7 @@ impl ReadGate {
     /// # Errors
     ///
     /// The read has not begun, because it is [surplus](StoreError::is_surplus) or the store answers nobody.
-    pub async fn pass<T: 'static, E: 'static>(
+    pub async fn pass<T: Send + 'static, E: Send + 'static>(
         &self,
         read: impl Future<Output = Result<T, E>> + Send + 'static,
     ) -> StoreResult<Result<T, E>> {
@@ -136,8 +139,7 @@ impl ReadGate {
         let place = self.wait_for(&self.places).await?;
         let answers = Arc::clone(&self.answers);
         let clock = Arc::clone(&self.clock);
-        let mut begun = Begun(None);
-        let call = begun.0.insert(Box::pin(async move {
+        let read: Pin<Box<dyn Future<Output = Result<T, E>> + Send>> = Box::pin(async move {
             let _places = (place, caller_place, turn);
             let sent = clock.monotonic();
             let result = read.await;
@@ -145,8 +147,18 @@ impl ReadGate {
                 answers.note(clock.monotonic().saturating_sub(sent));
             }
             result
-        }));
-        let result = call.await;
+        });
+
+        // The engine shares these places and connections, so they must not depend on the application's threads.
+        if let Some(runtime) = self.background.elsewhere() {
+            return runtime.spawn(read).await.map_err(|error| match error.try_into_panic() {
+                Ok(panic) => std::panic::resume_unwind(panic),
+                Err(_) => StoreError::permanent("the store is closed"),
+            });
+        }
+
+        let mut begun = Begun(None);
+        let result = begun.0.insert(read).await;
         begun.0 = None;
         Ok(result)
     }

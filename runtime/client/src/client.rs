@@ -14,6 +14,8 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 
 /// The time limit for a TCP connection.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
@@ -39,6 +41,8 @@ pub struct Client {
     address: Address,
     authorization: Option<HeaderValue>,
     pool: Arc<Pool>,
+    /// The runtime that drives the connections, if it is not the caller's.
+    runtime: Option<Handle>,
 }
 
 impl Client {
@@ -47,12 +51,19 @@ impl Client {
     pub fn new(url: &str, token: Option<&str>) -> Result<Self, Error> {
         let address = Address::parse(url)?;
         let authority = if address.is_https { Authority::of_system() } else { Authority::none() };
-        Ok(Self { address, authorization: bearer(token)?, pool: pool(&authority)? })
+        Ok(Self { address, authorization: bearer(token)?, pool: pool(&authority)?, runtime: None })
     }
 
     /// Returns a client that trusts only this authority.
     pub fn trusting(&self, authority: &Authority) -> Result<Self, Error> {
         Ok(Self { pool: pool(authority)?, ..self.clone() })
+    }
+
+    /// Opens all connections on this runtime, so that a caller whose own runtime is blocked delays no other caller.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_runtime(self, runtime: Handle) -> Self {
+        Self { runtime: Some(runtime), ..self }
     }
 
     /// Returns the server's address.
@@ -84,7 +95,18 @@ impl Client {
         }
         let wrong = |_| Error::Url { url: self.url().to_owned(), reason: "the path is too long or not encoded" };
         let request = head.body(Full::new(body.unwrap_or_default())).map_err(wrong)?;
-        self.pool.request(request).await.map(Download).map_err(|error| Error::of_request(&error))
+
+        let sending = self.pool.request(request);
+        let response = match self.runtime.as_ref().filter(|runtime| runtime.id() != Handle::current().id()) {
+            None => sending.await,
+            Some(runtime) => {
+                // The set aborts the request if the caller gives up.
+                let mut task = JoinSet::new();
+                task.spawn_on(sending, runtime);
+                task.join_next().await.expect("the set has one task").map_err(|error| Error::broken(&error))?
+            }
+        };
+        response.map(Download).map_err(|error| Error::of_request(&error))
     }
 }
 

@@ -4,7 +4,8 @@ use crate::context::HandlerContext;
 use crate::pool::Pool;
 use crate::{Fault, Host};
 use leasehold_contract::{
-    DECLARE_TASKS_MAX, DeclareTasks, DeclineTask, EngineResult, TaskDeclaration, TaskDeclined, TasksDeclared,
+    DECLARE_TASKS_MAX, DeclareTasks, DeclineTask, EngineError, EngineResult, TaskDeclaration, TaskDeclined,
+    TasksDeclared,
 };
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -54,7 +55,7 @@ async fn declare(pool: &Pool, tasks: &[TaskDeclaration]) -> EngineResult<TasksDe
 impl<H: Host + ?Sized> HandlerContext<H> {
     /// Returns a task whose kind this fleet lacks. The engine delays it, or fails it after `patience`.
     ///
-    /// Success ends the run without a report, as a park does.
+    /// Success ends the run without a report, as a park does. The call is retried during an outage or an overload.
     ///
     /// # Errors
     ///
@@ -62,7 +63,15 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     pub async fn decline(&self, patience: Option<Duration>) -> EngineResult<TaskDeclined> {
         let mut args = DeclineTask::new(self.execution_id(), self.fence());
         args.patience_ms = patience.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-        let declined = self.host.engine().decline_task(args).await?;
+        let decline = || async {
+            match self.host.engine().decline_task(args.clone()).await {
+                Err(error) if error.is_retryable() || matches!(error.root(), EngineError::Timeout { .. }) => Err(error),
+                // An older server or its proxy would refuse every retry too.
+                response => Ok(response),
+            }
+        };
+        let declined = self.repeat(decline).await??;
+
         self.lease.pausing.parked();
         self.lease.lose();
         Ok(declined)

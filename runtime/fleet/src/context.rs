@@ -59,12 +59,29 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         until: Until,
         call: impl FnMut() -> F,
     ) -> EngineResult<T> {
-        let _calling = Calling::begin(&self.lease);
+        let _calling = Calling::begin(&self.pool, &self.lease);
         let answer = repeat(&self.pool, &self.lease, until, call).await;
         if answer.as_ref().is_err_and(|error| self.host.fault(error) == Fault::Outage) {
             self.lease.is_cut_off.store(true, Ordering::Release);
         }
         answer
+    }
+
+    /// Stores finished work from the background runtime, where no other handler can delay the call or its retries.
+    pub(crate) async fn in_background<T, F>(&self, call: impl FnOnce(HandlerContext) -> F) -> EngineResult<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = EngineResult<T>> + Send + 'static,
+    {
+        let _calling = Calling::begin(&self.pool, &self.lease);
+        let response = self.pool.background.run(Box::pin(call(self.erased()))).await;
+        response.unwrap_or(Err(EngineError::OutcomeUnknown { op: "fleet" }))
+    }
+
+    /// Returns true if the user's code may have returned early for a stop or an outage. Its result must not count.
+    #[doc(hidden)]
+    pub fn may_have_stopped_early(&self) -> bool {
+        self.lease.may_have_stopped_early()
     }
 
     /// Notes that the user's code has returned. The time that its outcome then takes to be stored does not count.
@@ -81,7 +98,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Returns true while a call of this context is in flight. A park would cut its caller off.
     pub fn is_calling(&self) -> bool {
-        self.lease.calls.load(Ordering::Acquire) > 0
+        self.lease.timing().is_calling()
     }
 
     /// Returns the limits of the execution. A server before 0.3.0 names none.
@@ -106,11 +123,17 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.pool.options.cancel_grace
     }
 
-    /// Cancelled when the lease is lost, the execution is suspended or parked, or the
-    /// fleet drains. A handler that
-    /// goes on keeps its slot taken; what it says afterwards is refused if the
-    /// lease was lost.
+    /// Cancelled when the lease is lost, the execution is suspended or parked, or the grace period of a stop is over.
+    ///
+    /// The handler can then simply return. Its result does not count, and after a stop its task runs again.
     pub fn token(&self) -> &CancellationToken {
+        self.lease.is_token_shared.store(true, Ordering::Release);
+        &self.lease.token
+    }
+
+    /// Returns the token for the SDK's own use. Unlike [`Self::token`], it casts no doubt on the handler's result.
+    #[doc(hidden)]
+    pub fn internal_token(&self) -> &CancellationToken {
         &self.lease.token
     }
 
@@ -244,18 +267,21 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 }
 
 /// Counts a call as in flight until it is dropped.
-struct Calling<'a>(&'a Lease);
+struct Calling<'a> {
+    pool: &'a Pool,
+    lease: &'a Lease,
+}
 
 impl<'a> Calling<'a> {
-    fn begin(lease: &'a Lease) -> Self {
-        lease.calls.fetch_add(1, Ordering::AcqRel);
-        Self(lease)
+    fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
+        lease.timing().begin_call(pool.host.steady_now());
+        Self { pool, lease }
     }
 }
 
 impl Drop for Calling<'_> {
     fn drop(&mut self) {
-        self.0.calls.fetch_sub(1, Ordering::AcqRel);
+        self.lease.timing().end_call(self.pool.host.steady_now());
     }
 }
 

@@ -4,11 +4,12 @@ use crate::context::{HandlerContext, RunsHandlers};
 use crate::intensity::Intensity;
 use crate::options::{self, FleetOptions, FleetProfile};
 use crate::pool::{FleetStatus, Pool};
-use crate::{catalogue, intake, presence, renewals, run};
+use crate::{catalogue, intake, presence, renewals, run, starts, timeouts};
 use futures::FutureExt;
 use leasehold_contract::{EngineResult, RegisterWorker};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -52,6 +53,7 @@ async fn supervise(running: Running) {
         pool.closed();
     }));
     loops.spawn(restarting(pool.clone(), "renewals", renewals::run, |_| {}));
+    loops.spawn(restarting(pool.clone(), "timeouts", timeouts::run, |_| {}));
     if pool.profile.earns_prefetch {
         loops.spawn(restarting(pool.clone(), "prefetch", run::bound_waits, |_| {}));
     }
@@ -81,9 +83,10 @@ async fn restarting<F: Future<Output = ()>>(
 }
 
 /// Waits `grace` for the handlers, then cancels their tokens, then drops their futures.
-async fn end_handlers(pool: &Pool, grace: Duration) {
+async fn end_handlers(pool: &Arc<Pool>, grace: Duration) {
     if grace.is_zero() || !within(pool, grace).await {
         pool.cancel_all();
+        starts::withdraw_late(pool);
         if !within(pool, pool.options.cancel_grace).await {
             // A future that is dropped has ended; only then may its lease go to somebody else.
             pool.abandon.cancel();
@@ -97,7 +100,7 @@ async fn within(pool: &Pool, time: Duration) -> bool {
         biased;
         () = pool.until_idle() => true,
         () = pool.over.cancelled() => true,
-        () = pool.sleep(time) => false,
+        () = pool.sleep(time.min(run::GRACE_MAX)) => false,
     }
 }
 
@@ -136,7 +139,12 @@ impl FleetHandle {
         let start = move |task, pool, lease| H::run(&handler, task, HandlerContext { host: host.clone(), pool, lease });
         let fleet = Self { pool: Arc::new(Pool::new(erased, options, profile, Box::new(start))) };
         fleet.pool.host.attach(&fleet).await?;
-        tokio::spawn(supervise(Running(fleet.pool.clone())));
+        fleet.pool.spawn(supervise(Running(fleet.pool.clone())));
+        if fleet.pool.background.handle().is_some() {
+            // The fleet must not go on claiming when the runtime of its handlers has shut down.
+            let running = Running(fleet.pool.clone());
+            tokio::spawn(async move { running.0.over.cancelled().await });
+        }
         Ok(fleet)
     }
 
@@ -192,7 +200,7 @@ impl FleetHandle {
         self.pool.begin_drain();
         let running = Running(self.pool.clone());
         // The drain goes on if its caller is dropped.
-        tokio::spawn(async move {
+        self.pool.spawn(async move {
             let pool = &running.0;
             end_handlers(pool, grace).await;
             if !within(pool, ANSWER_GRACE).await
@@ -208,11 +216,22 @@ impl FleetHandle {
 
     /// Drains without a grace period, but waits until each outcome is reported or its lease has lapsed.
     pub async fn stop(&self) {
+        self.stop_after(Duration::ZERO).await;
+    }
+
+    /// Acts as [`Self::stop`], but gives the handlers a grace period before it cancels their tokens.
+    /// No step begins in that time, since its end could cut the step off.
+    #[doc(hidden)]
+    pub async fn stop_after(&self, grace: Duration) {
         let running = Running(self.pool.clone());
+        running.0.is_handing_over.store(true, Ordering::Release);
         running.0.begin_drain();
-        end_handlers(&running.0, Duration::ZERO).await;
-        running.0.over.run_until_cancelled(running.0.until_idle()).await;
-        presence::leave(&running.0).await;
+        let stopping = async move {
+            end_handlers(&running.0, grace).await;
+            running.0.over.run_until_cancelled(running.0.until_idle()).await;
+            presence::leave(&running.0).await;
+        };
+        self.pool.background.run(stopping).await;
     }
 
     /// Returns the fleet's current status.

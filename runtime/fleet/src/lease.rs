@@ -2,14 +2,16 @@
 
 use crate::Host;
 use crate::pausing::Pausing;
+use crate::timing::{Limits, Stage, Timing};
 use leasehold_contract::{ActorTask, Assignment, TaskSteps, TaskTerms};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 /// Renewals that may fail in a row before a lease counts as unhealthy.
@@ -31,6 +33,10 @@ pub(crate) enum Returned {
     Overdue(TimestampMs),
     /// After its lease had run out. It may have obeyed its token, and left half its work undone.
     Lapsed,
+    /// After a stop had cancelled a token that it could read. It may also have left half its work undone.
+    Interrupted,
+    /// After a stop had cancelled a token that it could not read. A success is real, but the stop may cause a failure.
+    DuringStop,
 }
 
 /// A lease while its handler runs. Its renewals count [steady time](Host::steady_now).
@@ -38,8 +44,15 @@ pub(crate) enum Returned {
 pub(crate) struct Lease {
     /// The claimed execution.
     pub(crate) claimed: ClaimedExecution,
+    pub(crate) kind: Arc<str>,
     /// Cancelled when the lease is lost or given back, or the fleet drains.
     pub(crate) token: CancellationToken,
+    /// The application's code has obtained the token.
+    pub(crate) is_token_shared: AtomicBool,
+    /// A stop of the fleet has cancelled the token.
+    is_stopped: AtomicBool,
+    /// Notified when the lease is presumed lost, and when the engine confirms a loss.
+    pub(crate) loss: Notify,
     /// The suspension state of the run.
     pub(crate) pausing: Pausing,
     /// Its handler has a slot.
@@ -70,8 +83,6 @@ pub(crate) struct Lease {
     pub(crate) arrived_at: TimestampMs,
     /// It has used half its reclaims.
     pub(crate) is_suspect: bool,
-    /// The number of the handler's calls to the engine that are in flight.
-    pub(crate) calls: AtomicU32,
     /// An outage has outlasted it, and a call of the handler has failed for that.
     pub(crate) is_cut_off: AtomicBool,
     /// The execution was cancelled or has expired.
@@ -88,8 +99,8 @@ pub(crate) struct Lease {
     lost: AtomicBool,
     /// Only the worker's clock has ended it. The engine may still accept its finished work.
     presumed_lost: AtomicBool,
-    /// The steady time of the claim.
-    begun: TimestampMs,
+    pub(crate) limits: Limits,
+    timing: Mutex<Timing>,
     returned: Mutex<Option<Returned>>,
 }
 
@@ -104,7 +115,12 @@ impl Lease {
             may_be_prefetched: assignment.may_be_prefetched(),
             bytes: assignment.payload.len(),
             started_at: OnceLock::new(),
+            kind: assignment.execution_kind.clone(),
             token: CancellationToken::new(),
+            is_token_shared: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
+            loss: Notify::new(),
+            limits: Limits::new(assignment.terms.as_ref(), expires_at.minus(ttl_ms), begun),
             pausing: Pausing::default(),
             has_slot: AtomicBool::new(false),
             settling: AtomicBool::new(false),
@@ -115,7 +131,6 @@ impl Lease {
             terms: assignment.terms.take(),
             actor: assignment.actor.take(),
             is_fair: assignment.fair,
-            calls: AtomicU32::new(0),
             is_cut_off: AtomicBool::new(false),
             ended: AtomicBool::new(false),
             timed_out: AtomicBool::new(false),
@@ -129,7 +144,7 @@ impl Lease {
             failures: AtomicU32::new(0),
             lost: AtomicBool::new(false),
             presumed_lost: AtomicBool::new(false),
-            begun,
+            timing: Mutex::default(),
             returned: Mutex::default(),
             claimed,
         }
@@ -145,11 +160,16 @@ impl Lease {
         self.actor.is_some() || self.terms.as_ref().is_some_and(|terms| terms.quota_policy_id.is_some())
     }
 
-    /// Returns its time limit, if that has passed at this steady time.
+    pub(crate) fn timing(&self) -> MutexGuard<'_, Timing> {
+        self.timing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the engine's date of a limit that the handler has exceeded at this steady time.
     fn passed_limit(&self, now: TimestampMs) -> Option<TimestampMs> {
-        let claimed_at = self.claimed.lease_expires_at.minus(self.claimed.lease_ttl_ms);
-        let limit = self.terms.iter().flat_map(|terms| [terms.attempt_timeout_at, terms.deadline_at]).flatten().min();
-        limit.filter(|limit| claimed_at.plus(now.since(self.begun)) > *limit)
+        let terms = self.terms.as_ref()?;
+        let timeout = terms.attempt_timeout_at.filter(|_| self.timing().has_overrun(&self.limits, now));
+        let deadline = terms.deadline_at.filter(|_| self.limits.deadline.is_some_and(|at| now > at));
+        timeout.into_iter().chain(deadline).min()
     }
 
     /// When it lapses, as last promised.
@@ -163,15 +183,21 @@ impl Lease {
     }
 
     /// Marks a renewal as started if one is due by `by`. On true, the caller must renew or prolong the lease.
-    pub(crate) fn begin_renewal(&self, now: TimestampMs, by: TimestampMs) -> bool {
+    pub(crate) fn begin_renewal(&self, by: TimestampMs) -> bool {
         let is_time = by.0 >= self.renew_at_ms.load(Ordering::Acquire);
         let is_due = if self.is_lost() {
             is_time && self.is_lingering() && self.is_exclusive() && !self.settling.load(Ordering::Relaxed)
         } else {
-            // Only a refusal cancels the token, and other work waits until the handler has obeyed that.
-            is_time || self.is_exclusive() && self.passed_limit(now).is_some()
+            // A renewal that arrives after the limit would time out a task that has never run.
+            is_time && (self.timing().stage == Stage::Started || !self.limits.has_reached_timeout(by))
         };
         is_due && !self.renewing.swap(true, Ordering::AcqRel)
+    }
+
+    /// Marks a renewal as started if the handler still runs after its time limit. On true, the caller must renew.
+    pub(crate) fn begin_enforcement(&self, now: TimestampMs) -> bool {
+        let is_due = self.timing().take_enforcement(now);
+        is_due && !self.has_returned() && !self.renewing.swap(true, Ordering::AcqRel)
     }
 
     /// Ends a prolongation, and sets the steady time of the next one.
@@ -217,6 +243,19 @@ impl Lease {
         self.renewal_failures() < FAILURES_BORNE && !self.is_lost()
     }
 
+    /// Cancels the token because the fleet stops.
+    pub(crate) fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Release);
+        self.token.cancel();
+    }
+
+    /// Returns true if the application's code may have obeyed a cancellation that does not end the attempt.
+    pub(crate) fn may_have_stopped_early(&self) -> bool {
+        self.is_token_shared.load(Ordering::Acquire)
+            && (self.is_stopped.load(Ordering::Acquire) || self.is_presumed_lost())
+            && !self.is_lingering()
+    }
+
     /// It is lost; the handler is told.
     pub(crate) fn lose(&self) {
         self.presumed_lost.store(false, Ordering::Release);
@@ -230,6 +269,7 @@ impl Lease {
             self.presumed_lost.store(true, Ordering::Release);
             self.lost.store(true, Ordering::Release);
             self.token.cancel();
+            self.loss.notify_one();
         }
     }
 
@@ -244,8 +284,20 @@ impl Lease {
             if self.is_presumed_lost() {
                 return Returned::Lapsed;
             }
-            self.passed_limit(host.steady_now()).map_or(Returned::InTime, Returned::Overdue)
+            if self.may_have_stopped_early() {
+                return Returned::Interrupted;
+            }
+            match self.passed_limit(host.steady_now()) {
+                Some(limit) => Returned::Overdue(limit),
+                None if self.is_stopped.load(Ordering::Acquire) => Returned::DuringStop,
+                None => Returned::InTime,
+            }
         })
+    }
+
+    /// Returns true once the application's code has returned from this run.
+    pub(crate) fn has_returned(&self) -> bool {
+        self.returned().is_some()
     }
 
     /// Begins another run under this lease. Returns false if the lease has run out.
@@ -273,6 +325,7 @@ impl Lease {
         if means_lost(error) && (!self.is_lost() || self.is_presumed_lost()) {
             tracing::debug!(execution = %self.claimed.execution_id, %error, "a lease is lost");
             self.lose();
+            self.loss.notify_one();
         }
     }
 

@@ -8,12 +8,16 @@
 //! supervisor          ends with the fleet or with its host
 //!  ├── intake         grants credits, starts handlers
 //!  ├── renewals       one loop renews every lease of the fleet
+//!  ├── timeouts       renews a task at its time limit, returns those that cannot start in time
 //!  ├── presence       keeps the fleet in the registry of workers
 //!  ├── catalogue      declares its tasks
 //!  └── handler × n    one tokio task per execution, at most `slots`
 //! ```
 //!
 //! The fleet calls its engine through `dyn Engine`. A [`Host`] adds time and an [`Intake`] of tasks.
+//!
+//! Handlers run on the runtime that has started the fleet. The loops and the reports run on the host's background
+//! runtime if it has one, so a handler that blocks its thread costs no lease.
 //!
 //! A fleet has `slots + prefetch` *places*. Each credit at the intake, task in transit, waiting task and running
 //! handler occupies one. A finished handler frees its place while its outcome is being committed. As many
@@ -34,8 +38,11 @@
 //! A panic fails the attempt at once. After too many panics within a window, the fleet stops claiming and
 //! reports itself unhealthy.
 //!
-//! A handler that hangs loses its lease at the attempt timeout, and its token is cancelled. Its slot stays
-//! occupied until its future ends.
+//! A handler that hangs loses its lease at the attempt timeout, and its token is cancelled. Its future is dropped
+//! after the longer of `cancel_grace` and one lease, as after any other loss of the lease.
+//!
+//! A stop cancels the tokens after its grace period. A handler that then fails, or that could read its token, may have
+//! stopped halfway, so its task is given back.
 //!
 //! After a cancel or an expiry the fleet gives the lease back once the handler has ended. Undos wait for that.
 //! So do the retry of a message or of a task with a quota, the next message and the quota's slot, also after a timeout.
@@ -44,6 +51,7 @@
 //! An outcome or a write of steps is repeated until the engine answers it, however long an outage lasts.
 //! A handler that still runs when its lease runs out may stop halfway, so its task is given back instead.
 
+mod blocking;
 mod catalogue;
 mod context;
 mod earned;
@@ -66,8 +74,11 @@ mod renewals;
 mod repeat;
 mod run;
 mod settle;
+mod starts;
 mod steps;
 mod suspects;
+mod timeouts;
+mod timing;
 
 pub use context::{HandlerContext, RunsHandlers};
 pub use earned::{Ahead, PREFETCH_BYTES_MAX};
@@ -81,6 +92,7 @@ pub use pool::FleetStatus;
 pub use {registry::Fleets, run::panic_message};
 
 use async_trait::async_trait;
+use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
     Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker,
@@ -126,6 +138,12 @@ pub trait Host: Send + Sync + 'static {
 
     /// Notes that a loop of a fleet has panicked, or that its handlers have done so too often.
     fn fleet_failed(&self, _options: &FleetOptions, _cause: &str) {}
+
+    /// Returns the runtime for everything but the handlers. By default the fleet shares the application's.
+    #[doc(hidden)]
+    fn background(&self) -> Background {
+        Background::default()
+    }
 
     /// Returns true during an outage that the host logs itself.
     fn logs_outage(&self) -> bool {

@@ -21,13 +21,19 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     ///
     /// The refusals of [`FinishMessages`].
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
-        if self.lease.note_return(&*self.pool.host) == Returned::Lapsed {
+        if matches!(self.lease.note_return(&*self.pool.host), Returned::Lapsed | Returned::Interrupted) {
             match self.leave().await {}
         }
-        self.pool.ended(&self.lease);
-        run::advance(&self.pool);
-        settle::check_in_time(&self.pool, &self.lease).await?;
-        let answer = self.repeat_until(Until::Refused, || self.host.engine().finish_messages(args.clone())).await?;
+
+        let args = args.clone();
+        let finish = |this: HandlerContext| async move {
+            this.pool.ended(&this.lease);
+            run::advance(&this.pool);
+            settle::check_in_time(&this.pool, &this.lease).await?;
+            this.repeat_until(Until::Refused, || this.host.engine().finish_messages(args.clone())).await
+        };
+        let answer = self.in_background(finish).await?;
+
         if answer.outcome == FinishOutcome::Finished {
             self.lease.pausing.parked();
             self.lease.lose();

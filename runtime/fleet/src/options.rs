@@ -1,6 +1,8 @@
 //! Defines the options of a fleet.
 
-use leasehold_contract::{CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY, TaskDeclaration};
+use leasehold_contract::{
+    CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY, TIMEOUTS_CAPABILITY, TaskDeclaration,
+};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
@@ -32,7 +34,8 @@ pub struct FleetOptions {
     pub panics_window: Duration,
     /// Time that a drain waits between cancelling the tokens and dropping the futures of running handlers.
     ///
-    /// A mailbox waits so long for a handler whose attempt was cancelled or has timed out, and at least for one lease.
+    /// A handler that has lost its lease, for example to a cancel or a timeout, is dropped after this time or after one
+    /// lease, whichever is longer. Its mailbox and its quota slot wait for it until then.
     pub cancel_grace: Duration,
 }
 
@@ -73,6 +76,13 @@ impl FleetOptions {
         self.capabilities =
             CapabilitySet::parse_offered(self.capabilities.iter().chain([STEPS_CAPABILITY, STEPS_2_CAPABILITY]))?;
         Ok(())
+    }
+
+    /// Returns these options with the promise to renew each task at its time limit, or `None` if the set of
+    /// capabilities is full. The engine then keeps its own timer.
+    pub(crate) fn enforcing_timeouts(&self) -> Option<Self> {
+        let capabilities = CapabilitySet::parse_offered(self.capabilities.iter().chain([TIMEOUTS_CAPABILITY])).ok()?;
+        Some(Self { capabilities, ..self.clone() })
     }
 
     /// Builds a poll for these lanes, with as many of the credits as one poll may carry.

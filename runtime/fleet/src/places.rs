@@ -59,6 +59,14 @@ pub(crate) struct State {
     /// Number of handlers that have a slot.
     pub handlers: u32,
     pub waiting: Prefetched,
+    /// The number of spawned tasks that still wait for the application's runtime, including withdrawn ones.
+    pub scheduled: u32,
+    /// The most unstarted tasks and credits, while the fleet recovers from a blocked runtime.
+    pub unstarted_max: Option<u32>,
+    /// The steady time at which a task went back with no time left, if none has started since.
+    pub out_of_time_at: Option<TimestampMs>,
+    /// The steady time of the next check of the time limits.
+    pub next_check: Option<TimestampMs>,
     /// Credits at the intake and tasks on their way.
     pub offered: u32,
     pub intake: Option<Arc<dyn Intake>>,
@@ -141,9 +149,11 @@ impl State {
         lease.has_slot.load(Ordering::Relaxed)
     }
 
-    /// Counts the places without a task.
+    /// Counts the places that may get a task.
     pub fn free(&self) -> u32 {
-        self.places().saturating_sub(self.taken())
+        let free = self.places().saturating_sub(self.taken());
+        let unstarted = self.scheduled + count(self.waiting.len());
+        self.unstarted_max.map_or(free, |most| free.min(most.saturating_sub(unstarted)))
     }
 
     const fn places(&self) -> u32 {

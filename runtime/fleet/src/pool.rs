@@ -1,5 +1,6 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 
+use crate::blocking::Blocking;
 use crate::earned::{Ahead, Earned, WAIT_MAX_MS};
 use crate::intensity::Intensity;
 use crate::lease::Lease;
@@ -8,13 +9,15 @@ use crate::outcome::HandlerOutcome;
 use crate::places::{FleetHealth, Halts, State, count};
 use crate::prefetch::{Held, Prefetched};
 use crate::suspects::Suspects;
-use crate::{Host, Intake};
+use crate::timing::Stage;
+use crate::{Host, Intake, starts};
 use futures::future::BoxFuture;
+use leasehold_backend::background::Background;
 use leasehold_contract::{Assignment, RegisterWorker, Task};
 use leasehold_core::command::WORKER_KINDS_MAX;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
@@ -54,14 +57,21 @@ pub(crate) struct Pool {
     pub(crate) options: FleetOptions,
     pub(crate) profile: FleetProfile,
     pub(crate) suspects: Suspects,
-    /// A resize may start handlers from any thread.
-    pub(crate) runtime: tokio::runtime::Handle,
+    pub(crate) blocking: Blocking,
+    /// The runtime of the handlers.
+    pub(crate) application: tokio::runtime::Handle,
+    /// The runtime of the loops and the reports.
+    pub(crate) background: Background,
+    /// The next check of the time limits is due earlier.
+    pub(crate) check_moved: Notify,
     /// The number of slots or a halt has changed.
     pub(crate) resized: Notify,
     /// Cancelled when the fleet is to leave the registry.
     pub(crate) leaving: CancellationToken,
     /// Cancelled once it has tried to.
     pub(crate) left: CancellationToken,
+    /// Workflows finish their running steps, and leave the next ones to other workers.
+    pub(crate) is_handing_over: AtomicBool,
     /// Futures of handlers are dropped from here on.
     pub(crate) abandon: CancellationToken,
     /// There is a lease to renew.
@@ -94,6 +104,10 @@ impl Pool {
             isolates: false,
             handlers: 0,
             waiting: Prefetched::default(),
+            scheduled: 0,
+            unstarted_max: None,
+            out_of_time_at: None,
+            next_check: None,
             offered: 0,
             intake: None,
             taking: false,
@@ -104,15 +118,19 @@ impl Pool {
         };
         let wanted = watch::Sender::new(if state.claims() { Wanted::Claim(0) } else { Wanted::Rest });
         Self {
+            background: host.background(),
             host,
             handler,
             options,
             profile,
             suspects: Suspects::default(),
-            runtime: tokio::runtime::Handle::current(),
+            blocking: Blocking::default(),
+            application: tokio::runtime::Handle::current(),
+            check_moved: Notify::new(),
             resized: Notify::new(),
             leaving: CancellationToken::new(),
             left: CancellationToken::new(),
+            is_handing_over: AtomicBool::new(false),
             abandon: CancellationToken::new(),
             busy: Notify::new(),
             queued: Notify::new(),
@@ -127,6 +145,11 @@ impl Pool {
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts a task of the fleet itself, from any thread.
+    pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.background.handle().unwrap_or(&self.application).spawn(work);
     }
 
     /// Subscribes to the requested mode of the intake loop.
@@ -165,7 +188,9 @@ impl Pool {
         state.forfeit();
         state.ahead = Ahead::default();
         state.offered = state.free();
-        let intake = self.host.open(&self.options, state.offered, sink);
+        // A test kit skips from one timer of the engine to the next, so the timeout must stay such a timer.
+        let enforcing = self.options.enforcing_timeouts().filter(|_| !self.host.clock().skips());
+        let intake = self.host.open(enforcing.as_ref().unwrap_or(&self.options), state.offered, sink);
         state.intake = Some(intake.clone());
         state.taking = true;
         intake
@@ -204,6 +229,7 @@ impl Pool {
         let mut surplus = tasks.split_off(tasks.len().min(wanted));
         for held in tasks {
             if !held.lease.is_suspect || self.suspects.admit(&held.lease) {
+                self.check_limits_at(&mut state, starts::late_at(self, &held.lease));
                 state.waiting.push(held);
             } else {
                 state.isolates = true;
@@ -226,6 +252,9 @@ impl Pool {
             } else {
                 held.lease.started_at.get_or_init(|| self.host.clock().monotonic());
                 held.lease.has_slot.store(true, Ordering::Relaxed);
+                let is_first = state.scheduled == 0;
+                held.lease.timing().stage = Stage::Scheduled { at: self.host.steady_now(), is_first };
+                state.scheduled += 1;
                 state.handlers += 1;
                 started.push(held);
             }
@@ -264,11 +293,6 @@ impl Pool {
         }
     }
 
-    /// Removes the waiting tasks whose lease is lost.
-    pub(crate) fn take_lost(&self) -> Vec<Arc<Lease>> {
-        self.lock().waiting.remove(Lease::is_lost)
-    }
-
     /// A handler has ended for good, and its slot is free. What it gets next can
     /// be claimed by the commit that carries the handler's word.
     pub(crate) fn ended(&self, lease: &Lease) {
@@ -299,7 +323,7 @@ impl Pool {
         self.fit_credits(&mut state);
     }
 
-    fn fit_credits(&self, state: &mut State) {
+    pub(crate) fn fit_credits(&self, state: &mut State) {
         if state.offered > state.free() {
             // Credits cannot be taken back one by one.
             self.open_anew(state);
@@ -414,17 +438,17 @@ impl Pool {
             if lease.has_lapsed(now) {
                 lease.presume_lost();
             }
-            if lease.begin_renewal(now, by) {
+            if lease.begin_renewal(by) {
                 due.push(lease.clone());
             }
         }
         due
     }
 
-    /// Cancels the tokens of all handlers.
+    /// Cancels the tokens of all handlers, because the fleet stops.
     pub(crate) fn cancel_all(&self) {
         for lease in self.lock().leases.values() {
-            lease.token.cancel();
+            lease.stop();
         }
     }
 

@@ -5,7 +5,7 @@
 
 use crate::pool::Pool;
 use crate::renew::renew;
-use crate::run;
+use crate::{blocking, starts};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::sync::Arc;
@@ -33,7 +33,8 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         for lease in pool.to_renew(now, now.plus(round_ms)) {
             answers.push(renew(&pool, lease, ttl_ms));
         }
-        run::give_back(&pool, pool.take_lost());
+        starts::withdraw_late(&pool);
+        blocking::warn_of_blocked(&pool);
         pool.end_isolation();
     }
 }

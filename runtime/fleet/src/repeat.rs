@@ -55,7 +55,8 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "a call under a lease is repeated");
         let advice = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
         let spread = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
-        pool.sleep(spread.max(advice.min(ADVICE_MAX))).await;
+        let advice_max = ADVICE_MAX.min(pool.options.lease_ttl / 6);
+        pool.sleep(spread.max(advice.min(advice_max))).await;
         pause = (pause * 2).min(PAUSE_MAX);
         // One try follows the end. If an earlier try has ended the lease, the engine recognises this one.
         is_last = until.has_come(pool, lease);

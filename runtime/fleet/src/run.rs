@@ -8,8 +8,9 @@ use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::Pool;
 use crate::prefetch::Held;
-use crate::renew::renew;
 use crate::settle::{self, Settled};
+use crate::timing::Stage;
+use crate::{blocking, starts};
 use futures::FutureExt;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
@@ -17,13 +18,17 @@ use leasehold_core::handle::HandleKind;
 use leasehold_core::trace::TraceContext;
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tracing::{Instrument, Span};
 
-/// The wait after which a prefetched task is renewed before it starts.
-const FRESH_MS: u64 = 1000;
+/// The time between two looks at a handler that has used its grace period, but is still storing finished work.
+const STORING_PAUSE: Duration = Duration::from_secs(1);
+
+/// A longer grace period, such as `Duration::MAX`, would overflow the clock.
+pub(crate) const GRACE_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// Frees the slot at the latest when everything about an execution has ended,
 /// in whatever way.
@@ -56,7 +61,7 @@ enum Ended {
 pub(crate) fn advance(pool: &Arc<Pool>) {
     let (started, unwanted) = pool.turns();
     for Held { lease, task } in started {
-        pool.runtime.spawn(run(pool.clone(), lease, task));
+        pool.application.spawn(run(pool.clone(), lease, task));
     }
     give_back(pool, unwanted);
 }
@@ -75,20 +80,13 @@ pub(crate) async fn bound_waits(pool: Arc<Pool>) {
 
 /// Runs the handler and settles what it says; again on the same lease, when
 /// what it wanted to wait for is there already.
-async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
-    let slot = Slot { pool: pool.clone(), lease: lease.clone() };
-    if lease.is_suspect {
-        pool.suspects.alone().await;
+async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
+    if !starts::begin(&pool, &lease).await {
+        return;
     }
-    // It may have been cancelled or replaced while it waited.
-    if pool.profile.prefetch > 0 && pool.host.steady_now() > lease.arrived_at.plus(FRESH_MS) {
-        renew(&pool, lease.clone(), lease.claimed.lease_ttl_ms).await;
-        if lease.token.is_cancelled() {
-            return settle::give_back(&pool, &lease, false).await;
-        }
-    }
+
+    let mut slot = Slot { pool: pool.clone(), lease: lease.clone() };
     lease.pausing.enter();
-    let mut task = task;
     let span = span(&task, lease.trace.as_deref());
     loop {
         let ended = once(&pool, &lease, task.clone()).instrument(span.clone()).await;
@@ -96,52 +94,63 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
             tracing::warn!(execution = %lease.claimed.execution_id, message, "a handler panicked");
             pool.panicked();
         }
-        let ended = match ended {
-            _ if lease.note_return(&*pool.host) == Returned::Lapsed => Ended::Abandoned,
-            // The engine may still accept the report, and would blame the handler for the outage.
-            Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_)
-                if lease.is_cut_off.load(Ordering::Acquire) =>
-            {
-                Ended::Abandoned
-            }
-            ended => ended,
-        };
+
+        let ended = if counts(&pool, &lease, &ended) { ended } else { Ended::Abandoned };
         let outcome = match (lease.pausing.take(), ended) {
             (Pause::Done, ended) => {
                 if matches!(ended, Ended::Outcome(_)) {
                     tracing::warn!(execution = %lease.claimed.execution_id, "a handler went on after it was suspended or parked");
                 }
-                break;
+                return;
             }
-            (Pause::Asked(args), _) => HandlerOutcome::Suspend(args),
-            (Pause::None, Ended::Outcome(outcome)) => outcome,
+            (Pause::Asked(args), _) => Some(HandlerOutcome::Suspend(args)),
+            (Pause::None, Ended::Outcome(outcome)) => Some(outcome),
             (Pause::None, Ended::Panicked(reason)) => {
-                HandlerOutcome::Fail { reason, category: CATEGORY_PANIC.to_owned(), class: FailureClass::Transient }
+                let category = CATEGORY_PANIC.to_owned();
+                Some(HandlerOutcome::Fail { reason, category, class: FailureClass::Transient })
             }
-            (Pause::None, Ended::Left | Ended::Abandoned) => {
-                pool.ended(&lease);
-                advance(&pool);
-                break settle::give_back(&pool, &lease, true).await;
-            }
+            (Pause::None, Ended::Left | Ended::Abandoned) => None,
         };
-        if !matches!(outcome, HandlerOutcome::Suspend(_)) {
-            pool.ended(&lease);
-            advance(&pool);
-        }
-        match settle::settle(&pool, &lease, outcome).await {
-            Settled::Ended if lease.is_lingering() => break settle::give_back(&pool, &lease, true).await,
-            Settled::Ended => break,
-            Settled::Satisfied if pool.abandon.is_cancelled() || !lease.run_again() => {
-                break settle::give_back(&pool, &lease, true).await;
-            }
-            Settled::Satisfied => {
-                task.claimed.kind = HandleKind::Resumed;
-                // The one that came with the claim is no longer the last.
-                task.suspension = None;
-            }
+
+        // The next handler may block this thread, and must not make the report late.
+        let Some(kept) = pool.background.run(Box::pin(report(slot, outcome))).await.flatten() else { return };
+        slot = kept;
+        task.claimed.kind = HandleKind::Resumed;
+        // The one that came with the claim is no longer the last.
+        task.suspension = None;
+    }
+}
+
+/// Returns false if an outage or a stop may have caused this end, so that the task must run again.
+fn counts(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
+    let has_failed = matches!(ended, Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_));
+    match lease.note_return(&*pool.host) {
+        Returned::Lapsed => false,
+        // These run the handler again anyway, at the time that it has asked for.
+        Returned::Interrupted => matches!(ended, Ended::Outcome(HandlerOutcome::Delay(_) | HandlerOutcome::Suspend(_))),
+        Returned::DuringStop => !has_failed,
+        // The engine may still accept the report, and would blame the handler for the outage.
+        Returned::InTime | Returned::Overdue(_) => !(has_failed && lease.is_cut_off.load(Ordering::Acquire)),
+    }
+}
+
+/// Reports an outcome, or gives the task back if there is none. Returns the slot if the handler must run again.
+async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
+    let Slot { pool, lease } = &slot;
+    if !matches!(outcome, Some(HandlerOutcome::Suspend(_))) {
+        pool.ended(lease);
+        advance(pool);
+    }
+
+    if let Some(outcome) = outcome {
+        match settle::settle(pool, lease, outcome).await {
+            Settled::Ended if !lease.is_lingering() => return None,
+            Settled::Satisfied if !pool.abandon.is_cancelled() && lease.run_again() => return Some(slot),
+            Settled::Ended | Settled::Satisfied => {}
         }
     }
-    drop(slot);
+    settle::give_back(pool, lease, true).await;
+    None
 }
 
 /// Opens the span of a run. It links to the submit and has no parent, because days may lie between the two.
@@ -161,22 +170,54 @@ fn span(task: &Task, trace: Option<&TraceContext>) -> Span {
 /// One run of the handler. Its future is gone when this ends.
 async fn once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
     let handler = AssertUnwindSafe(async { (pool.handler)(task, pool.clone(), lease.clone()).await }).catch_unwind();
+    let handler = pin!(handler);
     tokio::select! {
         biased;
-        ended = handler => match ended {
+        ended = blocking::watch(pool, lease, handler) => match ended {
             Ok(outcome) => Ended::Outcome(outcome),
             Err(panic) => Ended::Panicked(panic_message(&*panic)),
         },
         () = lease.pausing.left() => Ended::Left,
         () = pool.abandon.cancelled() => Ended::Abandoned,
+        () = outlived_lease(pool, lease) => {
+            tracing::warn!(
+                kind = &*lease.kind,
+                execution = %lease.claimed.execution_id,
+                "a handler was dropped because it still ran after its lease was lost; if it needs longer to stop, \
+                 raise cancel_grace"
+            );
+            Ended::Abandoned
+        }
+    }
+}
+
+/// Waits until the lease is lost and the handler has used its grace period.
+async fn outlived_lease(pool: &Pool, lease: &Lease) {
+    let grace = pool.options.cancel_grace.max(pool.options.lease_ttl).min(GRACE_MAX);
+    lease.loss.notified().await;
+    let mut wait = grace;
+    loop {
+        tokio::select! {
+            biased;
+            // The grace of shielded steps counts from the moment at which the engine confirms the loss.
+            () = lease.loss.notified() => wait = grace,
+            () = pool.sleep(wait) => {
+                // Finished work is stored however long an outage lasts.
+                if !lease.has_returned() && !lease.timing().is_calling() {
+                    return;
+                }
+                wait = STORING_PAUSE;
+            }
+        }
     }
 }
 
 /// Gives back the leases of tasks whose handler was never started.
 pub(crate) fn give_back(pool: &Arc<Pool>, leases: Vec<Arc<Lease>>) {
     for lease in leases {
+        lease.timing().stage = Stage::Withdrawn;
         let slot = Slot { pool: pool.clone(), lease };
-        pool.runtime.spawn(async move {
+        pool.spawn(async move {
             settle::give_back(&slot.pool, &slot.lease, false).await;
             drop(slot);
         });

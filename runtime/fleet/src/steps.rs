@@ -7,6 +7,7 @@ use futures::FutureExt;
 use leasehold_contract::{
     EngineResult, ListSteps, NewEntry, StepPage, StepPark, StepsWritten, TaskSteps, WriteOutcome, WriteSteps,
 };
+use std::sync::atomic::Ordering;
 
 impl<H: Host + ?Sized> HandlerContext<H> {
     /// Returns the journal as it was at the claim.
@@ -14,6 +15,12 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// It is `None` if the fleet does not [offer steps](crate::FleetOptions::offer_steps), or the engine serves none.
     pub fn steps(&self) -> Option<&TaskSteps> {
         self.lease.steps.as_ref()
+    }
+
+    /// Returns false once the token is cancelled, or the worker leaves further steps to others.
+    #[doc(hidden)]
+    pub fn may_begin_step(&self) -> bool {
+        !self.lease.token.is_cancelled() && !self.pool.is_handing_over.load(Ordering::Acquire)
     }
 
     /// Appends entries to the journal, durably and once. Repeats the call during an outage.
@@ -36,8 +43,10 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         *sequence += 1;
         let mut args = WriteSteps::new(self.execution_id(), self.fence(), *sequence, seen);
         (args.entries, args.park) = (entries, park);
-        let written =
-            self.repeat_until(Until::Refused, || self.host.engine().write_steps(args.clone()).map(unless_full)).await?;
+        let write = |this: HandlerContext| async move {
+            this.repeat_until(Until::Refused, || this.host.engine().write_steps(args.clone()).map(unless_full)).await
+        };
+        let written = self.in_background(write).await?;
         // An earlier try may have landed unheard. With the same number the caller's next try is known as a repeat.
         let written = written.inspect_err(|_| *sequence -= 1)?;
         if written.outcome == WriteOutcome::Parked {
@@ -58,7 +67,10 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         *sequence += 1;
         let sent = self.host.steady_now();
         let args = linger::write(&self.lease, *sequence, seen, entries);
-        self.repeat_until(Until::Refused, || self.host.engine().write_steps(args.clone())).await?;
+        let write = |this: HandlerContext| async move {
+            this.repeat_until(Until::Refused, || this.host.engine().write_steps(args.clone())).await
+        };
+        self.in_background(write).await?;
         self.lease.lingers(sent.plus(linger::duration_ms(&self.lease)));
         Ok(())
     }

@@ -8,11 +8,13 @@ use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::Shared;
 use h2::client::SendRequest;
+use leasehold_backend::background::Background;
 use leasehold_core::ids::NodeId;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
 /// The two ends of a link.
@@ -22,6 +24,8 @@ pub(crate) struct Ends {
     pub address: String,
     /// True once another node has answered at the address.
     pub is_replaced: AtomicBool,
+    /// Drives the connections, even if the application makes the first call.
+    pub background: Background,
 }
 
 /// The connection of a lane, from its first use until [`Connection::close`].
@@ -85,6 +89,7 @@ impl Connection {
         while state.tasks.try_join_next().is_some() {}
         let (report, attempt) = oneshot::channel();
         let attempt = attempt.shared();
+        let _entered = ends.background.elsewhere().map(Handle::enter);
         state.tasks.spawn(run(ends.clone(), report));
         state.number += 1;
         state.attempt = Some(attempt.clone());
@@ -106,7 +111,7 @@ fn is_spent(attempt: &Attempt, ends: &Ends) -> bool {
 }
 
 async fn run(ends: Arc<Ends>, report: oneshot::Sender<Result<SendRequest<Bytes>, Failed>>) {
-    let Ends { endpoint, peer, address, is_replaced } = &*ends;
+    let Ends { endpoint, peer, address, is_replaced, .. } = &*ends;
     match endpoint.within(CONNECT_LIMIT, connect(&ends)).await.unwrap_or(Err(Refusal::Silence)) {
         Ok((sender, connection)) => {
             drop(report.send(Ok(sender)));

@@ -9,6 +9,7 @@ use h2::RecvStream;
 use h2::client::ResponseFuture;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
+use leasehold_backend::background::Background;
 use leasehold_core::ids::NodeId;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -46,7 +47,8 @@ impl Link {
     /// Creates a link without connecting. A call waits at most `wait` for room in its lane.
     pub fn new(endpoint: Endpoint, peer: NodeId, address: String, wait: Duration) -> Self {
         let lanes = [Channel::new(), Channel::new()].map(Mutex::new);
-        Self { ends: Arc::new(Ends { endpoint, peer, address, is_replaced: false.into() }), wait, lanes }
+        let ends = Ends { endpoint, peer, address, is_replaced: false.into(), background: Background::current() };
+        Self { ends: Arc::new(ends), wait, lanes }
     }
 
     /// Sends a request and returns its one answer. Dropping the future resets the stream.

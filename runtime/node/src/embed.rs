@@ -1,8 +1,10 @@
 //! A node inside a program: open it on a store, give it workers, drain it.
 
 use crate::heartbeat::HeartbeatThread;
+use crate::runtime::engine_threads;
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
+use leasehold_backend::background::BackgroundRuntime;
 use leasehold_backend::{Backend, Clock, Entropy, StoreError, SystemClock, SystemEntropy};
 use leasehold_contract::{EngineResult, Maintenance};
 use leasehold_core::error::{BackendErrorKind, EngineError};
@@ -27,6 +29,19 @@ enum Store {
 }
 
 impl Store {
+    /// Returns the name of a store that the node opens itself, and that can therefore use the node's own runtime.
+    const fn opened_by_node(&self) -> Option<&'static str> {
+        match self {
+            #[cfg(feature = "sqlite")]
+            Self::Sqlite(_) => Some("sqlite"),
+            #[cfg(feature = "postgres")]
+            Self::Postgres(_) => Some("postgres"),
+            #[cfg(feature = "redis")]
+            Self::Redis(_) => Some("redis"),
+            _ => None,
+        }
+    }
+
     /// Returns the URL of a store on a server.
     fn url(&self) -> Option<String> {
         match self {
@@ -49,6 +64,7 @@ pub struct NodeBuilder {
     cluster: Option<ClusterOptions>,
     /// True if retention is to remove nothing.
     pub(crate) keeps_all: bool,
+    shares_runtime: bool,
 }
 
 impl NodeBuilder {
@@ -137,14 +153,41 @@ impl NodeBuilder {
         self
     }
 
+    /// Keeps the engine on the caller's runtime. The server has no handlers, and saves two thread switches per request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_current_runtime(mut self) -> Self {
+        self.shares_runtime = true;
+        self
+    }
+
     /// Opens the store and serves it. Work that was under way when the store
     /// was last used goes on.
+    ///
+    /// The engine gets its own threads, so your code cannot block it. With the memory store, a [`Self::clock`] or a
+    /// [`Self::backend`], it runs on the caller's runtime instead. Either way it stops when that runtime shuts down.
     ///
     /// # Errors
     ///
     /// `invalid_input` without a store; `transport` for what the store
     /// refuses, such as a file that another process has open.
     pub async fn open(self) -> EngineResult<Node> {
+        let may_move = self.clock.is_none() && !self.shares_runtime;
+        let store = self.store.as_ref().and_then(Store::opened_by_node).filter(|_| may_move);
+        let opening = Box::pin(self.open_here());
+        let Some(store) = store else { return opening.await };
+
+        let threads = tokio::runtime::Handle::current().metrics().num_workers().min(engine_threads());
+        let runtime = BackgroundRuntime::start("leasehold-node", threads).await.map_err(|error| {
+            refused(store, StoreError::refused(format!("The node's threads cannot be started: {error}.")))
+        })?;
+        let node = runtime.background().run(opening).await.ok_or(EngineError::Unavailable { op: "open" })??;
+        runtime.keep_until(node.engine.ended());
+        Ok(node)
+    }
+
+    /// Opens the node on the current runtime.
+    async fn open_here(self) -> EngineResult<Node> {
         let url = self.store.as_ref().and_then(Store::url);
         // A given clock may belong to the caller's runtime.
         let beats_apart = url.is_some() && self.clock.is_none();

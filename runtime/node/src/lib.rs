@@ -22,7 +22,8 @@
 //! # }
 //! ```
 //!
-//! A node lives in the caller's tokio runtime. It installs no subscriber,
+//! Handlers and keyed actors run on the caller's tokio runtime, and the engine
+//! on [threads of its own](NodeBuilder::open). A node installs no subscriber,
 //! panic hook or signal handler and registers nothing under a global name, so
 //! that several nodes fit in one process.
 

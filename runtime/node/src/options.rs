@@ -60,7 +60,7 @@ pub fn partitions(config: &Config) -> PartitionConfig {
 }
 
 pub fn builder(config: &Config) -> Result<NodeBuilder, NoAddress> {
-    let builder = Node::builder().options(engine_options(config));
+    let builder = Node::builder().on_current_runtime().options(engine_options(config));
     Ok(match config.store.kind {
         StoreKind::Sqlite => builder.sqlite_with(sqlite_options(config)),
         StoreKind::Postgres => builder.postgres(postgres_options(config)?),

@@ -9,9 +9,7 @@ use tokio::runtime::{Builder, Runtime};
 /// server on the same machine; and where two threads share the few messages of
 /// a quiet node they mostly wake each other.
 ///
-/// `TOKIO_WORKER_THREADS` in the environment asks for another number. A program
-/// whose handlers compute or block for long wants more, or a runtime of its own
-/// for them.
+/// `TOKIO_WORKER_THREADS` in the environment asks for another number.
 ///
 /// # Errors
 ///
@@ -19,8 +17,12 @@ use tokio::runtime::{Builder, Runtime};
 pub fn runtime() -> std::io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        let cores = available_parallelism().map_or(1, NonZero::get);
-        builder.worker_threads(cores.saturating_sub(1).max(1));
+        builder.worker_threads(engine_threads());
     }
     builder.enable_all().build()
+}
+
+/// Returns the most threads that an engine can use well on this machine.
+pub(crate) fn engine_threads() -> usize {
+    available_parallelism().map_or(1, NonZero::get).saturating_sub(1).max(1)
 }

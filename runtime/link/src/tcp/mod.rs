@@ -21,14 +21,15 @@ const KEEPALIVE: Duration = Duration::from_secs(10);
 /// TCP, with or without TLS. An address is `host:port`.
 #[derive(Debug)]
 pub struct Tcp {
-    listener: Option<TcpListener>,
+    /// Belongs to no runtime, because the application binds it and the node's runtime accepts on it.
+    listener: Option<std::net::TcpListener>,
     tls: Option<Tls>,
 }
 
 impl Tcp {
     /// Listens on `listen`. Port 0 chooses a free port.
     pub async fn bind(listen: SocketAddr, tls: Option<Tls>) -> io::Result<Self> {
-        Ok(Self { listener: Some(TcpListener::bind(listen).await?), tls })
+        Ok(Self { listener: Some(TcpListener::bind(listen).await?.into_std()?), tls })
     }
 
     /// Creates a network that only connects. Its `accept` waits for ever.
@@ -55,7 +56,7 @@ impl Network for Tcp {
 
     async fn accept(&self) -> io::Result<Incoming> {
         let Some(listener) = &self.listener else { return std::future::pending().await };
-        let (socket, _) = listener.accept().await?;
+        let (socket, _) = TcpListener::from_std(listener.try_clone()?)?.accept().await?;
         let tls = self.tls.clone();
         Ok(Box::pin(async move {
             let socket = tuned(socket)?;

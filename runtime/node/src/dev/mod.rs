@@ -130,7 +130,7 @@ fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
         // A test outlives a killed process, and no loss of power.
         (options.synchronous, options.wal_reserve_bytes) = (leasehold::Synchronous::Normal, 0);
     }
-    Ok((Node::builder().sqlite_with(options), path.display().to_string()))
+    Ok((Node::builder().on_current_runtime().sqlite_with(options), path.display().to_string()))
 }
 
 /// Answers requests until `work` has ended, then ends the node.

@@ -46,6 +46,12 @@ impl Addresses {
         Ok(self)
     }
 
+    /// Moves all connections to this runtime.
+    pub fn on_runtime(mut self, runtime: &tokio::runtime::Handle) -> Self {
+        self.clients = self.clients.into_iter().map(|client| client.on_runtime(runtime.clone())).collect();
+        self
+    }
+
     pub fn engine(&self) -> HttpEngine {
         self.clients[1..].iter().cloned().fold(HttpEngine::new(self.clients[0].clone()), HttpEngine::or)
     }

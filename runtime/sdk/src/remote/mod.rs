@@ -22,6 +22,7 @@
 //!
 //! The worker is the same fleet as in the engine's process. It polls with one credit for each free slot.
 //! Completions, failures, renewals and the next poll share a request when they are pending together.
+//! A thread of the worker's own sends them, so a handler that blocks the application's runtime costs no lease.
 
 mod addresses;
 mod error;
@@ -34,6 +35,7 @@ pub use error::RemoteError;
 use crate::worker::declarations::{Declarations, Declaring};
 use crate::worker::{Handlers, Origin};
 use futures::future::join_all;
+use leasehold_backend::background::BackgroundRuntime;
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
@@ -54,6 +56,7 @@ pub struct RemoteWorker {
     prefetch: Option<u32>,
     schedules: Declarations,
     lease_ttl: Duration,
+    grace: Duration,
     cancel_grace: Duration,
     handlers: Handlers,
     version: Option<String>,
@@ -79,6 +82,8 @@ impl RemoteWorker {
             prefetch: None,
             schedules: Declarations::default(),
             lease_ttl: Duration::from_secs(30),
+            // Together they stay below the 30 seconds after which Kubernetes kills a pod.
+            grace: Duration::from_secs(20),
             cancel_grace: Duration::from_secs(5),
             handlers: Handlers::default(),
         })
@@ -148,8 +153,17 @@ impl RemoteWorker {
         self
     }
 
+    /// Sets the time that a stopping worker lets its handlers finish before it cancels their tokens. The default is
+    /// 20 seconds.
+    #[must_use]
+    pub fn grace(mut self, grace: Duration) -> Self {
+        self.grace = grace;
+        self
+    }
+
     /// Sets the time that a stopping worker waits for its handlers after cancelling their tokens. It then drops them
-    /// and releases their leases.
+    /// and releases their leases. A handler that has lost its lease is dropped after this time or one lease, whichever
+    /// is longer.
     #[must_use]
     pub fn cancel_grace(mut self, grace: Duration) -> Self {
         self.cancel_grace = grace;
@@ -158,7 +172,8 @@ impl RemoteWorker {
 
     crate::worker::builder_methods!();
 
-    /// Works until `stop` is cancelled and its handlers have ended.
+    /// Works until `stop` is cancelled. The worker then stops claiming, gives its handlers the [`Self::grace`] to
+    /// finish, and returns the unfinished tasks to their queue.
     ///
     /// # Errors
     ///
@@ -168,9 +183,18 @@ impl RemoteWorker {
         if stop.is_cancelled() {
             return Ok(());
         }
-        let server = Server::new(self.addresses.engine(), self.lease_ttl);
+
+        let runtime = BackgroundRuntime::start("leasehold-worker", 1)
+            .await
+            .map_err(|error| RemoteError::Unreachable(format!("the worker's thread cannot be started: {error}")))
+            .inspect_err(|_| stop.cancel())?;
+        let engine = self.addresses.clone().on_runtime(runtime.handle()).engine();
+        let server = Server::new(engine, self.lease_ttl, runtime.background());
         let shared = server.shared.clone();
         let _dropped = shared.dropped.drop_guard_ref();
+        runtime.keep_until(shared.dropped.clone().cancelled_owned());
+
+        let grace = self.grace;
         let (fleets, mut declaring) =
             self.start(server.clone()).await.map_err(RemoteError::invalid).inspect_err(|_| stop.cancel())?;
         let refused = tokio::select! {
@@ -180,8 +204,11 @@ impl RemoteWorker {
             never = server.watch_version() => match never {},
             refusal = declaring.repeat(&server) => Some(RemoteError::invalid(refusal)),
         };
+
         stop.cancel();
-        join_all(fleets.iter().map(FleetHandle::stop)).await;
+        // A server that refuses the worker would refuse its results too.
+        let grace = if shared.refused.initialized() { Duration::ZERO } else { grace };
+        join_all(fleets.iter().map(|fleet| fleet.stop_after(grace))).await;
         refused.map_or(Ok(()), Err)
     }
 

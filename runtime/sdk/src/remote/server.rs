@@ -11,6 +11,7 @@
 use super::error::RemoteError;
 use super::polls::{Asked, Expected, Polls};
 use futures::future::BoxFuture;
+use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
 use leasehold_contract::{
@@ -56,6 +57,7 @@ pub(super) struct Server {
 
 #[derive(Default)]
 pub(super) struct Shared {
+    background: Background,
     clock: SystemClock,
     entropy: SystemEntropy,
     /// Set by the first poll that succeeds.
@@ -89,8 +91,8 @@ impl Shared {
 }
 
 impl Server {
-    pub fn new(engine: HttpEngine, lease_ttl: Duration) -> Self {
-        let shared = Arc::new(Shared::default());
+    pub fn new(engine: HttpEngine, lease_ttl: Duration, background: Background) -> Self {
+        let shared = Arc::new(Shared { background, ..Shared::default() });
         let noting = shared.clone();
         // The fleet repeats calls itself.
         let engine = engine.patience(Duration::ZERO).renewal_deadline((lease_ttl / 6).max(RENEWAL_DEADLINE_MIN));
@@ -155,6 +157,36 @@ impl Server {
         }
     }
 
+    /// Moves start deadlines earlier by the time that the response to a poll was under way.
+    ///
+    /// The fleet counts from the arrival, but a response may sit unread while the whole process is paused.
+    /// The server's clock is read only if a deadline could have passed since the poll was sent.
+    async fn deduct_transit(&self, tasks: &mut [Assignment], sent: TimestampMs) {
+        let transit_ms_max = self.steady_now().since(sent);
+        let mut doubtful = Vec::new();
+        for task in tasks {
+            let claimed_at = task.claimed.lease_expires_at.minus(task.claimed.lease_ttl_ms);
+            if let Some(terms) = task.terms.as_mut().filter(|terms| terms.first_start)
+                && let Some(start_by) = terms.start_by.as_mut().filter(|at| **at < claimed_at.plus(transit_ms_max))
+            {
+                doubtful.push((claimed_at, start_by));
+            }
+        }
+        if doubtful.is_empty() {
+            return;
+        }
+
+        // Without the server's time these tasks go back, and the server decides whether they are late.
+        let now = tokio::select! {
+            biased;
+            now = self.engine.server_time_ms() => now.ok(),
+            () = self.clock().sleep(PAUSE) => None,
+        };
+        for (claimed_at, start_by) in doubtful {
+            *start_by = start_by.minus(now.map_or(transit_ms_max, |now| now.since(claimed_at)));
+        }
+    }
+
     /// Polls until the intake is closed or the server refuses for good.
     async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Assignment>>) {
         let _ended = polls.ended.drop_guard_ref();
@@ -184,6 +216,7 @@ impl Server {
                     () = self.clock().sleep(LAST_POLL_WAIT) => {}
                 }
             };
+            let sent = self.steady_now();
             let answer = tokio::select! {
                 biased;
                 answer = self.poll_until_answered(polls, poll, prefetch) => answer,
@@ -200,7 +233,8 @@ impl Server {
                 expected = Expected::ForSlots;
             }
             match answer {
-                Ok(tasks) => {
+                Ok(mut tasks) => {
+                    self.deduct_transit(&mut tasks, sent).await;
                     if count > 0 && sink.send(tasks).await.is_err() {
                         return;
                     }
@@ -272,6 +306,10 @@ impl Host for Server {
             other if is_breakdown(other) => Fault::Outage,
             other => Fault::of(other),
         }
+    }
+
+    fn background(&self) -> Background {
+        self.shared.background.clone()
     }
 
     fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {

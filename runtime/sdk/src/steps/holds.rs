@@ -62,7 +62,7 @@ impl Shared {
 
     /// Returns true if the run must not park now. `may_wake` says whether anything but a step can wake the handler.
     pub(super) fn is_held(&self, further: Option<Hold>, may_wake: bool) -> bool {
-        let lasts = |until| self.now() < until && !self.context.token().is_cancelled();
+        let lasts = |until| self.now() < until && self.context.may_begin_step();
         self.context.is_calling()
             || self.state().holds.values().chain(&further).any(|hold| match *hold {
                 Hold::Busy => true,

@@ -383,7 +383,7 @@ impl Site {
         body: BoxFuture<'_, Result<NewEntry, HandlerError>>,
     ) -> Result<Queued, StepFailed> {
         let context = &self.run.context;
-        if context.token().is_cancelled() {
+        if !context.may_begin_step() {
             return self.end(Stop::Leave).await;
         }
         let (begun, span) = (self.run.now(), tracing::info_span!("step", name = step.name()));
@@ -404,6 +404,8 @@ impl Site {
         let least_ms = tried.as_ref().err().map_or(0, HandlerError::retry_after_ms);
         let is_panic = tried.as_ref().is_err_and(HandlerError::is_panic);
         let entry = match tried.map_err(IntoOutcome::into_outcome) {
+            // A body that watches the token may have returned with half of its work done.
+            Ok(_) if context.may_have_stopped_early() => Err(Stop::Leave),
             Ok(entry) => Ok(entry),
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
                 let failure = FailedTry { reason, category, class, least_ms, is_panic };

@@ -99,9 +99,15 @@ impl Door {
     pub async fn begin_anew(&self, pause: Duration) -> Result<(), Halt> {
         let execution_id = self.0.execution_id();
         let resume = ResumeExecution { execution_id, trigger: ResumeTrigger::AutoResume, resume_delay_ms: ms(pause) };
-        match self.engine().resume_execution(resume).await {
-            Err(error) if error.code() != "execution_not_suspended" => Err(self.halt(&error)),
-            _ => Ok(()),
+        loop {
+            match self.engine().resume_execution(resume.clone()).await {
+                // The call has no fence, so it is retried only if it certainly had no effect.
+                Err(error) if error.code() == "resource_exhausted" => {
+                    self.0.engine().clock().sleep(Duration::from_secs(1)).await;
+                }
+                Err(error) if error.code() != "execution_not_suspended" => return Err(self.halt(&error)),
+                _ => return Ok(()),
+            }
         }
     }
 }

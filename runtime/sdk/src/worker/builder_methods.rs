@@ -38,11 +38,11 @@ macro_rules! builder_methods {
         }
 
         /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared
-        /// that kind. Ten minutes suit most deployments.
-        /// By default a plain task of an unknown kind fails its attempt at once.
+        /// that kind. The default is ten minutes.
+        /// With zero, a plain task of an unknown kind fails its attempt at once.
         #[must_use]
         pub fn wait_for_handlers(mut self, patience: std::time::Duration) -> Self {
-            self.handlers.patience = patience;
+            self.handlers.patience = Some(patience);
             self
         }
 
@@ -89,7 +89,7 @@ macro_rules! builder_methods {
             self
         }
 
-        /// Sets the reaction to a bug outside the body of a step, for tasks that set none.
+        /// Sets the reaction to a bug in a workflow, for tasks that set none.
         #[must_use]
         pub fn on_bug(mut self, on_bug: $crate::OnBug) -> Self {
             self.handlers.on_bug = on_bug;

@@ -12,6 +12,7 @@ use leasehold_fleet::{HandlerContext, HandlerOutcome};
 use std::ops::Deref;
 use std::sync::Once;
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// The time between two tries at an absent store.
 const STORE_PAUSE: Duration = Duration::from_secs(2);
@@ -32,6 +33,11 @@ impl Deref for Coded {
 }
 
 impl Coded {
+    /// Returns the token without marking it as visible to the user's code.
+    pub fn token(&self) -> &CancellationToken {
+        self.plain.internal_token()
+    }
+
     /// Shows the cause of a wait in the log, and as the progress from which `explain` and the findings take it.
     pub async fn show(&self, reason: &str) {
         let execution = self.execution_id();

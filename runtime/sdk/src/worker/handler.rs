@@ -18,8 +18,8 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The least patience in the lane of a method. Its plain tasks may be meant for other workers.
-const GUEST_PATIENCE: Duration = Duration::from_mins(10);
+/// The default time for which a task of an unknown kind is left to other workers, as during a rolling deploy.
+const PATIENCE: Duration = Duration::from_mins(10);
 
 /// A handler of one kind of execution.
 pub trait KindHandler: Send + Sync + 'static {
@@ -55,8 +55,8 @@ pub(crate) struct Handlers {
     pub on_bug: OnBug,
     pub codec: Codec,
     pub journals: Arc<Cache>,
-    /// The time for which a task of an unknown kind is given back.
-    pub patience: Duration,
+    /// The time for which a task of an unknown kind is given back, if it is not the default.
+    pub patience: Option<Duration>,
     data: Arc<DataMap>,
 }
 
@@ -116,7 +116,7 @@ impl Handlers {
     async fn run_method(self: Arc<Self>, call: Call) -> HandlerOutcome {
         let (context, Self { methods, journals, .. }) = (&call.erased(), &*self);
         let Some((actor, method)) = context.actor().zip(methods.get(&call.task.execution_kind)) else {
-            return without_handler(call, self.patience).await;
+            return without_handler(call, self.patience.unwrap_or(PATIENCE)).await;
         };
         let (actor, is_stale) = match self.codec.open_actor(actor.clone()).await {
             Ok(opened) => opened,
@@ -141,9 +141,10 @@ impl Handlers {
             return steps::drive(context, task, self.journals.clone(), defaults, on_bug, Box::new(start)).boxed();
         }
         let Some((handler, _)) = known else {
+            let patience = self.patience.unwrap_or(PATIENCE);
+            // Plain tasks in the lane of a method may be meant for other workers.
             let is_guest = self.methods.values().any(|method| method.lane.as_ref() == Ok(&call.task.claimed.lane_id));
-            return without_handler(call, if is_guest { self.patience.max(GUEST_PATIENCE) } else { self.patience })
-                .boxed();
+            return without_handler(call, if is_guest { patience.max(PATIENCE) } else { patience }).boxed();
         };
         if !call.has_entries() {
             return handler.call(call);

@@ -24,7 +24,7 @@ impl TaskOptions {
         self
     }
 
-    /// Sets the reaction to a bug outside the body of a step.
+    /// Sets the reaction to a bug in a workflow.
     pub const fn on_bug(mut self, on_bug: OnBug) -> Self {
         self.on_bug = Some(on_bug);
         self

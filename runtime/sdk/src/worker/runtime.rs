@@ -124,7 +124,7 @@ impl WorkerBuilder {
     }
 
     /// Sets the time that a drain waits after cancelling the tokens. It then drops the futures of handlers that still
-    /// run.
+    /// run. A handler that has lost its lease is dropped after this time or one lease, whichever is longer.
     #[must_use]
     pub fn cancel_grace(mut self, grace: Duration) -> Self {
         self.options.cancel_grace = grace;
@@ -193,7 +193,7 @@ impl Worker {
     }
 
     /// Ends the worker: claims nothing more, waits `grace` for the handlers,
-    /// then cancels their tokens and gives back what still does not end.
+    /// then cancels their tokens and returns the unfinished tasks to their queue.
     pub async fn drain(&self, grace: Duration) -> DrainReport {
         let reports = join_all(self.fleets.iter().map(|fleet| fleet.drain(grace))).await;
         let given_back = reports.iter().map(|report| report.given_back).sum();

@@ -1,5 +1,6 @@
 //! Embedded nodes: several in one process, and one after another on a file.
 
+mod blocking;
 pub mod older_sqlite;
 mod shared_file;
 

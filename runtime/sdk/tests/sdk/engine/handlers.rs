@@ -65,19 +65,19 @@ async fn handlers_take_none_to_four_arguments() {
 }
 
 #[tokio::test]
-async fn a_payload_that_does_not_decode_fails_for_good() {
+async fn a_payload_that_does_not_decode_uses_the_retries() {
     let rig = Rig::start().await;
     rig.worker().on("sum", sum).start().await.unwrap();
     let submission = rig.client.submit("sum", "[1,2]").policy(&retries(5));
     let id = submission.await.unwrap().execution_id;
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
-    assert_eq!(rig.failures(id).await, [Some("extractor_payload_decode".to_owned())]);
+    assert_eq!(rig.failures(id).await, vec![Some("extractor_payload_decode".to_owned()); 6]);
 }
 
 #[tokio::test]
 async fn missing_data_and_missing_handlers_fail_under_their_own_categories() {
     let rig = Rig::start().await;
-    rig.worker().on("echo", echo).start().await.unwrap();
+    rig.worker().wait_for_handlers(Duration::ZERO).on("echo", echo).start().await.unwrap();
     for (kind, category) in [("echo", "extractor_missing_state"), ("unknown", "runtime_no_handler")] {
         let id = rig.submit(kind, &retries(1)).await;
         assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);

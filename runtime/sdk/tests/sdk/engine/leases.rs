@@ -39,7 +39,7 @@ async fn without_a_policy_a_panic_ends_the_execution() {
 }
 
 #[tokio::test]
-async fn a_hang_is_ended_by_the_attempt_timeout_and_keeps_its_slot_until_its_future_ends() {
+async fn a_hang_is_ended_by_the_attempt_timeout_and_keeps_its_slot_for_one_more_lease() {
     let rig = Rig::start().await;
     let (stage, mut signals) = stage();
     let worker = rig.worker().slots(1).lease_ttl(Duration::from_secs(3)).data(stage).on("held", held);
@@ -50,7 +50,7 @@ async fn a_hang_is_ended_by_the_attempt_timeout_and_keeps_its_slot_until_its_fut
 
     assert_eq!(rig.outcome(hangs).await.public_state, PublicState::Expired);
     assert_eq!(rig.until(signals.cancelled.recv()).await, Some(hangs));
-    rig.pass(Duration::from_secs(10)).await;
+    rig.pass(Duration::from_secs(2)).await;
     assert!(signals.began.try_recv().is_err(), "the slot is taken");
     assert_eq!(worker.status().running, 1);
 

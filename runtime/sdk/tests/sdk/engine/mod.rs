@@ -1,6 +1,7 @@
 //! Workers and clients against a whole engine over the memory store.
 
 mod branches;
+mod bugs;
 mod catalogue;
 mod client;
 #[cfg(feature = "codecs")]
@@ -19,6 +20,7 @@ pub mod log;
 mod mistakes;
 mod ordered;
 mod outages;
+mod overload;
 mod prefetch;
 mod races;
 mod reactions;
@@ -28,6 +30,7 @@ mod slow_store;
 mod spans;
 mod stage;
 mod steps;
+mod stops;
 mod timeouts;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub mod transact;

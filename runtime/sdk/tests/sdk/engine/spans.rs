@@ -42,7 +42,13 @@ async fn submissions_and_the_calls_of_a_fleet_have_the_spans_of_their_operations
             pause.await;
         }
     };
-    rig.worker().lease_ttl(Duration::from_secs(1)).on("slow", slow).start().await.unwrap();
+    rig.worker()
+        .wait_for_handlers(Duration::ZERO)
+        .lease_ttl(Duration::from_secs(1))
+        .on("slow", slow)
+        .start()
+        .await
+        .unwrap();
     rig.client.submit_many(vec![rig.client.submit("unknown", "")]).await.remove(0).unwrap();
     let id = rig.client.submit("slow", "").await.unwrap().execution_id;
     assert!(rig.outcome(id).await.is_success());

@@ -58,7 +58,7 @@ async fn a_key_goes_on_when_a_late_try_fails_or_obeys_its_token() {
         token.run_until_cancelled(slow(job, task, world)).await;
     }
     assert_eq!(run(|worker| worker.on("job", failing), ordered).await, ("112".into(), 2));
-    assert_eq!(run(|worker| worker.on("job", obeying), ordered).await, ("12".into(), 5));
+    assert_eq!(run(|worker| worker.on("job", obeying), ordered).await, ("12".into(), 2));
 }
 
 #[tokio::test]

@@ -6,9 +6,11 @@ mod durable;
 mod exchange;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod isolation;
+mod overload;
 mod proxy;
 mod requests;
 mod schedules;
+mod stops;
 mod subject;
 mod traces;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
@@ -177,7 +179,7 @@ async fn handlers_fail_remotely_under_the_same_categories() {
         Ok::<_, HandlerError>(())
     };
     let worker = rig.worker().on("panics", panics).on("fails", fails).on("local", local).on("large", large);
-    tokio::spawn(worker.on("spawned", spawned).run(CancellationToken::new()));
+    tokio::spawn(worker.wait_for_handlers(Duration::ZERO).on("spawned", spawned).run(CancellationToken::new()));
     for (kind, category) in [
         ("panics", "handler_panic"),
         ("fails", "no_account"),
@@ -206,7 +208,7 @@ async fn a_worker_that_stops_cancels_its_handlers_and_gives_back_what_does_not_e
         }
     };
     let stop = CancellationToken::new();
-    let worker = rig.worker().cancel_grace(Duration::from_millis(20)).on("held", held);
+    let worker = rig.worker().grace(Duration::from_millis(20)).cancel_grace(Duration::from_millis(20)).on("held", held);
     let worker = tokio::spawn(worker.run(stop.clone()));
     let id = rig.client.submit("held", "").await.unwrap().execution_id;
     let token = begins.recv().await.unwrap();

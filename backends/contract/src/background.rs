@@ -1,0 +1,152 @@
+//! Runs a node or a remote worker on threads that the application cannot block.
+//!
+//! A task or a socket belongs to the runtime that creates it, and the application calls in from its own runtime.
+//! So a part that creates them on demand keeps the [`Background`] on which it was built, and creates them there.
+
+use crate::{Clock, SystemClock};
+use std::cell::OnceCell;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tracing::Instrument;
+
+/// The seconds for which a runtime outlives its owner at most, so that the last calls still get their responses.
+const WIND_DOWN_SECONDS: u32 = 30;
+
+/// The time that a stopping runtime waits for blocking calls, such as DNS lookups.
+const BLOCKING_WAIT: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// Set on every thread of a background runtime.
+    static CURRENT: OnceCell<Arc<Shared>> = const { OnceCell::new() };
+}
+
+#[derive(Debug)]
+struct Shared {
+    application: Handle,
+    is_stopped: AtomicBool,
+}
+
+/// A reference to a [`BackgroundRuntime`], or to none. Without a running one, all work stays on the caller's runtime.
+#[derive(Clone, Debug, Default)]
+pub struct Background(Option<(Handle, Arc<Shared>)>);
+
+impl Background {
+    /// Returns the background runtime to which this thread belongs, if any.
+    pub fn current() -> Self {
+        Self(CURRENT.with(|current| current.get().map(|shared| (Handle::current(), shared.clone()))))
+    }
+
+    /// Returns the background runtime while it runs.
+    pub fn handle(&self) -> Option<&Handle> {
+        let (handle, shared) = self.0.as_ref()?;
+        (!shared.is_stopped.load(Ordering::Acquire)).then_some(handle)
+    }
+
+    /// Returns the background runtime, unless the caller is already on it.
+    pub fn elsewhere(&self) -> Option<&Handle> {
+        self.handle().filter(|handle| !Handle::try_current().is_ok_and(|current| current.id() == handle.id()))
+    }
+
+    /// Returns the runtime from which the background runtime was started.
+    pub fn application(&self) -> Option<&Handle> {
+        self.0.as_ref().map(|(_, shared)| &shared.application)
+    }
+
+    /// Runs work in the background, and returns `None` if that runtime stops first.
+    ///
+    /// As with a plain `await`, dropping the future cancels the work, and a panic reaches the caller.
+    pub async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Option<T> {
+        let Some(runtime) = self.elsewhere() else { return Some(work.await) };
+        let mut task = JoinSet::new();
+        task.spawn_on(work.in_current_span(), runtime);
+        match task.join_next().await? {
+            Ok(output) => Some(output),
+            Err(error) => std::panic::resume_unwind(error.try_into_panic().ok()?),
+        }
+    }
+}
+
+/// A runtime on its own threads. Dropping it drops all its tasks, and waits for that.
+#[derive(Debug)]
+pub struct BackgroundRuntime {
+    handle: Handle,
+    shared: Arc<Shared>,
+    running: Option<(oneshot::Sender<()>, std::thread::JoinHandle<()>)>,
+}
+
+impl BackgroundRuntime {
+    /// Starts a runtime whose threads have this name.
+    ///
+    /// # Errors
+    ///
+    /// The operating system refuses a thread or a file descriptor.
+    pub async fn start(name: &str, threads: usize) -> io::Result<Self> {
+        let shared = Arc::new(Shared { application: Handle::current(), is_stopped: AtomicBool::new(false) });
+        let of_threads = shared.clone();
+        let mark_thread = move || {
+            CURRENT.with(|current| {
+                current.get_or_init(|| of_threads.clone());
+            });
+        };
+        let mut builder = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+        builder.worker_threads(threads).thread_name(name).on_thread_start(mark_thread.clone()).enable_all();
+
+        let (stop, stopped) = oneshot::channel::<()>();
+        let (report, started) = oneshot::channel();
+        // The thread owns the runtime, because a runtime must not be dropped inside another.
+        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || match builder.build() {
+            Ok(runtime) => {
+                mark_thread();
+                drop(report.send(Ok(runtime.handle().clone())));
+                // Dropping the sender is the signal.
+                runtime.block_on(stopped).unwrap_or_default();
+                runtime.shutdown_timeout(BLOCKING_WAIT);
+            }
+            Err(error) => drop(report.send(Err(error))),
+        })?;
+
+        let handle = started.await.map_err(io::Error::other)??;
+        Ok(Self { handle, shared, running: Some((stop, thread)) })
+    }
+
+    /// Returns the handle of this runtime.
+    pub const fn handle(&self) -> &Handle {
+        &self.handle
+    }
+
+    /// Returns a reference to this runtime, which does not keep it running.
+    pub fn background(&self) -> Background {
+        Background(Some((self.handle.clone(), self.shared.clone())))
+    }
+
+    /// Keeps the runtime until its owner has ended, or until the application's runtime shuts down.
+    pub fn keep_until(self, owner_ended: impl Future<Output = ()> + Send + 'static) {
+        self.shared.application.clone().spawn(async move {
+            owner_ended.await;
+            for _ in 0..WIND_DOWN_SECONDS {
+                SystemClock::default().sleep(Duration::from_secs(1)).await;
+                if self.handle.metrics().num_alive_tasks() == 0 {
+                    break;
+                }
+            }
+            drop(self);
+        });
+    }
+}
+
+impl Drop for BackgroundRuntime {
+    fn drop(&mut self) {
+        self.shared.is_stopped.store(true, Ordering::Release);
+        let Some((stop, thread)) = self.running.take() else { return };
+        drop(stop);
+        // The tasks may hold the lock of a store that the application opens again next.
+        if thread.join().is_err() {
+            tracing::error!("a background runtime panicked while it stopped");
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Watches the time limits of a fleet's tasks.
+//!
+//! The engine times an attempt out only when its worker calls after the limit. It can then tell a hung handler from a
+//! crashed worker, whose tasks run again. So this loop renews a running task at its limit, until the engine refuses.
+
+use crate::lease::Lease;
+use crate::places::State;
+use crate::pool::Pool;
+use crate::renew::renew;
+use crate::starts;
+use futures::StreamExt;
+use futures::future::OptionFuture;
+use futures::stream::FuturesUnordered;
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The least time between two checks, each of which looks at every lease.
+const CHECK_PAUSE_MS: u64 = 20;
+
+impl Pool {
+    /// Makes the loop check the limits at this steady time, or earlier.
+    pub(crate) fn check_limits_at(&self, state: &mut State, time: Option<TimestampMs>) {
+        if time.is_some_and(|time| state.next_check.is_none_or(|next| time < next)) {
+            state.next_check = time;
+            self.check_moved.notify_one();
+        }
+    }
+}
+
+/// Runs until it is ended with its fleet.
+pub(crate) async fn run(pool: Arc<Pool>) {
+    let mut renewals = FuturesUnordered::new();
+    loop {
+        let next_check = pool.lock().next_check;
+        let check = next_check.map(|at| pool.sleep(Duration::from_millis(at.since(pool.host.steady_now()))));
+        tokio::select! {
+            biased;
+            Some(()) = OptionFuture::from(check) => {}
+            () = pool.check_moved.notified() => continue,
+            Some(()) = renewals.next() => continue,
+        }
+
+        starts::withdraw_late(&pool);
+        for lease in take_overdue(&pool) {
+            renewals.push(renew(&pool, lease, pool.options.lease_ttl_ms()));
+        }
+    }
+}
+
+/// Returns the leases that must be renewed now, and schedules the next check.
+fn take_overdue(pool: &Pool) -> Vec<Arc<Lease>> {
+    let now = pool.host.steady_now();
+    let mut state = pool.lock();
+    let limited = || state.leases.values().filter(|lease| lease.limits.shortest_ms().is_some() && !lease.is_lost());
+
+    let overdue = limited().filter(|lease| lease.begin_enforcement(now)).cloned().collect();
+    let next = limited().filter_map(|lease| starts::late_at(pool, lease).or_else(|| lease.timing().enforce_at)).min();
+    state.next_check = next.map(|at| at.max(now.plus(CHECK_PAUSE_MS)));
+    overdue
+}
