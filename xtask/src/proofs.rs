@@ -8,13 +8,14 @@ use crate::workspace::{Workspace, execute, profile};
 use crate::{services, upgrade};
 
 /// The subcommands of the program `proofs`.
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 13] = [
     "kills",
     "faults",
     "cluster",
     "proxies",
     "upgrade",
     "orders",
+    "deploys",
     "wallets",
     "follow-ups",
     "groups",

@@ -2,7 +2,7 @@
 
 use crate::dice::Dice;
 use bytes::Bytes;
-use leasehold_contract::{CreateExecution, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
+use leasehold_contract::{CreateExecution, STEPS_2_CAPABILITY, STEPS_CAPABILITY, TIMEOUTS_CAPABILITY};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::PartitionConfig;
@@ -26,11 +26,20 @@ pub const UNIQUE_BYTES: usize = 16;
 pub fn worker(number: u64) -> (WorkerId, WorkerInstanceId, CapabilitySet) {
     let (name, tokens): (_, &[&str]) = match number {
         0 => ("plain", &[]),
-        1 => ("gpu", &["gpu"]),
-        2 => ("cpu", &["cpu.big"]),
+        1 => ("gpu", &["gpu", TIMEOUTS_CAPABILITY]),
+        2 => ("cpu", &["cpu.big", TIMEOUTS_CAPABILITY]),
         _ => (
             if number == 3 { "all" } else { "all-too" },
-            &["GPU", "cpu.big", "gpu", "zone-a", "leasehold.actor.cart", STEPS_2_CAPABILITY, STEPS_CAPABILITY],
+            &[
+                "GPU",
+                "cpu.big",
+                "gpu",
+                "zone-a",
+                "leasehold.actor.cart",
+                STEPS_2_CAPABILITY,
+                STEPS_CAPABILITY,
+                TIMEOUTS_CAPABILITY,
+            ],
         ),
     };
     let offered = CapabilitySet::parse_offered(tokens.iter().copied()).expect("well-formed tokens");

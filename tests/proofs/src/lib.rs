@@ -4,6 +4,7 @@
 //! cluster use too.
 
 mod cluster;
+mod deploys;
 mod faults;
 mod fires;
 mod follow_ups;
@@ -37,6 +38,8 @@ pub fn run(proof: &Proof) -> Fallible {
         Proof::Proxies(args) => block_on(proxies::run(args)),
         Proof::Orders(args) => block_on(orders::run(args)),
         Proof::OrderWorker(args) => block_on(orders::worker::run(args)),
+        Proof::Deploys(args) => block_on(deploys::run(args)),
+        Proof::DeployWorker { url, release } => block_on(deploys::worker::run(url, *release)),
         Proof::Wallets(args) => block_on(wallets::run(args)),
         Proof::WalletWorker { is_new, urls } => block_on(wallets::worker::run(*is_new, urls)),
         Proof::Groups(args) => block_on(groups::run(args)),

@@ -34,6 +34,16 @@ pub enum Proof {
     /// One worker process of `orders`.
     #[command(hide = true)]
     OrderWorker(OrderWorker),
+    /// Deploys new workers and kills some under sagas with timeouts, with default settings on PostgreSQL.
+    Deploys(Deploys),
+    /// One worker process of `deploys`.
+    #[command(hide = true)]
+    DeployWorker {
+        /// The node.
+        url: String,
+        /// The version of the worker's code.
+        release: u32,
+    },
     /// Kills and freezes nodes and workers under transfers between durable actors, whose states migrate midway.
     Wallets(Wallets),
     /// One worker process of `wallets`.
@@ -66,6 +76,16 @@ pub struct Kills {
     /// The seed of the first round; a random one by default.
     #[arg(long, visible_alias = "seed")]
     pub from: Option<u64>,
+}
+
+#[derive(Debug, Args)]
+pub struct Deploys {
+    /// Rolling deploys. A worker is killed after every second one.
+    #[arg(long, default_value = "10")]
+    pub deploys: NonZeroU32,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]

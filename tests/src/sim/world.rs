@@ -131,7 +131,7 @@ impl World {
     /// Every second one begins with an older format, and is switched during the faults. A lone node would switch at once.
     pub async fn clustered(seed: u64, partitions: PartitionConfig) -> Self {
         let mut world = Self::empty(seed, partitions);
-        if let Some(format) = [4, 5].get((seed / 5 % 4) as usize) {
+        if let Some(format) = [4, 5, 6].get((seed / 5 % 6) as usize) {
             world.store = world.store.clone().of_format(*format);
         }
         let (clock, store) = (world.clock.clone(), world.store.clone());

@@ -44,6 +44,7 @@ pub const CLUSTER_FAULTS: &[&str] = &[
     "store_hangs",
     "switch_from_format_4",
     "switch_from_format_5",
+    "switch_from_format_6",
 ];
 
 /// A store that refuses every call.
@@ -98,6 +99,7 @@ impl Cluster {
         let kind = match self.inspector.format().now_or_never() {
             Some(Ok(4)) => "switch_from_format_4",
             Some(Ok(5)) => "switch_from_format_5",
+            Some(Ok(6)) => "switch_from_format_6",
             _ => return,
         };
         self.inspector.switch_format(&[]).now_or_never().and_then(Result::ok).expect("nothing goes wrong here");

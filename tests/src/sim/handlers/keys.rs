@@ -69,7 +69,7 @@ pub fn calls(dice: &Dice, ledger: &Arc<Ledger>) -> [Vec<Call>; 2] {
         let key = dice.pick(&["flood", "flood", "flood", "other"]);
         call(move |engine| async move {
             let export = Client::new(engine).submit_json("export", &()).tag("sim.key", key);
-            export.quota(QUOTA).quota_key(key).await.map(drop)
+            export.quota(QUOTA).quota_key(key).timeout(Duration::from_secs(2)).retries(1).await.map(drop)
         })
     };
     let edit = |edit: u64| {
@@ -96,10 +96,11 @@ pub async fn judge(world: &mut World, ledger: &Ledger) {
         ledger.meet("payload_replaced");
     }
     let (home, mut quotas) = (LimitId::Quota(QUOTA).home(&ledger.partitions), Vec::new());
+    let policies = 1 + usize::from(LimitId::Quota(super::resubmits::QUOTA).home(&ledger.partitions) == home);
     for _ in 0..12 {
         quotas = ledger.store.scan_kept(home, KeptKind::Quota.into(), None, PAGE_MAX).await.expect(CALM);
         quotas.extend(ledger.store.scan_kept(home, KeptKind::PooledSlots.into(), None, PAGE_MAX).await.expect(CALM));
-        if quotas.len() == 1 {
+        if quotas.len() == policies {
             return;
         }
         world.advance(AUDITS_MS).await;

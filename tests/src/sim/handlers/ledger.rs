@@ -23,6 +23,8 @@ pub struct Seen {
     pub keys: keys::Seen,
     /// The orders of wallets that have had their one failure.
     pub failed: BTreeSet<u64>,
+    /// True while a handler of [`super::resubmits`] runs.
+    pub is_syncing: bool,
     numbers: u64,
     cases: BTreeMap<&'static str, u64>,
     violations: BTreeSet<String>,

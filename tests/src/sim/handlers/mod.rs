@@ -9,6 +9,7 @@ mod groups;
 mod keys;
 mod ledger;
 mod orders;
+mod resubmits;
 mod schedules;
 
 use super::world::{PARTITIONS, World, settle};
@@ -30,6 +31,7 @@ use tokio::task::JoinHandle;
 pub const HANDLER_CASES: &[&str] = &[
     "child_undone",
     "group_cancelled",
+    "handler_outlasts_cancel",
     "hook_runs",
     "key_is_full",
     "order_completes",
@@ -176,14 +178,16 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
         ledger,
         callers,
         workers: Vec::new(),
-        handlers: &[orders::handle, schedules::handle, keys::handle, groups::handle],
+        handlers: &[orders::handle, schedules::handle, keys::handle, groups::handle, resubmits::handle],
     };
     for _ in 0..STORM_STEPS {
         act.step().await;
     }
     act.world.calm().await;
-    // The timer of a hook may still be due at the first rest.
-    let is_at_rest = act.rest().await && act.rest().await;
+    let mut is_at_rest = act.rest().await;
+    act.callers.push(Caller { calls: resubmits::calls().into(), sending: None });
+    // The timer of a hook may also still be due at the first rest.
+    is_at_rest = is_at_rest && act.rest().await;
     let Act { mut world, ledger, .. } = act;
     if is_at_rest {
         orders::judge(&ledger);
