@@ -1,10 +1,13 @@
 //! Tests flow steps that span many commits, and decisions that load further records.
 
-use crate::fixture::{Fixture, settle};
+use crate::fixture::{Fixture, completion, settle, spawn};
 use leasehold_actors::{EngineHandle, Env};
 use leasehold_backend::PAGE_MAX;
 use leasehold_backend::prelude::*;
-use leasehold_contract::{FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, Leases, SubmitFlowOutcome, Task, Work};
+use leasehold_contract::{
+    Executions, FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, Leases, Operator, ReplayFlow, SubmitFlowOutcome, Task,
+    Work,
+};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::command::flow::{CancelFlow, CancelFlowHeader, CancelWait};
 use leasehold_core::event::Fact;
@@ -221,4 +224,32 @@ async fn a_former_owner_does_not_spin_on_a_flow_that_its_successor_has_finished(
         settle().await;
         assert_eq!(decided.load(Ordering::Relaxed), steps);
     }
+}
+
+#[tokio::test]
+async fn a_stored_replay_is_not_reported_as_refused_for_overload() {
+    let fixture = Fixture::with(|options| options.permits_partition = 1).await;
+    let spec = fan(&fixture, Fan::Out, 0);
+    let replay = ReplayFlow { flow_id: spec.flow_id, from: Some("0".to_owned()), requested_by: None, reason: None };
+    fixture.engine.submit_flow(spec).await.unwrap();
+    fixture.engine.complete_execution(completion(&fixture.claim().await)).await.unwrap();
+    settle().await;
+
+    fixture.plan.next_commit(CommitFault::DelayBefore(100));
+    let engine = fixture.engine.clone();
+    let replaying = spawn(async move { engine.replay_flow(replay).await });
+    settle().await;
+
+    // A slow create takes the only permit as soon as the replay is committed.
+    fixture.plan.next_commit(CommitFault::DelayBefore(5000));
+    let engine = fixture.engine.clone();
+    let create = fixture.create_args(fixture.id());
+    let creating = spawn(async move { engine.create_execution(create).await });
+    for ms in [100, 1000, 4000] {
+        settle().await;
+        fixture.clock.advance(ms);
+    }
+
+    assert_eq!(replaying.await.unwrap().unwrap().len(), 1);
+    creating.await.unwrap().unwrap();
 }

@@ -2,10 +2,11 @@
 
 use crate::fixture::{Fixture, cancellation, completion};
 use leasehold_contract::{
-    Assignment, Controls, CreateQuotaPolicy, EngineResult, GiveBack, Leases, PollTasks, Quotas, RenewLease,
+    Assignment, Controls, CreateQuotaPolicy, EngineResult, Executions, GiveBack, Leases, PollTasks, Quotas, RenewLease,
     TIMEOUTS_CAPABILITY, Task, Work,
 };
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{QuotaPolicyId, RequestId};
 use leasehold_core::state::PublicState;
 
@@ -125,6 +126,23 @@ async fn a_run_that_an_outage_has_interrupted_starts_over() {
     give_back(&node, &task, true).await.unwrap();
     let task = poll(&node, None).await.unwrap();
     assert_eq!(seconds_until_timeout(&node, &task).await, 5);
+}
+
+#[tokio::test]
+async fn a_delay_uses_up_the_time_of_its_run_but_not_that_of_an_outage() {
+    for (seconds, has_outage, left) in [(5, false, 4), (5, true, 5), (23, true, 23)] {
+        let (mut node, task) = running(&timeout(seconds)).await;
+        node.pass(1).await;
+        if has_outage {
+            node.crash().await;
+        }
+        let until = node.engine.env().time.now().plus(1000);
+        node.engine.delay(&task.claimed.handle(BackendTag::Memory), until).await.unwrap();
+
+        node.pass(1).await;
+        let task = poll(&node, None).await.unwrap();
+        assert_eq!(seconds_until_timeout(&node, &task).await, left);
+    }
 }
 
 #[tokio::test]

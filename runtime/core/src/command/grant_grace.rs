@@ -4,7 +4,7 @@
 //! deadline of a live lease, or else a lingering lease and a kept slot. It revives nothing.
 
 use super::flow::{FlowView, Halt, On};
-use super::{Step, Subject, limits, steps};
+use super::{Command, Step, Subject, limits, steps};
 use crate::decision::Context;
 use crate::ids::ExecutionId;
 use crate::index::next_due;
@@ -51,6 +51,13 @@ impl GrantGrace {
             ],
         };
         ends.into_iter().flatten().any(|at| at <= context.now) || execution.times_out_on_call(context.now)
+    }
+
+    /// Returns true if the command saves the rest of a timeout for a later run. An outage must not have used that up.
+    pub fn saves_timeout(command: &Command, execution: &Execution) -> bool {
+        matches!(command, Command::Suspend(_) | Command::Delay(_) | Command::WaitChildren(_))
+            && execution.timeout_on_call().is_some()
+            && execution.grace().is_none()
     }
 
     /// Returns true if it would change an overdue execution.

@@ -417,6 +417,10 @@ fn pause(view: &mut View<'_>, next: &mut Execution, suspension_id: &str, release
         attempt.suspended_at = Some(now);
         attempt.suspension_id = Some(suspension_id.to_owned());
     }
+    // The worker may have waited out an outage with this report, and that must not shorten the next run.
+    if next.timeout_on_call().is_some() && next.grace().is_some() {
+        restore_time(next);
+    }
     release(view, next, released, now);
     if let Some(AttemptTimeout::At(at)) = next.attempt_timeout {
         // One millisecond at least: an attempt that used its time up is

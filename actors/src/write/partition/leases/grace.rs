@@ -18,7 +18,7 @@ impl State {
     /// Stages the grace that the subject of a command is owed. Returns false while records are missing.
     pub(crate) fn grant_grace_for(&mut self, command: &Command, now: TimestampMs) -> bool {
         let Subject::Execution(id) = command.subject() else { return true };
-        let Some(grant) = self.owed_grace(id.uuid(), now) else { return true };
+        let Some(grant) = self.owed_grace(command, id.uuid(), now) else { return true };
         match self.decide_at(&grant.into_command(), now, 0.0) {
             Tried::Missing => return false,
             Tried::Decided(Ok(_), _) => {}
@@ -27,12 +27,12 @@ impl State {
         true
     }
 
-    fn owed_grace(&self, id: Uuid, now: TimestampMs) -> Option<GrantGrace> {
+    fn owed_grace(&self, command: &Command, id: Uuid, now: TimestampMs) -> Option<GrantGrace> {
         let env = &self.env;
         let execution = self.commit.hot.execution(id)?;
         let context = Context { now, random: 0.0, promised_until: self.leases.table.promised_until(id) };
-        if !GrantGrace::is_overdue(execution, &context) || !env.options.automatic || env.format.in_force() < Format::SIX
-        {
+        let is_needed = GrantGrace::is_overdue(execution, &context) || GrantGrace::saves_timeout(command, execution);
+        if !is_needed || !env.options.automatic || env.format.in_force() < Format::SIX {
             return None;
         }
         let is_suspect = execution.lease.as_ref().is_some_and(|lease| self.is_of_another_engine(lease.holder));

@@ -193,7 +193,7 @@ impl Step for AuditSlots {
         self.slots.iter().map(|(id, _)| RecordKey::Execution(id.uuid())).collect()
     }
 
-    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Vec<Effect>, Halt> {
+    fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<Vec<Effect>, Halt> {
         let mut effects = Vec::new();
         for &(id, slot) in &self.slots {
             let execution = view.view.find_execution(id);
@@ -204,7 +204,8 @@ impl Step for AuditSlots {
                 // An execution that runs under an earlier ticket takes this one over.
                 set_gate(&mut view.view, found, Gate { turn: slot.ticket, seated, ..found.gate() });
             }
-            if !seated && kept.is_none_or(|kept| kept.until <= on.context.now) {
+            // Only its own timer frees a kept slot, because after an outage the slot must first get its grace.
+            if !seated && kept.is_none() {
                 effects.push(Effect::Revoke(self.id, id, slot, unused.is_some()));
             }
         }
