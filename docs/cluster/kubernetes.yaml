@@ -24,7 +24,7 @@ spec:
       terminationGracePeriodSeconds: 40
       containers:
         - name: leasehold
-          image: registry.example/leasehold:0.4.0
+          image: registry.example/leasehold:0.5.0
           command: [leasehold, serve]
           ports:
             - {name: http, containerPort: 7420}
