@@ -107,6 +107,7 @@ fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
     }
 
     if options.older.is_some() {
+        cases.retain(|case| !case.scenario.needs_current_sdks);
         cases.retain(|case| matches!(case.drivers[..], [first, second] if first.is_older != second.is_older));
     }
     cases

@@ -17,6 +17,9 @@ pub type Members = Map<String, Value>;
 pub struct Scenario {
     /// Begins with the name of its file, once it is read.
     pub name: String,
+    /// It tests behaviour that the last release lacks, so `--older` omits it.
+    #[serde(default)]
+    pub needs_current_sdks: bool,
     /// Members of each `submit`.
     #[serde(default)]
     pub submission: Members,

@@ -64,6 +64,24 @@ const EXCEPTIONS: &[Exception] = &[
         treatment: Treatment::AddRetries,
         reason: "A payload that an old worker cannot decode uses a retry, so a task without retries fails.",
     },
+    Exception {
+        events: &[
+            Event::KillReplacedEarly,
+            Event::KillReplacedLate,
+            Event::NeighbourCrashes,
+            Event::NeighbourBlocks,
+            Event::RolloutNewKind,
+            Event::RolloutNewPayload,
+            Event::ServerRestart,
+            Event::ServerOutage,
+            Event::ThrottledByNode,
+            Event::ThrottledByProxy,
+        ],
+        works: &[Work::ReturnsOnCancel],
+        options: &[],
+        treatment: Treatment::Omit,
+        reason: "These events cancel no live handler, so the cell would repeat that of fails_on_cancel.",
+    },
 ];
 
 impl Exception {
