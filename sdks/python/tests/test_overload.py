@@ -153,3 +153,77 @@ def test_a_long_retry_after_does_not_hold_a_report(leasehold, mock_server, pause
     with working(worker):
         assert reported.wait(24)
     assert 25 not in pauses
+
+
+@pytest.mark.parametrize("keys", ["aa", "ab"])
+def test_a_refused_message_after_a_lost_response_has_an_unknown_outcome(mock_server, pauses, keys):
+    replies = [(502, b"")]
+    url = mock_server(lambda *_: replies.pop() if replies else (200, {"items": [{"error": BUSY}] * 2}))
+    results = burst(url, 2, lambda client, n: client.actor("log", keys[n]).tell("add", n))
+    assert [type(result) for result in results] == [OutcomeUnknown] * 2
+
+
+def test_a_refused_retry_of_an_unconfirmed_item_has_an_unknown_outcome(mock_server, pauses):
+    replies = [(200, [{"Error": {"status": 503, "code": "outcome_unknown"}}, created(1)])]
+    with pytest.raises(OutcomeUnknown):
+        Client(mock_server(lambda *_: replies.pop() if replies else (429, BUSY))).submit_many("t", range(2))
+
+
+@pytest.mark.parametrize("is_actor", [False, True])
+@pytest.mark.parametrize(("count", "refused"), [(1, "request"), (2, "request"), (2, "items")])
+def test_a_cancelled_submit_is_not_retried(mock_server, monkeypatch, is_actor, count, refused):
+    seen = []
+    tasks = []
+
+    def respond(_, body):
+        numbers = [body["payload"]] if "payload" in body else payloads(body)
+        seen.append(numbers)
+        is_busy = len(seen) == 1
+        if is_busy and refused == "request":
+            return 429, BUSY
+        if is_actor:
+            return 200, {"items": [{"error": BUSY} if is_busy else {"execution_id": "e"} for _ in numbers]}
+        items = [{"Error": BUSY} if is_busy else created(n) for n in numbers]
+        return 200, items[0] if "payload" in body else items
+
+    async def cancel_in_pause(_, seconds):
+        if seconds:
+            tasks[0].cancel()
+            await asyncio.wait(tasks[:1])
+        await asyncio.sleep(0)
+
+    async def run():
+        client = AsyncClient(mock_server(respond))
+
+        def send(n):
+            return client.actor("log", "k").tell("add", n) if is_actor else client.submit("t", n)
+
+        tasks.extend(asyncio.ensure_future(send(n)) for n in range(count))
+        await asyncio.wait(tasks)
+        await asyncio.gather(*tasks[1:], send(9))
+
+    monkeypatch.setattr(AsyncIo, "sleep", cancel_in_pause)
+    asyncio.run(run())
+    assert seen == ([[0], [9]] if count == 1 else [[0, 1], [1], [9]])
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_a_burst_to_many_actor_keys_keeps_32_requests_open(monkeypatch, is_down):
+    opened = []
+    open_keys = set()
+
+    async def call(_, operation, body, **options):
+        open_keys.add(body["key"])
+        opened.append(len(open_keys))
+        await asyncio.sleep(0)
+        open_keys.remove(body["key"])
+        if is_down:
+            raise OutcomeUnknown("no response")
+        return {"items": [{"execution_id": "e"} for _ in body["items"]]}
+
+    monkeypatch.setattr("leasehold._transport.Transport.call", call)
+    monkeypatch.setattr("leasehold.actors.sends.Sends.creates_max", 2)
+    results = burst(None, 201, lambda client, n: client.actor("log", str(n)).tell("add", n))
+    assert max(opened) == 32
+    errors = [type(result) for result in results if isinstance(result, Exception)]
+    assert errors == ([OutcomeUnknown] * 64 + [Unreachable] * 137 if is_down else [])

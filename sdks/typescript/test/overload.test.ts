@@ -172,3 +172,60 @@ test.each([
   await times(20, (n) => client.submit("t", n));
   expect([requests, most]).toEqual([expected, 1]);
 });
+
+const REFUSED = { ...BUSY, retry_after_ms: 60_000 };
+const MOVING = { status: 503, code: "partition_unavailable", error: "moving" };
+
+test.each([
+  ["one key", "aa", REFUSED],
+  ["two keys", "ab", REFUSED],
+  ["keys that are resent alone", "ab", MOVING],
+])("refused messages to %s have an unknown outcome after a lost response", async (_, keys, error) => {
+  const replies = [new Response("", { status: 502 }), Response.json({ items: [{ error }, { error }] })];
+  const client = clientOf(() => replies.shift() ?? Response.json(REFUSED, { status: 429 }));
+  await times(2, (n) =>
+    expect(client.actor("log", keys[n]!).tell("add", n)).rejects.toMatchObject({ name: "OutcomeUnknown" }),
+  );
+});
+
+test.each([
+  [1, Response.json({ code: "retry_exhausted", error: "" }, { status: 500 })],
+  [2, Response.json([{ Error: MOVING }, { Error: MOVING }])],
+])("no later outage hides the lost response of %i submits", async (count, second) => {
+  const replies = [new Response("", { status: 502 }), second];
+  const client = clientOf(() => replies.shift() ?? Response.json(REFUSED, { status: 429 }));
+  await times(count, () => expect(client.submit("t")).rejects.toMatchObject({ name: "OutcomeUnknown" }));
+});
+
+test.each([
+  ["shared", 5000],
+  ["resent alone", 100],
+])("messages to many keys keep 32 requests open: %s", async (way, count) => {
+  let open = 0;
+  let most = 0;
+  const client = clientOf(async (payloads) => {
+    most = Math.max(most, ++open);
+    await setImmediate();
+    open--;
+    const isMoving = way !== "shared" && payloads.length > 1;
+    return Response.json({ items: payloads.map(() => (isMoving ? { error: MOVING } : { execution_id: "e" })) });
+  });
+  await times(count, (n) => client.actor("log", String(n)).tell("add", n));
+  expect(most).toBe(32);
+});
+
+test("messages that wait for the window fail unsent when a node refuses all others", async () => {
+  let requests = 0;
+  const client = clientOf(
+    (payloads) => (requests++, Response.json({ items: payloads.map(() => ({ error: REFUSED })) })),
+  );
+  const results = await Promise.allSettled(range(5000).map((n) => client.actor("log", String(n)).tell("add", n)));
+  expect([requests, results.every(({ status }) => status === "rejected")]).toEqual([32, true]);
+});
+
+test("an ask's signal ends its wait during the retries of its message", async () => {
+  const controller = new AbortController();
+  const replies = [limited(), limited({ "retry-after": "3600" })];
+  const client = clientOf(() => (controller.abort(new Error("left")), replies.shift()!));
+  await expect(client.actor("log", "k").ask("add", 1, { signal: controller.signal })).rejects.toThrow("left");
+});

@@ -41,14 +41,18 @@ impl HttpEngine {
     }
 
     pub(super) async fn post_alone(&self, args: &SendToActor) -> EngineResult<SentToActor> {
-        let mut sent = self.post_once(args).await?;
+        let (engine, failures) = &self.recording_failures();
+        let mut sent = engine.post_once(args).await?;
         let resend = |items| {
             let mut rest = args.clone();
             rest.items = items;
-            async move { Ok(self.post_once(&rest).await?.items) }
+            async move { Ok(engine.post_once(&rest).await?.items) }
         };
         let limit = self.times.overload_limit();
         resend_refused(&TokioTimer::default(), limit, &args.items, &mut sent.items, is_busy, resend).await;
+        for item in &mut sent.items {
+            failures.correct(item);
+        }
         Ok(sent)
     }
 

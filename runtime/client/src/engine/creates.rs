@@ -7,19 +7,49 @@ use super::routes::is_identified;
 use crate::overload::{TokioTimer, is_busy};
 use crate::servers::is_a_move;
 use futures::future::BoxFuture;
-use leasehold_contract::retry::resend_refused;
+use leasehold_contract::retry::{Backoff, is_overload, resend_refused};
 use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::error::BackendErrorKind;
 use leasehold_wire::{
     Base64, CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreatedItem, unreadable,
 };
+use serde_json::Value;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The result of a create whose caller has left. Nobody receives it.
+const CANCELLED: EngineError = EngineError::Timeout { op: Creates::OP, elapsed_ms: 0 };
 
 type Results = Vec<EngineResult<CreateExecutionAnswer>>;
 
 /// The creates of one call, which stay together and in order.
 #[derive(Clone)]
 pub(super) struct Creates {
-    executions: Vec<CreateExecutionRequest>,
+    executions: Arc<[CreateExecutionRequest]>,
     is_repeatable: bool,
+    /// Closes when the caller drops its future. A retry after that could replace the caller's next submission.
+    caller: watch::Sender<()>,
+}
+
+impl Creates {
+    fn items(&self) -> impl Iterator<Item = Item> {
+        (0..self.executions.len()).map(|index| Item { call: self.clone(), index })
+    }
+}
+
+/// One create in a bulk request.
+#[derive(Clone)]
+struct Item {
+    call: Creates,
+    index: usize,
+}
+
+impl Item {
+    fn request(&self) -> &CreateExecutionRequest {
+        &self.call.executions[self.index]
+    }
 }
 
 impl Mergeable for Creates {
@@ -42,16 +72,19 @@ impl Mergeable for Creates {
         self.is_repeatable == other.is_repeatable
     }
 
-    fn send(engine: &HttpEngine, mut calls: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>> {
+    fn errors(answer: &Results) -> impl Iterator<Item = Option<&EngineError>> {
+        answer.iter().map(|result| result.as_ref().err())
+    }
+
+    fn send(engine: &HttpEngine, calls: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>> {
         Box::pin(async move {
             if calls.len() == 1 {
-                return vec![Some(engine.create_unmerged(calls.remove(0).executions).await)];
+                return vec![Some(engine.create_unmerged(&calls[0]).await)];
             }
 
             let counts: Vec<_> = calls.iter().map(|call| call.executions.len()).collect();
-            let executions = calls.into_iter().flat_map(|call| call.executions).collect();
             let engine = HttpEngine { error_map: engine.noticing_no_route(), ..engine.clone() };
-            let mut results = match engine.create_bulk(executions).await {
+            let mut results = match engine.create_bulk(&calls).await {
                 Ok(results) => results.into_iter(),
                 Err(error) if is_refused_unread(&error) => {
                     engine.merger.iter().filter(|_| error == NO_ROUTE).for_each(|merger| merger.bulks.pause());
@@ -70,52 +103,70 @@ fn may_succeed_alone(create: &CreateExecutionRequest, error: &EngineError) -> bo
     is_a_move(error) || (error.is_retryable() && !lacks_capacity && is_identified(create))
 }
 
+/// Returns the ordered key or else the idempotency key. Creates that share one must keep their order.
+fn order_key(create: &CreateExecutionRequest) -> Option<String> {
+    let policy = create.policy.as_ref().and_then(|policy| serde_json::from_str::<Value>(policy.get()).ok());
+    let ordered = policy.as_ref().and_then(|policy| policy["mailbox"]["key"].as_str());
+    ordered.or(create.idempotency_key.as_deref()).map(str::to_owned)
+}
+
 impl HttpEngine {
     /// Returns one result for each create.
     pub(super) async fn create_merged(&self, executions: Vec<CreateExecutionRequest>) -> EngineResult<Results> {
-        let Some(merger) = self.merger.as_ref().filter(|merger| merger.bulks.is_open()) else {
-            return self.create_unmerged(executions).await;
-        };
-        let call = Creates { is_repeatable: executions.iter().all(is_identified), executions: executions.clone() };
-        merger.creates.call(self, call, Box::pin(self.create_unmerged(executions))).await
+        let (caller, _waiting) = watch::channel(());
+        let call =
+            Creates { is_repeatable: executions.iter().all(is_identified), executions: executions.into(), caller };
+        let alone = Box::pin(self.create_unmerged(&call));
+        match self.merger.as_ref().filter(|merger| merger.bulks.is_open()) {
+            Some(merger) => merger.creates.call(self, call.clone(), alone).await,
+            None => alone.await,
+        }
     }
 
-    async fn create_unmerged(&self, executions: Vec<CreateExecutionRequest>) -> EngineResult<Results> {
-        if let [single] = &executions[..] {
+    async fn create_unmerged(&self, call: &Creates) -> EngineResult<Results> {
+        if let [single] = &call.executions[..] {
             return Ok(vec![Ok(self.routes().create_execution(single).await?)]);
         }
-        Box::pin(self.create_bulk(executions)).await
+        Box::pin(self.create_bulk(std::slice::from_ref(call))).await
     }
 
-    async fn create_bulk(&self, executions: Vec<CreateExecutionRequest>) -> EngineResult<Results> {
-        let request = CreateExecutionsRequest { executions };
-        let mut results = self.create_once(&request).await?;
-        let resend = |executions| async move { self.create_once(&CreateExecutionsRequest { executions }).await };
-        let limit = self.times.overload_limit();
-        resend_refused(&TokioTimer::default(), limit, &request.executions, &mut results, is_busy, resend).await;
-        self.retry_alone(&request.executions, &mut results).await;
+    async fn create_bulk(&self, calls: &[Creates]) -> EngineResult<Results> {
+        let items: Vec<_> = calls.iter().flat_map(Creates::items).collect();
+        let (engine, failures) = self.recording_failures();
+        let mut response = engine.post_bulk(items.clone()).await;
+        failures.correct(&mut response);
+        let mut results = response?;
 
-        // As the error of the whole request, it tells the window that nothing gets through.
-        match results.first() {
-            Some(Err(first)) if results.iter().all(|result| result.as_ref().is_err_and(is_busy)) => Err(first.clone()),
-            _ => Ok(results),
+        let resend = |refused| engine.post_bulk(refused);
+        let limit = self.times.overload_limit();
+        resend_refused(&TokioTimer::default(), limit, &items, &mut results, is_busy, resend).await;
+        self.retry_alone(&items, &mut results).await;
+        for result in &mut results {
+            failures.correct(result);
         }
+        Ok(results)
     }
 
     /// Sends one create at a time, which keeps their order and needs no further connection.
-    async fn retry_alone(&self, creates: &[CreateExecutionRequest], results: &mut Results) {
-        for (create, result) in creates.iter().zip(results) {
+    async fn retry_alone(&self, items: &[Item], results: &mut Results) {
+        let mut given_up = HashSet::new();
+        for (item, result) in items.iter().zip(results) {
             let Err(first) = &*result else { continue };
-            if !may_succeed_alone(create, first) {
-                // A message that is given up must not be overtaken.
+            let key = order_key(item.request());
+            // A create that is given up must not be overtaken by a later one with its key.
+            if !may_succeed_alone(item.request(), first) || key.as_ref().is_some_and(|key| given_up.contains(key)) {
                 if first.is_retryable() {
-                    return;
+                    given_up.extend(key);
                 }
                 continue;
             }
 
             let had_no_effect = is_a_move(first);
-            let second = self.routes().create_execution(create).await;
+            let second = tokio::select! {
+                biased;
+                () = item.call.caller.closed() => continue,
+                second = self.routes().create_execution(item.request()) => second,
+            };
             let is_outage = second.as_ref().is_err_and(EngineError::is_retryable);
             if had_no_effect || !is_outage {
                 *result = second;
@@ -126,15 +177,50 @@ impl HttpEngine {
         }
     }
 
-    async fn create_once(&self, request: &CreateExecutionsRequest) -> EngineResult<Results> {
-        let items = self.routes().create_executions(request).await?.0;
-        if items.len() != request.executions.len() {
+    /// Retries a 429 of the whole request itself, so that each try can leave out the creates that were cancelled.
+    async fn post_bulk(&self, items: Vec<Item>) -> EngineResult<Results> {
+        let is_repeatable = items.iter().all(|item| item.call.is_repeatable);
+        let timer = TokioTimer::default();
+        let mut backoff = Backoff::new(self.times.overload_limit());
+        loop {
+            let (engine, failures) = self.recording_failures();
+            let error = match engine.retrying_overload(Duration::ZERO).create_once(&items).await {
+                Err(error) if is_overload(&error) || is_a_move(&error) || is_unsent(&error) => error,
+                Err(error) if is_repeatable && error.is_retryable() => error,
+                response => return response,
+            };
+
+            // With several addresses, the 429 need not be the last error.
+            let Some(overload) = failures.overload.get() else { return Err(error) };
+            if !backoff.wait(&timer, overload.retry_after_ms()).await {
+                return Err(error);
+            }
+        }
+    }
+
+    async fn create_once(&self, items: &[Item]) -> EngineResult<Results> {
+        let wanted: Vec<_> = (0..items.len()).filter(|at| !items[*at].call.caller.is_closed()).collect();
+        let mut results = vec![Err(CANCELLED); items.len()];
+        if wanted.is_empty() {
+            return Ok(results);
+        }
+
+        let executions = wanted.iter().map(|at| items[*at].request().clone()).collect();
+        let answers = self.routes().create_executions(&CreateExecutionsRequest { executions }).await?.0;
+        if answers.len() != wanted.len() {
             return Err(unreadable("not one answer for each execution"));
         }
-        let result = |item| match item {
-            CreatedItem::Accepted(answer) => Ok(answer),
-            CreatedItem::Refused { error } => Err(error.into_error(Creates::OP)),
-        };
-        Ok(items.into_iter().map(result).collect())
+        for (at, answer) in wanted.into_iter().zip(answers) {
+            results[at] = match answer {
+                CreatedItem::Accepted(answer) => Ok(answer),
+                CreatedItem::Refused { error } => Err(error.into_error(Creates::OP)),
+            };
+        }
+        Ok(results)
     }
+}
+
+/// Returns true if a write got no connection. Once it is sent, its failure is an unknown outcome instead.
+fn is_unsent(error: &EngineError) -> bool {
+    matches!(error, EngineError::Transport { backend: "http", kind: BackendErrorKind::Transport, .. })
 }

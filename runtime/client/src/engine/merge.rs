@@ -8,6 +8,7 @@ use super::batch::BYTES_MAX;
 use super::creates::Creates;
 use super::gather::gather;
 use super::window::Window;
+use crate::overload::is_busy;
 use futures::future::{BoxFuture, join_all};
 use leasehold_contract::{ActorMessage, EngineError, EngineResult, SEND_ITEMS_MAX, SendToActor, SentToActor};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,11 +17,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 /// About the bytes of the JSON of a create or a message, without its payload and policy.
 pub(super) const FRAME_BYTES: usize = 256;
 
+const CREATE_REQUESTS_MAX: usize = 8;
+const SEND_REQUESTS_MAX: usize = 32;
+
+/// A send that waits longer for its results takes no part in the window, where it would block other sends.
+const SHORT_WAIT_MS_MAX: u64 = 100;
+
 /// The calls of one client that are not sent yet.
 #[derive(Debug)]
 pub(super) struct Merger {
     pub creates: Arc<Queue<Creates>>,
     sends: Arc<Queue<SendToActor>>,
+    long_sends: Arc<Queue<SendToActor>>,
     /// A proxy may pass on only the route of a single create.
     pub bulks: Availability,
     /// A server before 0.4.0 refuses a message with a key of its own.
@@ -40,6 +48,9 @@ pub(super) trait Mergeable: Clone + Send + Sync + 'static {
     fn size(&self) -> (usize, usize);
 
     fn goes_with(&self, other: &Self) -> bool;
+
+    /// Returns the error of each item of an answer, or `None` for an item that was accepted.
+    fn errors(answer: &Self::Answer) -> impl Iterator<Item = Option<&EngineError>>;
 
     /// Returns an answer for each call.
     fn send(engine: &HttpEngine, calls: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>>;
@@ -171,8 +182,18 @@ async fn send_within<T: Mergeable>(window: &Window, engine: &HttpEngine, calls: 
         Err(error) => return calls.iter().map(|_| Some(Err(error.clone()))).collect(),
     };
     let answers = T::send(engine, calls).await;
-    slot.close(answers.first().and_then(|answer| answer.as_ref()?.as_ref().err()));
+    slot.close(failure::<T>(&answers));
     answers
+}
+
+/// Returns the error of a request that has failed as a whole, or whose items a busy node has all refused.
+fn failure<T: Mergeable>(answers: &[Merged<T>]) -> Option<&EngineError> {
+    if let Err(error) = answers.first()?.as_ref()? {
+        return Some(error);
+    }
+    let mut errors = answers.iter().flatten().flatten().flat_map(T::errors);
+    let first = errors.next()??;
+    (is_busy(first) && errors.all(|error| error.is_some_and(is_busy))).then_some(first)
 }
 
 /// Sorts calls into requests.
@@ -212,6 +233,10 @@ impl Mergeable for SendToActor {
         (&self.name, &self.namespace, self.wait_ms) == (&other.name, &other.namespace, other.wait_ms)
     }
 
+    fn errors(answer: &SentToActor) -> impl Iterator<Item = Option<&EngineError>> {
+        answer.items.iter().map(|item| item.as_ref().err())
+    }
+
     fn send(engine: &HttpEngine, calls: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>> {
         let counts: Vec<_> = calls.iter().map(|call| call.items.len()).collect();
         let common = calls.into_iter().reduce(|mut common, call| {
@@ -229,7 +254,7 @@ impl Mergeable for SendToActor {
                     let mut items = sent.items.into_iter();
                     counts.into_iter().map(|count| Some(Ok(items.by_ref().take(count).collect()))).collect()
                 }
-                Err(error) if is_refused_unread(&error) => {
+                Err(error) if counts.len() > 1 && is_refused_unread(&error) => {
                     tracing::debug!(%error, "sends to several keys were refused; each goes alone for a while");
                     engine.merger.iter().for_each(|merger| merger.item_keys.pause());
                     vec![None; counts.len()]
@@ -246,8 +271,9 @@ impl HttpEngine {
     pub fn merging(self) -> Self {
         // A request of sends stays open until their results come, so one slow actor must not take all.
         let merger = Merger {
-            creates: Queue::new(1, Some(Window::new())),
-            sends: Queue::new(16, None),
+            creates: Queue::new(1, Some(Window::new(CREATE_REQUESTS_MAX))),
+            sends: Queue::new(16, Some(Window::new(SEND_REQUESTS_MAX))),
+            long_sends: Queue::new(16, None),
             bulks: Availability::default(),
             item_keys: Availability::default(),
         };
@@ -257,6 +283,9 @@ impl HttpEngine {
     pub(super) async fn send_merged(&self, args: &SendToActor) -> EngineResult<SentToActor> {
         let alone = Box::pin(self.post_alone(args));
         match self.merger.as_ref().filter(|merger| merger.item_keys.is_open()) {
+            Some(merger) if args.wait_ms > Some(SHORT_WAIT_MS_MAX) => {
+                merger.long_sends.call(self, args.clone(), alone).await
+            }
             Some(merger) => merger.sends.call(self, args.clone(), alone).await,
             None => alone.await,
         }

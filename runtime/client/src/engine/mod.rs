@@ -15,6 +15,7 @@ mod creates;
 mod derived;
 mod exchange;
 mod executions;
+mod failures;
 mod feed;
 mod flows;
 mod gather;

@@ -1,4 +1,4 @@
-//! Limits a client's open requests with creates, so that a burst goes at the server's pace and over few connections.
+//! Limits a client's open requests with creates or messages, so that a burst goes at the server's pace and over few connections.
 
 use crate::overload::is_busy;
 use leasehold_contract::{EngineError, EngineResult};
@@ -7,8 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::Instant;
-
-const REQUESTS_MAX: usize = 8;
 
 /// A request with more items counts twice.
 const SMALL_MAX: usize = 128;
@@ -37,8 +35,8 @@ fn unsent() -> EngineError {
 }
 
 impl Window {
-    pub fn new() -> Self {
-        Self { slots: Semaphore::new(REQUESTS_MAX), responses: AtomicU64::new(0), outage: watch::Sender::new(unsent()) }
+    pub fn new(requests: usize) -> Self {
+        Self { slots: Semaphore::new(requests), responses: AtomicU64::new(0), outage: watch::Sender::new(unsent()) }
     }
 
     /// Waits for room for a request. Fails if an open request finds the server down meanwhile.

@@ -5,13 +5,13 @@ from __future__ import annotations
 import threading
 import time
 from collections import deque
-from collections.abc import Hashable, Iterable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from itertools import groupby
 
 from ._io import Event
-from ._overload import is_busy, send_batch
+from ._overload import OVERLOAD_MAX, is_busy, send_batch
 from ._placement import Placement
 from ._transport import Transport, is_outage
 from ._values import Json
@@ -24,6 +24,8 @@ REQUESTS_MAX = 4
 
 TOKEN_PAUSE = 60
 """The seconds for which no token is sent after a server has refused one."""
+
+_UNCONFIRMED = "the server could not confirm the submit, which may have taken effect"
 
 
 @dataclass(eq=False, slots=True)
@@ -43,13 +45,21 @@ class Create:
     is_withdrawn: bool = False
     """True once its caller has left."""
     may_be_stored: bool = False
-    """True once the response to a bulk request with this create was lost."""
+    """True once a request with this create has had an unknown outcome."""
+
+
+class _Withdrawn(LeaseholdError):
+    """The result of a create whose caller has left. Nobody receives it."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Request:
     keys: set[Hashable]
     responses_before: int
+
+
+_Post = Callable[[list[Create], Json], Awaitable[list[Json | LeaseholdError]]]
+"""Sends creates in one request, with these options of `Transport.call`."""
 
 
 class Outbox:
@@ -84,7 +94,7 @@ class Outbox:
                     elif work:
                         await io.shield(self._send(work))
                 if isinstance(create.answer, Exception):
-                    raise create.answer
+                    raise _after_unknown(create.answer) if create.may_be_stored else create.answer
                 answers.append(create.answer)
         except BaseException:
             with self._lock:
@@ -105,11 +115,14 @@ class Outbox:
             if not self._may_send():
                 return self._waiting.setdefault(own, self._transport.io().event())
             batch = [self._queue.popleft() for _ in self._fitting(self._queue)]
-            self._open[batch[0]] = _Request(_keys(batch), self._responses)
+            self._note_open(batch)
             has_more = self._may_send()
         if has_more:
             self._pass_turn()
         return batch
+
+    def _note_open(self, batch: list[Create]) -> None:
+        self._open[batch[0]] = _Request(_keys(batch), self._responses)
 
     def _may_send(self) -> bool:
         """Beside open requests, only a full one may start, and only if it has none of their keys."""
@@ -139,7 +152,7 @@ class Outbox:
         if not isinstance(error, Exception) or not all(_is_server_down(create.answer) for create in batch):
             self._responses += 1
             return batch
-        if self._responses > request.responses_before:
+        if self._responses > request.responses_before or not self._held_queue_back():
             return batch
 
         # Nothing gets through. Otherwise each waiting batch would take its own 30 seconds to find that out.
@@ -147,6 +160,10 @@ class Outbox:
         self._queue.clear()
         fail(waiting, _unsent(error))
         return batch + waiting
+
+    def _held_queue_back(self) -> bool:
+        """Returns true if the queued creates have waited for the request that has just ended."""
+        return True
 
     async def _send(self, batch: list[Create]) -> None:
         try:
@@ -207,26 +224,27 @@ class Outbox:
     async def _answer_together(self, batch: list[Create], *, repeat: bool) -> None:
         """Leaves the creates without an answer that must be sent alone."""
         try:
-            results = await send_batch(self._transport.io(), batch, partial(self._bulk, repeat=repeat))
+            results = await self._send_batch(batch, partial(self._bulk, repeat=repeat))
         except Exception as error:
             # One malformed create spoils the request. Sent alone, it fails alone.
             if concerns_all(error):
                 fail(batch, error)
             return
 
-        unknown = OutcomeUnknown("the server could not confirm the submit, which may have taken effect")
         doubted = []
         for create, result in zip(batch, results, strict=True):
-            if is_busy(result) or isinstance(result, Unreachable):
-                create.answer = unknown if create.may_be_stored else result
-            elif not isinstance(result, Refused):
+            create.may_be_stored |= is_unconfirmed(result)
+            if is_busy(result) or not isinstance(result, Refused):
                 create.answer = result
             elif result.status >= 500 and "execution_id" in create.body:
                 doubted.append(create)
         if not await self._placement.may_repeat([create.body for create in doubted]):
-            fail(doubted, unknown)
+            fail(doubted, OutcomeUnknown(_UNCONFIRMED))
 
-    async def _bulk(self, batch: list[Create], *, repeat: bool) -> list[Json | LeaseholdError]:
+    async def _send_batch(self, batch: list[Create], post: _Post) -> list[Json | LeaseholdError]:
+        return await send_batch(self._transport.io(), batch, partial(_post_wanted, post))
+
+    async def _bulk(self, batch: list[Create], options: Json, *, repeat: bool) -> list[Json | LeaseholdError]:
         bodies = [_body(create, repeat) for create in batch]
 
         async def may_repeat() -> bool:
@@ -235,15 +253,21 @@ class Outbox:
             return await self._placement.may_repeat(bodies)
 
         items = await self._transport.call(
-            "create_executions", {"executions": bodies}, repeat=repeat, may_repeat=may_repeat
+            "create_executions", {"executions": bodies}, repeat=repeat, may_repeat=may_repeat, **options
         )
         return [Refused(item["Error"].get("status", 500), item["Error"]) if "Error" in item else item for item in items]
 
     async def _alone(self, create: Create, *, repeat: bool) -> Json:
         body = _body(create, repeat)
         may_repeat = partial(self._placement.may_repeat, [body])
+        check = partial(_check_wanted, [create])
+        check()
         try:
-            return dict(await self._transport.call("create_execution", body, repeat=repeat, may_repeat=may_repeat))
+            return dict(
+                await self._transport.call(
+                    "create_execution", body, repeat=repeat, may_repeat=may_repeat, before_retry=check
+                )
+            )
         except Refused as refusal:
             if self._placement.withdraw(create.body, refusal):
                 return await self._alone(create, repeat=repeat)
@@ -253,6 +277,38 @@ class Outbox:
         answer = await self._alone(create, repeat=False)
         self._tokens_from = time.monotonic() + TOKEN_PAUSE
         return answer
+
+
+def _check_wanted(batch: list[Create]) -> None:
+    if any(create.is_withdrawn for create in batch):
+        raise _Withdrawn
+
+
+async def _post_wanted(post: _Post, batch: list[Create]) -> list[Json | LeaseholdError]:
+    """Leaves cancelled creates out of the request and of each of its retries."""
+    results: dict[Create, Json | LeaseholdError] = dict.fromkeys(batch, _Withdrawn())
+    end = time.monotonic() + OVERLOAD_MAX
+    options: Json = {}
+    while wanted := [create for create in batch if not create.is_withdrawn]:
+        options["before_retry"] = partial(_check_wanted, wanted)
+        try:
+            results.update(zip(wanted, await post(wanted, options), strict=True))
+            break
+        except _Withdrawn:
+            options["overload_max"] = end - time.monotonic()
+    return list(results.values())
+
+
+def is_unconfirmed(answer: object) -> bool:
+    """Returns true if the server itself does not know whether a write has taken effect."""
+    return isinstance(answer, Refused) and answer.code in ("outcome_unknown", "transport", "timeout")
+
+
+def _after_unknown(error: Exception) -> Exception:
+    """After an unknown outcome, a temporary refusal no longer proves that the create is not stored."""
+    if isinstance(error, Refused | Unreachable) and is_outage(error) and not is_unconfirmed(error):
+        return OutcomeUnknown(f"{_UNCONFIRMED} ({error})")
+    return error
 
 
 def _body(create: Create, repeat: bool) -> Json:

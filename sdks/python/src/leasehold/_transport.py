@@ -20,7 +20,7 @@ from ._overload import advised_pause as advised_pause
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
-VERSION = "0.4.0"
+VERSION = "0.5.0"
 
 DEADLINE = 30
 """The seconds that one address has to answer."""
@@ -168,6 +168,7 @@ class Transport:
         *,
         repeat: bool = False,
         may_repeat: Callable[[], Awaitable[bool]] | None = None,
+        before_retry: Callable[[], None] | None = None,
         deadline: float = DEADLINE,
         overload_max: float | None = None,
         read: Callable[[bytes], Any] = json.loads,
@@ -176,12 +177,14 @@ class Transport:
         """Returns the answer, or none for an empty one. `repeat` says that a write may be sent twice.
 
         `may_repeat` must confirm that before each try that follows one with an unknown outcome.
+        `before_retry` runs before each try but the first, and ends the call if it raises.
         """
         method, path, body = _request(operation, arguments)
         servers, began = self.servers(), time.monotonic()
         unknown: LeaseholdError | None = None
         backoff = Backoff(min(self.overload_max, deadline) if overload_max is None else overload_max)
         rounds = 0
+        is_retry = False
         while True:
             pause, first = None, servers.preferred
             overload: Refused | None = None
@@ -190,6 +193,9 @@ class Transport:
                 url, error = servers.urls[index], None
                 if unknown and may_repeat and not await may_repeat():
                     raise unknown
+                if is_retry and before_retry:
+                    before_retry()
+                is_retry = True
                 try:
                     return await self._exchange(servers, url, method, path, body, deadline, read, on_headers)
                 except Unanswered as cause:

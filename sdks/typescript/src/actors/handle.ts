@@ -10,7 +10,7 @@ import { decode } from "../core/codec.js";
 import { ExecutionFailed, Refused, REJECTED } from "../core/errors.js";
 import type { Request } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
-import { type Duration, toMs } from "../core/time.js";
+import { type Duration, toMs, unlessAborted } from "../core/time.js";
 import type { Transaction } from "../database/drivers.js";
 import { createWithin } from "../database/inbox.js";
 import { currentActivation } from "./activation.js";
@@ -146,7 +146,8 @@ export class Actors {
       throw new TypeError("An ask within a transaction would wait for its own commit; use submit or tell");
     }
     signal?.throwIfAborted();
-    const { execution, sent } = await this.#send(to, "ask", method, argument, rest, toMs(timeout, "timeout"));
+    const sending = this.#send(to, "ask", method, argument, rest, toMs(timeout, "timeout"));
+    const { execution, sent } = await unlessAborted(sending, signal);
     const { public_state: state, result, category, reason } = sent ?? {};
     try {
       if (!state || !ENDED.includes(state)) return await execution.result({ timeout, signal });

@@ -1,13 +1,17 @@
 // Sends a client's messages. Each key has its own order, and the keys of one actor share requests.
 import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.js";
-import { type Connection, jsonOf, refusal, route } from "../api/connection.js";
+import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
 import { isBusy, isOverload, sendBatch } from "../api/overload.js";
 import type { Answer, Wire } from "../api/types.js";
+import { isServerDown, RequestWindow } from "../api/window.js";
 import { withValue } from "../core/codec.js";
-import { hasFault, isOutage, OutcomeUnknown, Refused } from "../core/errors.js";
+import { hasFault, isOutage, isRefused, OutcomeUnknown, Refused } from "../core/errors.js";
 
 const ITEMS_MAX = 128;
+
+/** More than for submits, because each request may wait for results. */
+const REQUESTS_MAX = 32;
 
 /** The time for which a request waits for results. A slow ask must not hold later sends back. */
 const WAIT_MS = 100;
@@ -24,9 +28,23 @@ interface Turn extends Item {
   actorKey: string;
   items: string[];
   waitMs: number;
+  /** True once a request with it has had an unknown outcome. */
+  mayBeStored?: boolean;
 }
 
 type Answers = (Sent | Error)[];
+
+/** Keys that wait for no result share other requests, so that no slow ask delays them. */
+type Way = "tells" | "asks" | "alone";
+
+/** After an unknown outcome, a temporary refusal no longer proves that a message is not stored. */
+function reported<T>(turn: Turn, answer: T): T | OutcomeUnknown {
+  if (!turn.mayBeStored || !isOutage(answer) || answer instanceof OutcomeUnknown) return answer;
+  return new OutcomeUnknown(`${(answer as Error).message} An earlier try may have taken effect.`, { cause: answer });
+}
+
+/** Returns one error for a turn of which nothing got through, so that the window notices the outage. */
+const outcomeOf = (answers: Answers) => (answers.every(isServerDown) ? (answers[0] as Error) : answers);
 
 export class Sends {
   readonly #lines = new Lines();
@@ -53,9 +71,12 @@ export class Sends {
     const many = async (sends: Ready<Send>[]) => {
       const items = sends.map(({ body }) => body);
       const waitMs = Math.min(WAIT_MS, Math.max(...sends.map(({ item }) => item.waitMs)));
-      const turn = { actorKey, items, waitMs, count: items.length, body: () => items.join() };
-      const shared = this.#severalKeys.isUsable ? await this.#batcherOfActor(name, waitMs > 0).add(turn) : undefined;
-      return shared ?? this.#request(name, [turn]);
+      const turn: Turn = { actorKey, items, waitMs, count: items.length, body: () => items.join() };
+      try {
+        return (await this.#deliver(name, turn)).map((answer) => reported(turn, answer));
+      } catch (error) {
+        throw reported(turn, error);
+      }
     };
     const one = async (send: Ready<Send>) => {
       const [answer] = await many([send]);
@@ -65,22 +86,36 @@ export class Sends {
     return new Batcher<Send, Sent>({ one, many }, ITEMS_MAX);
   }
 
-  /** Keys that wait for no result share other requests, so that no slow ask delays them. */
-  #batcherOfActor(name: string, waits: boolean): Batcher<Turn, Answers | undefined> {
-    const id = `${name}/${waits}`;
+  async #deliver(name: string, turn: Turn): Promise<Answers> {
+    if (this.#severalKeys.isUsable) {
+      const shared = await this.#batcherOfActor(name, turn.waitMs > 0 ? "asks" : "tells").add(turn);
+      if (shared) return shared;
+    }
+    turn.isSingle = true;
+    return (await this.#batcherOfActor(name, "alone").add(turn))!;
+  }
+
+  #batcherOfActor(name: string, way: Way): Batcher<Turn, Answers | undefined> {
+    const id = `${name}/${way}`;
     if (!this.#ofActors.has(id)) {
       const many = (turns: Ready<Turn>[]) =>
         this.#share(
           name,
           turns.map(({ item }) => item),
         );
-      this.#ofActors.set(id, new Batcher({ one: () => Promise.resolve(undefined), many }, ITEMS_MAX));
+      const one = async ({ item }: Ready<Turn>) => {
+        const outcome = outcomeOf(await this.#request(name, [item]));
+        if (outcome instanceof Error) throw outcome;
+        return outcome;
+      };
+      const window = new RequestWindow(REQUESTS_MAX, Infinity);
+      this.#ofActors.set(id, new Batcher<Turn, Answers | undefined>({ one, many }, ITEMS_MAX, window));
     }
     return this.#ofActors.get(id)!;
   }
 
   /** A failure may be that of one key, so its turns go again alone. Their idempotency keys make that safe. */
-  async #share(name: string, turns: Turn[]): Promise<(Answers | undefined)[]> {
+  async #share(name: string, turns: Turn[]): Promise<(Answers | Error | undefined)[]> {
     let answers: Answers;
     try {
       answers = await this.#request(name, turns);
@@ -89,10 +124,13 @@ export class Sends {
       if (hasFault(error, "unknown_field", "key")) this.#severalKeys.noteLack();
       return turns.map(() => undefined);
     }
-    return turns.map(({ items }) => {
-      const own = answers.splice(0, items.length);
+    return turns.map((turn) => {
+      const own = answers.splice(0, turn.items.length);
+      turn.mayBeStored ||= own.some((answer) => isRefused(answer, ...UNKNOWN_OUTCOMES));
       // Alone, the request of a key whose partition moves is repeated until that is over.
-      return own.every((answer) => answer instanceof Refused && isOutage(answer) && !isBusy(answer)) ? undefined : own;
+      return own.every((answer) => answer instanceof Refused && isOutage(answer) && !isBusy(answer))
+        ? undefined
+        : outcomeOf(own);
     });
   }
 
@@ -103,9 +141,13 @@ export class Sends {
       actorKey === key ? items : items.map((item) => `{"key":${JSON.stringify(actorKey)},${item.slice(1)}`),
     );
     const wait_ms = Math.max(...turns.map(({ waitMs }) => waitMs));
+    const mayRepeat = () => {
+      for (const turn of turns) turn.mayBeStored = true;
+      return Promise.resolve(true);
+    };
     return sendBatch<string, Sent>(texts, async (some) => {
       const body = withValue({ key, namespace, wait_ms }, `[${some.join()}]`, "items", "");
-      const call = { ...route("send_to_actor", { name }), body, repeatable: true };
+      const call = { ...route("send_to_actor", { name }), body, repeatable: true, mayRepeat };
       const { items } = await connection.send(call, jsonOf<Answer<"send_to_actor">>);
       return items.map((item) => ("error" in item ? refusal(connection.settings.urls.join(), item.error) : item));
     });

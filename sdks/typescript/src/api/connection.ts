@@ -1,5 +1,13 @@
 // Chooses the address of a call, and decides if the call may be sent again.
-import { advisedMs, LeaseholdError, messageOf, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
+import {
+  advisedMs,
+  isOutage,
+  LeaseholdError,
+  messageOf,
+  OutcomeUnknown,
+  Refused,
+  Unreachable,
+} from "../core/errors.js";
 import { builtin, env, isNode } from "../core/node.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -10,7 +18,7 @@ import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
 import type { Answer, Arguments, Operation, Wire } from "./types.js";
 
-export const VERSION = "0.4.0";
+export const VERSION = "0.5.0";
 
 export interface ConnectionOptions {
   /** One address, or several with commas between them. The default is `LEASEHOLD_URL`, then `http://127.0.0.1:7420`. */
@@ -112,7 +120,8 @@ export class Connection {
         const outcome = await this.#exchange(urls[index]!, call, read);
         if ("value" in outcome) return outcome.value;
         failure = outcome;
-        if (failure.isFinal) throw failure.error;
+        // An outage does not judge the call, so an earlier try may still have taken effect.
+        if (failure.isFinal) throw unknown && isOutage(failure.error) ? unknown : failure.error;
         if (this.#preferred === index) this.#preferred = (index + 1) % urls.length;
         if (failure.mayHaveRun && call.method !== "GET") {
           const message = `${failure.error.message} The call may have taken effect.`;

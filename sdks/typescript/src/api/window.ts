@@ -9,7 +9,7 @@ const ITEMS_MAX = 1024;
 const REQUESTS_MAX = 8;
 
 /** A full mailbox or a moving partition does not count, because other calls may succeed. */
-const isServerDown = (result: unknown) =>
+export const isServerDown = (result: unknown) =>
   result instanceof Unreachable || result instanceof OutcomeUnknown || isBusy(result);
 
 export class RequestWindow {
@@ -17,8 +17,13 @@ export class RequestWindow {
   #items = 0;
   #responses = 0;
 
+  constructor(
+    private readonly requestsMax = REQUESTS_MAX,
+    private readonly itemsMax = ITEMS_MAX,
+  ) {}
+
   get isFull(): boolean {
-    return this.#requests >= REQUESTS_MAX || this.#items >= ITEMS_MAX;
+    return this.#requests >= this.requestsMax || this.#items >= this.itemsMax;
   }
 
   /**

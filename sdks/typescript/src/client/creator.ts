@@ -181,7 +181,7 @@ export class Creator {
       const submit = submits[at]!;
       const unknown = () => new OutcomeUnknown(result.message, { cause: result });
       if (isFinal(result)) return hasLostResponse ? unknown() : result;
-      if (isUnknown(result)) return afterUnknown(submit, unknown());
+      if (isUnknown(result) || (hasLostResponse && isOutage(result))) return afterUnknown(submit, unknown());
       return isOutage(result) || isMisplaced(result) || (submit.needsToken && refusesToken(result))
         ? again(submit, result)
         : result;

@@ -46,6 +46,16 @@ export async function within(ms: number, promise: Promise<unknown>): Promise<boo
   }
 }
 
+/** Waits for a promise, but throws the signal's reason as soon as it aborts. */
+export function unlessAborted<T>(promise: Promise<T>, signal?: AbortSignal): Promise<T> {
+  if (!signal) return promise;
+  const aborted = deferred<never>();
+  const abort = () => aborted.reject(signal.reason);
+  if (signal.aborted) abort();
+  signal.addEventListener("abort", abort);
+  return Promise.race([promise, aborted.promise]).finally(() => signal.removeEventListener("abort", abort));
+}
+
 /** Resolves once all promises that can go on without I/O have done so. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => (typeof setImmediate === "function" ? setImmediate(resolve) : resolve()));

@@ -2,8 +2,8 @@
 
 use futures::future::{join_all, try_join_all};
 use leasehold_client::{Client, HttpEngine};
-use leasehold_contract::Maintenance;
 use leasehold_contract::retry::is_overload;
+use leasehold_contract::{ActorMessage, Engine, Maintenance, SendToActor};
 use leasehold_sdk::RemoteClient;
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
+use tokio::sync::Notify;
 
 /// The bodies of the requests so far.
 type Seen = Arc<Mutex<Vec<Value>>>;
@@ -142,4 +143,89 @@ async fn cancel_all_continues_from_its_cursor_after_an_outage() {
     .await;
     assert_eq!(RemoteClient::new(&url, None).unwrap().cancel_all("group").await, Ok(5));
     assert!(seen.lock().unwrap()[1..].iter().all(|body| body["cursor"] == "cursor"));
+}
+
+fn busy(retry_after_ms: u64) -> Value {
+    json!({"status": 429, "code": "resource_exhausted", "error": "busy", "retry_after_ms": retry_after_ms})
+}
+
+fn message_to(key: usize) -> SendToActor {
+    let mut message = ActorMessage::new("add");
+    message.idempotency_key = Some("once".to_owned());
+    let mut send = SendToActor::new("counter", key.to_string());
+    send.items.push(message);
+    send
+}
+
+fn merging(url: &str) -> Box<dyn Engine> {
+    Box::new(HttpEngine::new(Client::new(url, None).unwrap()).merging())
+}
+
+#[tokio::test]
+async fn a_refusal_after_a_lost_response_is_an_unknown_outcome() {
+    let after_loss = |refusal: String| mock(move |number, _| if number == 0 { String::new() } else { refusal.clone() });
+    let item = json!({"Error": busy(3_600_000)});
+    for refusal in [response(200, "", &json!([item, item])), response(429, "", &busy(3_600_000))] {
+        let client = RemoteClient::new(&after_loss(refusal).await.0, None).unwrap();
+        for result in join_all(["a", "b"].map(|key| client.submit("k", "").idempotency_key(key).send())).await {
+            assert_eq!(result.unwrap_err().code(), "outcome_unknown");
+        }
+    }
+
+    let (url, _) = after_loss(response(200, "", &json!({"items": [{"error": busy(3_600_000)}]}))).await;
+    let mut sent = merging(&url).send_to_actor(message_to(0)).await.unwrap();
+    assert_eq!(sent.items.remove(0).unwrap_err().code(), "outcome_unknown");
+}
+
+#[tokio::test]
+async fn a_retry_leaves_out_a_submission_whose_future_was_dropped() {
+    let item = json!({"Error": busy(1)});
+    for refusal in [response(200, "", &json!([item, item])), response(429, "", &busy(1))] {
+        let refused = Arc::new(Notify::new());
+        let signal = refused.clone();
+        let (url, seen) = mock(move |number, _| {
+            signal.notify_one();
+            if number == 0 { refusal.clone() } else { response(200, "", &json!([created()])) }
+        })
+        .await;
+
+        let client = RemoteClient::new(&url, None).unwrap();
+        let dropped = async {
+            tokio::select! {
+                result = client.submit("k", "").priority(1).send() => panic!("{result:?}"),
+                () = refused.notified() => {}
+            }
+        };
+        futures::join!(dropped, client.submit("k", "").priority(2).send()).1.unwrap();
+        assert_eq!(numbers(&seen), [vec![1, 2], vec![2]]);
+    }
+}
+
+#[tokio::test]
+async fn a_failed_submission_holds_back_only_the_retries_of_its_own_key() {
+    for is_ordered in [false, true] {
+        let moving = json!({
+            "status": 503, "code": "partition_unavailable", "error": "moving", "retry_after_ms": 1, "facts": {"number": 0},
+        });
+        let first = response(200, "", &json!([{"Error": busy(3_600_000)}, {"Error": moving}]));
+        let (url, _) =
+            mock(move |number, _| if number == 0 { first.clone() } else { response(201, "", &created()) }).await;
+
+        let client = RemoteClient::new(&url, None).unwrap();
+        let submit = || if is_ordered { client.submit("k", "").ordered_by("a") } else { client.submit("k", "") }.send();
+        let results = join_all([submit(), submit()]).await;
+        assert_eq!(results[1].is_err(), is_ordered, "{results:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_burst_to_many_actor_keys_opens_32_requests() {
+    let (url, seen) = mock(|_, body| {
+        let items = vec![json!({"error": busy(3_600_000)}); body["items"].as_array().unwrap().len()];
+        response(200, "", &json!({"items": items}))
+    })
+    .await;
+    let engine = merging(&url);
+    tokio::task::unconstrained(join_all((0..5000).map(|key| engine.send_to_actor(message_to(key))))).await;
+    assert_eq!(seen.lock().unwrap().len(), 32);
 }

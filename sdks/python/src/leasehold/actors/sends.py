@@ -11,8 +11,8 @@ from collections import deque
 from collections.abc import Hashable
 
 from .._io import Event
-from .._outbox import Create, Outbox, concerns_all, fail
-from .._overload import is_busy, is_overload, send_batch
+from .._outbox import Create, Outbox, concerns_all, fail, is_unconfirmed
+from .._overload import is_busy, is_overload
 from .._transport import Transport, is_outage
 from .._values import Json
 from ..errors import LeaseholdError, OutcomeUnknown, Refused
@@ -22,6 +22,9 @@ WAIT_MS = 100
 
 GATHER_MAX = 0.02
 """The seconds for which other keys gather behind an unanswered request. A slow key must not hold them back."""
+
+REQUESTS_MAX = 32
+"""The requests that are open at once. It is more than for submits, because each may wait for results."""
 
 _SEVERAL_KEYS = "send_to_actor with several keys"
 
@@ -44,7 +47,7 @@ class Sends(Outbox):
             self._waiting.pop(own, None)
             if own.answer is not None:
                 return []
-            if own.mailbox in self._busy:
+            if own.mailbox in self._busy or len(self._open) >= REQUESTS_MAX:
                 return self._waiting.setdefault(own, self._transport.io().event())
             may_share = not self._transport.servers().lacks(_SEVERAL_KEYS)
             if may_share and not own.is_apart and (pause := self._gather_time()):
@@ -57,6 +60,8 @@ class Sends(Outbox):
             self._queue = deque(create for create in self._queue if create not in taken)
             self._busy.update(create.mailbox for create in batch)
             self._sent_at[batch[0]] = time.monotonic()
+            self._note_open(batch)
+        self._pass_turn()
         return batch
 
     def _gather_time(self) -> float:
@@ -80,14 +85,23 @@ class Sends(Outbox):
         keys = {create.mailbox for create in batch}
         self._busy -= keys
         again = [one for one in batch if len(keys) > 1 and one.is_apart and not one.is_withdrawn]
+        ended = super()._release(batch)
         self._queue.extendleft(reversed(again))
-        return [create for create in batch if create not in again]
+        return [create for create in ended if create not in again]
+
+    def _held_queue_back(self) -> bool:
+        return len(self._open) + 1 >= REQUESTS_MAX
 
     def _pass_turn(self) -> None:
-        """Wakes one caller of each key that may send."""
+        """Wakes one caller of each key that may send, as far as there is room. Whoever sends wakes the next ones."""
         with self._lock:
-            firsts = {create.mailbox: create for create in reversed(self._waiting) if create.mailbox not in self._busy}
-            for create in reversed(firsts.values()):
+            firsts: dict[Hashable, Create] = {}
+            for create in self._waiting:
+                if len(self._open) + len(firsts) >= REQUESTS_MAX:
+                    break
+                if create.mailbox not in self._busy:
+                    firsts.setdefault(create.mailbox, create)
+            for create in firsts.values():
                 self._waiting.pop(create).set()
 
     async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
@@ -97,7 +111,7 @@ class Sends(Outbox):
     async def _answer_keys(self, batch: list[Create]) -> None:
         """Sets messages apart that may fare better with their key alone, where an outage also gets its retries."""
         try:
-            answers = await send_batch(self._transport.io(), batch, self._call)
+            answers = await self._send_batch(batch, self._call)
         except Exception as error:
             if isinstance(error, OutcomeUnknown) or is_overload(error):
                 fail(batch, error)
@@ -106,16 +120,18 @@ class Sends(Outbox):
                 self._transport.servers().note_lack(_SEVERAL_KEYS)
             for one in batch:
                 one.is_apart = True
+                one.may_be_stored |= is_unconfirmed(error)
         else:
             for one, answer in zip(batch, answers, strict=True):
                 if isinstance(answer, Refused) and is_outage(answer) and not is_busy(answer):
                     one.is_apart = True
+                    one.may_be_stored |= is_unconfirmed(answer)
                 else:
                     one.answer = answer
 
     async def _answer_key(self, batch: list[Create]) -> None:
         try:
-            answers = await send_batch(self._transport.io(), batch, self._call)
+            answers = await self._send_batch(batch, self._call)
         except Exception as error:
             if len(batch) == 1 or concerns_all(error):
                 return fail(batch, error)
@@ -128,12 +144,21 @@ class Sends(Outbox):
                 one.answer = answer
         return None
 
-    async def _call(self, batch: list[Create]) -> list[Json | LeaseholdError]:
+    async def _call(self, batch: list[Create], options: Json) -> list[Json | LeaseholdError]:
         key = batch[0].mailbox
         body = {
             "key": key,
             "items": [one.body if one.mailbox == key else one.body | {"key": one.mailbox} for one in batch],
             "wait_ms": min(WAIT_MS, max(one.wait_ms for one in batch)),
         }
-        items = (await self._transport.call("send_to_actor", self._actor | body, repeat=True))["items"]
+
+        async def note_loss() -> bool:
+            for one in batch:
+                one.may_be_stored = True
+            return True
+
+        sent = await self._transport.call(
+            "send_to_actor", self._actor | body, repeat=True, may_repeat=note_loss, **options
+        )
+        items = sent["items"]
         return [Refused(item["error"]["status"], item["error"]) if "error" in item else item for item in items]

@@ -1,0 +1,43 @@
+//! Records the failed tries of a call, which its final result does not show.
+
+use super::HttpEngine;
+use leasehold_contract::retry::is_overload;
+use leasehold_contract::{EngineError, EngineResult};
+use std::sync::{Arc, OnceLock};
+
+#[derive(Default)]
+pub(super) struct Failures {
+    /// The error of the first request that may have taken effect.
+    pub unknown: OnceLock<EngineError>,
+    /// The first refusal of a whole request for overload.
+    pub overload: OnceLock<EngineError>,
+}
+
+impl Failures {
+    /// After a lost response, a temporary refusal no longer proves that an item is not stored.
+    pub fn correct<T>(&self, result: &mut EngineResult<T>) {
+        if let (Err(error), Some(unknown)) = (result, self.unknown.get())
+            && error.is_retryable()
+        {
+            error.clone_from(unknown);
+        }
+    }
+}
+
+impl HttpEngine {
+    /// Returns a copy of the engine, and the record of that copy's failed requests.
+    pub(super) fn recording_failures(&self) -> (Self, Arc<Failures>) {
+        let failures = Arc::new(Failures::default());
+        let record = failures.clone();
+        let map = self.error_map.0.clone();
+        let engine = self.clone().map_errors(move |op, cause, error| {
+            if matches!(error, EngineError::OutcomeUnknown { .. }) {
+                record.unknown.get_or_init(|| error.clone());
+            } else if is_overload(&error) {
+                record.overload.get_or_init(|| error.clone());
+            }
+            map(op, cause, error)
+        });
+        (engine, failures)
+    }
+}
