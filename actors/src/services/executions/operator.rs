@@ -15,6 +15,13 @@ use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
 use tracing::instrument;
 
+impl EngineHandle {
+    async fn advance_to_end(&self, flow_id: FlowId) -> EngineResult<()> {
+        while self.submit_to_flow(flow_id, AdvanceFlow { flow_id }).await?.more {}
+        Ok(())
+    }
+}
+
 #[async_impl]
 impl Operator for EngineHandle {
     async fn reschedule_execution(&self, args: RescheduleExecution) -> EngineResult<Rescheduled> {
@@ -79,7 +86,10 @@ impl Operator for EngineHandle {
         loop {
             if let ReplayFlowOutcome::Replayed(members) = self.submit_to_flow(flow_id, args.clone()).await? {
                 // The partition would finish by itself; the caller's next read is to show all of the replay.
-                while self.submit_to_flow(flow_id, AdvanceFlow { flow_id }).await?.more {}
+                if let Err(error) = self.advance_to_end(flow_id).await {
+                    // The replay is stored. After an error, the client's retry would run the members once more.
+                    tracing::debug!(%flow_id, %error, "the replay of a flow continues in the background");
+                }
                 return Ok(members);
             }
         }
