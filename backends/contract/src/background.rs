@@ -12,7 +12,9 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tracing::Instrument;
+use tracing::dispatcher::{self, DefaultGuard};
+use tracing::subscriber::NoSubscriber;
+use tracing::{Dispatch, Instrument};
 
 /// The seconds for which a runtime outlives its owner at most, so that the last calls still get their responses.
 const WIND_DOWN_SECONDS: u32 = 30;
@@ -23,6 +25,8 @@ const BLOCKING_WAIT: Duration = Duration::from_secs(1);
 thread_local! {
     /// Set on every thread of a background runtime.
     static CURRENT: OnceCell<Arc<Shared>> = const { OnceCell::new() };
+    /// Sends the thread's events to the application's subscriber, which may not be the global one.
+    static LOGGING: OnceCell<DefaultGuard> = const { OnceCell::new() };
 }
 
 #[derive(Debug)]
@@ -88,7 +92,14 @@ impl BackgroundRuntime {
     pub async fn start(name: &str, threads: usize) -> io::Result<Self> {
         let shared = Arc::new(Shared { application: Handle::current(), is_stopped: AtomicBool::new(false) });
         let of_threads = shared.clone();
+        let subscriber = dispatcher::get_default(Dispatch::clone);
         let mark_thread = move || {
+            // An application without a subscriber may still install a global one later.
+            if !subscriber.is::<NoSubscriber>() {
+                LOGGING.with(|logging| {
+                    logging.get_or_init(|| dispatcher::set_default(&subscriber));
+                });
+            }
             CURRENT.with(|current| {
                 current.get_or_init(|| of_threads.clone());
             });

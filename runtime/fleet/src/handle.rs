@@ -86,7 +86,7 @@ async fn restarting<F: Future<Output = ()>>(
 async fn end_handlers(pool: &Arc<Pool>, grace: Duration) {
     if grace.is_zero() || !within(pool, grace).await {
         pool.cancel_all();
-        starts::withdraw_late(pool);
+        run::give_back(pool, starts::withdraw_late(pool));
         if !within(pool, pool.options.cancel_grace).await {
             // A future that is dropped has ended; only then may its lease go to somebody else.
             pool.abandon.cancel();

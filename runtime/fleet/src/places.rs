@@ -5,9 +5,9 @@ use crate::earned::{Ahead, Earned, PREFETCH_BYTES_MAX};
 use crate::intensity::Intensity;
 use crate::lease::Lease;
 use crate::prefetch::{Held, Prefetched};
-use leasehold_core::ids::LeaseId;
+use leasehold_core::ids::{ExecutionId, LeaseId};
 use leasehold_core::time::TimestampMs;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -63,8 +63,8 @@ pub(crate) struct State {
     pub scheduled: u32,
     /// The most unstarted tasks and credits, while the fleet recovers from a blocked runtime.
     pub unstarted_max: Option<u32>,
-    /// The steady time at which a task went back with no time left, if none has started since.
-    pub out_of_time_at: Option<TimestampMs>,
+    /// The tasks that went back for lack of time, and have not started here since.
+    pub returned: BTreeSet<ExecutionId>,
     /// The steady time of the next check of the time limits.
     pub next_check: Option<TimestampMs>,
     /// Credits at the intake and tasks on their way.

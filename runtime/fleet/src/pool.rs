@@ -3,6 +3,7 @@
 use crate::blocking::Blocking;
 use crate::earned::{Ahead, Earned, WAIT_MAX_MS};
 use crate::intensity::Intensity;
+use crate::lateness::late_at;
 use crate::lease::Lease;
 use crate::options::{FleetOptions, FleetProfile};
 use crate::outcome::HandlerOutcome;
@@ -10,13 +11,13 @@ use crate::places::{FleetHealth, Halts, State, count};
 use crate::prefetch::{Held, Prefetched};
 use crate::suspects::Suspects;
 use crate::timing::Stage;
-use crate::{Host, Intake, starts};
+use crate::{Host, Intake};
 use futures::future::BoxFuture;
 use leasehold_backend::background::Background;
 use leasehold_contract::{Assignment, RegisterWorker, Task};
 use leasehold_core::command::WORKER_KINDS_MAX;
 use leasehold_core::time::TimestampMs;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -106,7 +107,7 @@ impl Pool {
             waiting: Prefetched::default(),
             scheduled: 0,
             unstarted_max: None,
-            out_of_time_at: None,
+            returned: BTreeSet::new(),
             next_check: None,
             offered: 0,
             intake: None,
@@ -229,7 +230,7 @@ impl Pool {
         let mut surplus = tasks.split_off(tasks.len().min(wanted));
         for held in tasks {
             if !held.lease.is_suspect || self.suspects.admit(&held.lease) {
-                self.check_limits_at(&mut state, starts::late_at(self, &held.lease));
+                self.check_limits_at(&mut state, late_at(&held.lease));
                 state.waiting.push(held);
             } else {
                 state.isolates = true;
@@ -253,7 +254,8 @@ impl Pool {
                 held.lease.started_at.get_or_init(|| self.host.clock().monotonic());
                 held.lease.has_slot.store(true, Ordering::Relaxed);
                 let is_first = state.scheduled == 0;
-                held.lease.timing().stage = Stage::Scheduled { at: self.host.steady_now(), is_first };
+                let was_returned = state.returned.contains(&held.lease.claimed.execution_id);
+                held.lease.timing().stage = Stage::Scheduled { at: self.host.steady_now(), is_first, was_returned };
                 state.scheduled += 1;
                 state.handlers += 1;
                 started.push(held);

@@ -5,7 +5,7 @@
 
 use crate::pool::Pool;
 use crate::renew::renew;
-use crate::{blocking, starts};
+use crate::{long_polls, run, starts};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::sync::Arc;
@@ -33,8 +33,8 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         for lease in pool.to_renew(now, now.plus(round_ms)) {
             answers.push(renew(&pool, lease, ttl_ms));
         }
-        starts::withdraw_late(&pool);
-        blocking::warn_of_blocked(&pool);
+        run::give_back(&pool, starts::withdraw_late(&pool));
+        long_polls::warn_of_blocked(&pool);
         pool.end_isolation();
     }
 }

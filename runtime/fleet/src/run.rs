@@ -4,13 +4,14 @@
 
 use crate::earned::WAIT_MAX_MS;
 use crate::lease::{Lease, Returned};
+use crate::long_polls;
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::Pool;
 use crate::prefetch::Held;
 use crate::settle::{self, Settled};
+use crate::starts::{self, Turn};
 use crate::timing::Stage;
-use crate::{blocking, starts};
 use futures::FutureExt;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
@@ -81,8 +82,10 @@ pub(crate) async fn bound_waits(pool: Arc<Pool>) {
 /// Runs the handler and settles what it says; again on the same lease, when
 /// what it wanted to wait for is there already.
 async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
-    if !starts::begin(&pool, &lease).await {
-        return;
+    match starts::begin(&pool, &lease).await {
+        Turn::Start => {}
+        Turn::GiveBack => return give_back(&pool, vec![lease]),
+        Turn::Withdrawn => return,
     }
 
     let mut slot = Slot { pool: pool.clone(), lease: lease.clone() };
@@ -173,7 +176,7 @@ async fn once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
     let handler = pin!(handler);
     tokio::select! {
         biased;
-        ended = blocking::watch(pool, lease, handler) => match ended {
+        ended = long_polls::watch(pool, lease, handler) => match ended {
             Ok(outcome) => Ended::Outcome(outcome),
             Err(panic) => Ended::Panicked(panic_message(&*panic)),
         },

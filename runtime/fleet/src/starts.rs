@@ -4,45 +4,31 @@
 //! it is given back unstarted and gets its full time with the next claim. The fleet then claims one task at a time,
 //! and one more with each start.
 
+use crate::lateness::is_late;
 use crate::lease::Lease;
 use crate::places::State;
 use crate::pool::Pool;
 use crate::renew::renew;
-use crate::run::give_back;
 use crate::timing::Stage;
-use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
 /// The wait after which a prefetched task is renewed before it starts.
 const FRESH_MS: u64 = 1000;
 
-/// The longest wait of a task with a time limit, unless a tenth of that limit is less.
-const WAIT_MS_MAX: u64 = 1000;
+/// The most returned tasks that a fleet remembers.
+const RETURNED_MAX: usize = 4096;
 
-/// Returns the steady time at which an unstarted task has waited too long.
-pub(crate) fn late_at(pool: &Pool, lease: &Lease) -> Option<TimestampMs> {
-    let stage = lease.timing().stage;
-    let last = match (stage, lease.limits.shortest_ms()) {
-        (Stage::Started | Stage::Withdrawn, _) | (Stage::Waiting, None) => return None,
-        // Renewals would otherwise keep it in a frozen process for ever.
-        (Stage::Scheduled { at, .. }, None) => at.plus(lease.claimed.lease_ttl_ms.max(WAIT_MS_MAX)),
-        // Only a frozen runtime returns the first task, or a fleet that is merely slow would never start any.
-        (Stage::Scheduled { is_first: true, .. }, Some(limit_ms))
-            if !pool.blocking.has_blocked_since(lease.arrived_at) =>
-        {
-            lease.arrived_at.plus(WAIT_MS_MAX.max(limit_ms / 10))
-        }
-        (_, Some(limit_ms)) => lease.arrived_at.plus(WAIT_MS_MAX.min(limit_ms / 10)),
-    };
-    Some(last.plus(1))
+/// The next step of a scheduled task.
+pub(crate) enum Turn {
+    /// Call its handler at once.
+    Start,
+    GiveBack,
+    /// It has been given back already.
+    Withdrawn,
 }
 
-fn is_late(pool: &Pool, lease: &Lease, now: TimestampMs) -> bool {
-    late_at(pool, lease).is_some_and(|at| now >= at)
-}
-
-/// Waits for the turn of a scheduled task. On true the caller must call its handler at once. On false it has gone back.
-pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> bool {
+/// Waits for the turn of a scheduled task.
+pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> Turn {
     if lease.is_suspect {
         pool.suspects.alone().await;
     }
@@ -59,59 +45,59 @@ pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> bool {
     try_start(pool, lease)
 }
 
-fn try_start(pool: &Arc<Pool>, lease: &Arc<Lease>) -> bool {
+fn try_start(pool: &Pool, lease: &Lease) -> Turn {
     let now = pool.host.steady_now();
     let mut state = pool.lock();
     state.scheduled -= 1;
 
     let stage = lease.timing().stage;
-    let Stage::Scheduled { is_first, .. } = stage else {
+    let Stage::Scheduled { was_returned, .. } = stage else {
         // It was withdrawn while the runtime was blocked. The runtime responds again, so the fleet may claim.
         state.offer();
-        return false;
+        return Turn::Withdrawn;
     };
 
-    let is_late = is_late(pool, lease, now);
-    let has_no_time = lease.limits.has_reached_timeout(now) && !(is_first && are_claims_too_slow(&state, lease));
+    let is_late = is_late(lease, now);
+    // A timeout that is shorter than every claim would send its task back for ever.
+    let has_no_time = lease.limits.has_reached_timeout(now) && !was_returned;
     if is_late || has_no_time || lease.limits.forbids_start(now) || lease.token.is_cancelled() {
         lease.timing().stage = Stage::Withdrawn;
-        if has_no_time {
-            state.out_of_time_at.get_or_insert(now);
-        }
+        remember_return(&mut state, lease);
         if is_late {
             state.unstarted_max = Some(1);
             pool.fit_credits(&mut state);
         }
-        drop(state);
-        give_back(pool, vec![lease.clone()]);
-        return false;
+        return Turn::GiveBack;
     }
 
     lease.timing().start(&lease.limits, now);
     pool.check_limits_at(&mut state, lease.timing().enforce_at);
-    state.out_of_time_at = None;
+    state.returned.remove(&lease.claimed.execution_id);
     if let Some(most) = state.unstarted_max {
         state.unstarted_max = (most < state.slots).then_some(most + 1);
         state.offer();
     }
-    true
+    Turn::Start
 }
 
-/// Returns true if this task was claimed after another had gone back without any time left, and none has started since.
-/// Its timeout is then shorter than a claim takes, and giving it back again would never end.
-fn are_claims_too_slow(state: &State, lease: &Lease) -> bool {
-    state.out_of_time_at.is_some_and(|at| lease.limits.claimed_at >= at)
+fn remember_return(state: &mut State, lease: &Lease) {
+    // Other workers have long since run most of them.
+    if state.returned.len() >= RETURNED_MAX {
+        state.returned.clear();
+    }
+    state.returned.insert(lease.claimed.execution_id);
 }
 
-/// Gives back the unstarted tasks that are late or cancelled. This works while the application's runtime is blocked.
-pub(crate) fn withdraw_late(pool: &Arc<Pool>) {
+/// Withdraws the unstarted tasks that are late or cancelled, even while the application's runtime is blocked.
+/// The caller must give them back.
+pub(crate) fn withdraw_late(pool: &Pool) -> Vec<Arc<Lease>> {
     let now = pool.host.steady_now();
     let mut state = pool.lock();
-    let mut withdrawn = state.waiting.remove(|lease| lease.is_lost() || is_late(pool, lease, now));
+    let mut withdrawn = state.waiting.remove(|lease| lease.is_lost() || is_late(lease, now));
 
     let mut is_blocked = false;
     for lease in state.leases.values().filter(|lease| matches!(lease.timing().stage, Stage::Scheduled { .. })) {
-        let is_late = is_late(pool, lease, now);
+        let is_late = is_late(lease, now);
         is_blocked |= is_late;
         if is_late || lease.token.is_cancelled() {
             lease.timing().stage = Stage::Withdrawn;
@@ -119,10 +105,12 @@ pub(crate) fn withdraw_late(pool: &Arc<Pool>) {
         }
     }
 
+    for lease in &withdrawn {
+        remember_return(&mut state, lease);
+    }
     if is_blocked {
         state.unstarted_max = Some(1);
         pool.fit_credits(&mut state);
     }
-    drop(state);
-    give_back(pool, withdrawn);
+    withdrawn
 }

@@ -3,11 +3,12 @@
 //! The engine times an attempt out only when its worker calls after the limit. It can then tell a hung handler from a
 //! crashed worker, whose tasks run again. So this loop renews a running task at its limit, until the engine refuses.
 
+use crate::lateness::late_at;
 use crate::lease::Lease;
 use crate::places::State;
 use crate::pool::Pool;
 use crate::renew::renew;
-use crate::starts;
+use crate::{run, starts};
 use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::FuturesUnordered;
@@ -41,7 +42,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
             Some(()) = renewals.next() => continue,
         }
 
-        starts::withdraw_late(&pool);
+        run::give_back(&pool, starts::withdraw_late(&pool));
         for lease in take_overdue(&pool) {
             renewals.push(renew(&pool, lease, pool.options.lease_ttl_ms()));
         }
@@ -55,7 +56,7 @@ fn take_overdue(pool: &Pool) -> Vec<Arc<Lease>> {
     let limited = || state.leases.values().filter(|lease| lease.limits.shortest_ms().is_some() && !lease.is_lost());
 
     let overdue = limited().filter(|lease| lease.begin_enforcement(now)).cloned().collect();
-    let next = limited().filter_map(|lease| starts::late_at(pool, lease).or_else(|| lease.timing().enforce_at)).min();
+    let next = limited().filter_map(|lease| late_at(lease).or_else(|| lease.timing().enforce_at)).min();
     state.next_check = next.map(|at| at.max(now.plus(CHECK_PAUSE_MS)));
     overdue
 }

@@ -50,7 +50,7 @@ impl Limits {
     }
 }
 
-/// How far a task is on the way to its handler.
+/// The position of a task on the way to its handler.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// It waits for a slot.
@@ -61,6 +61,8 @@ pub(crate) enum Stage {
         at: TimestampMs,
         /// No other task of the fleet was waiting for a thread then.
         is_first: bool,
+        /// The fleet has given it back before, for lack of time.
+        was_returned: bool,
     },
     Started,
     /// It is being given back, and must never start.

@@ -405,7 +405,8 @@ impl Site {
         let is_panic = tried.as_ref().is_err_and(HandlerError::is_panic);
         let entry = match tried.map_err(IntoOutcome::into_outcome) {
             // A body that watches the token may have returned with half of its work done.
-            Ok(_) if context.may_have_stopped_early() => Err(Stop::Leave),
+            // The result of a shielded body still counts, or nothing would undo its effect.
+            Ok(_) if !is_shielded && context.may_have_stopped_early() => Err(Stop::Leave),
             Ok(entry) => Ok(entry),
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
                 let failure = FailedTry { reason, category, class, least_ms, is_panic };

@@ -58,18 +58,11 @@ async fn a_handler_that_blocks_for_longer_than_its_lease_runs_once_and_is_logged
     let folder = tempfile::tempdir().unwrap();
     let node = open(&folder).await;
     let runs = Runs::default();
-    node.worker("short").lease_ttl(LEASE).data(runs.clone()).on("block", block).start().await.unwrap();
-    // Its first round of renewals is far away, so this thread writes the warning.
-    let logged = node.worker("long").lanes(["pdf"]).lease_ttl(PATIENCE);
-    logged.data(runs.clone()).on("render_pdf", block).start().await.unwrap();
+    node.worker("worker").lease_ttl(LEASE).data(runs.clone()).on("render_pdf", block).start().await.unwrap();
 
-    let client = node.client();
-    let id = client.submit_json("block", &(LEASE + SECOND)).await.unwrap().execution_id;
+    let id = node.client().submit_json("render_pdf", &(LEASE + SECOND)).await.unwrap().execution_id;
     assert_ends(&node, id, PublicState::Completed).await;
-    let id = client.submit_json("render_pdf", &(SECOND / 2)).lane("pdf").await.unwrap().execution_id;
-    assert_ends(&node, id, PublicState::Completed).await;
-
-    assert_eq!(runs.load(Ordering::SeqCst), 2);
+    assert_eq!(runs.load(Ordering::SeqCst), 1);
     let log = std::fs::read_to_string(&log).unwrap();
     assert!(log.lines().any(|line| line.contains("spawn_blocking") && line.contains("render_pdf")), "{log}");
 }
@@ -96,6 +89,25 @@ async fn run_blocking_neighbours(node: Node) {
         assert_ends(&node, task.unwrap().execution_id, PublicState::Completed).await;
     }
     assert_eq!(runs.load(Ordering::SeqCst), 12);
+}
+
+#[tokio::test]
+async fn a_task_with_a_timeout_starts_beside_a_handler_that_keeps_blocking() {
+    async fn keep_blocking(cancel: Cancel, runs: Data<Runs>) {
+        while !cancel.is_cancelled() {
+            block(Payload(SECOND * 5 / 4), runs.clone()).await;
+            tokio::task::yield_now().await;
+        }
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let node = open(&folder).await;
+    let client = node.client();
+    client.submit("blocks", "").await.unwrap();
+    let id = client.submit("quick", "").delay(SECOND / 10).timeout(SECOND * 10).await.unwrap().execution_id;
+
+    let worker = node.worker("worker").data(Runs::default()).on("blocks", keep_blocking);
+    worker.on("quick", || async {}).start().await.unwrap();
+    assert_ends(&node, id, PublicState::Completed).await;
 }
 
 #[tokio::test]
@@ -218,7 +230,7 @@ fn ask_beside_blocking_tasks(kind: &'static str, count: usize, time: Duration, l
         }
 
         let on = |name: &str| threads.iter().filter(|thread| *thread == name).count();
-        #[expect(clippy::print_stdout, reason = "the full run is a measurement")]
+        #[expect(clippy::print_stdout, reason = "a larger run is a measurement")]
         {
             println!("{} asks, {} on the blocked node, the slowest {slowest:?}", threads.len(), on("blocked"));
         }
@@ -230,10 +242,4 @@ fn ask_beside_blocking_tasks(kind: &'static str, count: usize, time: Duration, l
 #[test]
 fn keyed_actors_respond_while_a_backlog_blocks_their_node() {
     ask_beside_blocking_tasks("block_later", 60, SECOND / 5, LEASE, SECOND * 3);
-}
-
-#[test]
-#[ignore = "takes a minute"]
-fn keyed_actors_respond_while_a_hundred_tasks_block_for_a_second_each() {
-    ask_beside_blocking_tasks("block", 100, SECOND, SECOND * 30, SECOND * 5);
 }

@@ -157,6 +157,10 @@ impl<DB: Database> Try<DB> {
             return Err(self.judge(&proof, tried.err(), is_intact.err()).await);
         }
         let value = tried?;
+        if self.site.run.context.may_have_stopped_early() {
+            // This rolls back. An error after the cancellation uses no retry.
+            return Err(HandlerError::transient("the token was cancelled before the commit"));
+        }
         let json = String::from_utf8(storable(&value, &self.site.run.context.codec)?.into())?;
         self.trace("record");
         proof.record::<DB>(&mut transaction, &json).await.map_err(|error| failed(&error))?;

@@ -184,7 +184,7 @@ async fn a_stopping_worker_uses_up_no_retry_and_starts_no_further_body() {
             Err::<(), _>(HandlerError::permanent("stopped"))
         });
         let finished = async {
-            steps.run("finished", |_| token.cancelled().then(ok)).await?;
+            steps.run("finished", |_| token.cancelled().then(ok)).undo(crate::engine::races::undo).await?;
             steps.run("next", |_| ok(())).await
         };
         tokio::try_join!(finished, cut)?;

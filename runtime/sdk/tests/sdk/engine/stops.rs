@@ -7,7 +7,7 @@ use leasehold_contract::CreateQuotaPolicyWithWarnings;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
-use leasehold_sdk::{Cancel, Context, Data, HandlerError, Steps};
+use leasehold_sdk::{Cancel, Context, Data, HandlerError, HandlerOutcome, Steps};
 use std::future::pending;
 use std::time::Duration;
 
@@ -141,7 +141,10 @@ async fn a_timeout_that_is_shorter_than_every_claim_still_ends_its_task() {
     let rig = Rig::start().await;
     let id = rig.submit("hangs", &limited(100)).await;
     (0..1000).for_each(|_| rig.faults.next_commit(CommitFault::DelayBefore(300)));
-    rig.worker().on("hangs", pending::<()>).start().await.unwrap();
+    // This task starts again and again between the claims of the other.
+    let traffic = |context: Context| async move { HandlerOutcome::Delay(context.now()) };
+    rig.until(rig.submit("traffic", &plain())).await;
+    rig.worker().on("hangs", pending::<()>).on("traffic", traffic).start().await.unwrap();
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Expired);
     assert!(rig.clock_ms() < 10_000, "{}", rig.clock_ms());
 }

@@ -6,7 +6,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::policy::Backoff;
 use leasehold_core::state::PublicState;
 use leasehold_sdk::transact::{Database, Tx, create_tables, prune};
-use leasehold_sdk::{Child, Data, HandlerError, Json, Payload, Steps};
+use leasehold_sdk::{Cancel, Child, Data, HandlerError, Json, Payload, Steps};
 use leasehold_services::{Postgres, PostgresConfig};
 use sqlx::{PgPool, Pool, SqlitePool};
 use std::time::Duration;
@@ -209,4 +209,34 @@ async fn an_unfinished_row_fails_its_step_as_ended_by_the_body() {
     }
     let error = rig.client.steps(id).await.unwrap().remove(2);
     assert_eq!(error.category.as_deref(), Some("step_refused"), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_body_that_obeys_a_stop_is_rolled_back() {
+    let rig = Rig::start().await;
+    let (_folder, url) = sqlite_file();
+    let pool = prepared(SqlitePool::connect(&url).await.unwrap()).await;
+    let (began, mut begins) = tokio::sync::mpsc::unbounded_channel();
+    let obeys = move |pool: Data<SqlitePool>, steps: Steps, cancel: Cancel| {
+        let began = began.clone();
+        async move {
+            let began = &began;
+            let cancel = &cancel;
+            let booking = steps.transact("book", &pool, |mut tx| async move {
+                book(&mut tx, "rome", "half").await?;
+                began.send(())?;
+                cancel.cancelled().await;
+                Ok::<_, HandlerError>(0.5)
+            });
+            Ok::<_, HandlerError>(Json(booking.await?))
+        }
+    };
+    let old = rig.worker().data(pool.clone()).on("travel", obeys).start().await.unwrap();
+    let id = submit(&rig, "rome").await;
+    begins.recv().await.unwrap();
+
+    old.drain(Duration::ZERO).await;
+    rig.worker().data(pool.clone()).on("travel", travel::<sqlx::Sqlite>).start().await.unwrap();
+    assert_eq!(ended(&rig, id).await, PublicState::Completed);
+    assert_eq!(booked(&pool, "rome").await, ["0"]);
 }

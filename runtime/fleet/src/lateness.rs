@@ -1,0 +1,33 @@
+//! Bounds the time that a claimed task may wait for its start.
+
+use crate::lease::Lease;
+use crate::timing::Stage;
+use leasehold_core::time::TimestampMs;
+
+/// The longest wait of a task with a time limit, unless a tenth of that limit is less.
+const WAIT_MS_MAX: u64 = 1000;
+
+/// The wait that the first task in line may always have, however short its limit is.
+const FIRST_WAIT_MS_MIN: u64 = 100;
+
+/// Returns the steady time at which an unstarted task has waited too long.
+pub(crate) fn late_at(lease: &Lease) -> Option<TimestampMs> {
+    let stage = lease.timing().stage;
+    let last = match (stage, lease.limits.shortest_ms()) {
+        (Stage::Started | Stage::Withdrawn, _) | (Stage::Waiting, None) => return None,
+        // Renewals would otherwise keep it in a frozen process for ever.
+        (Stage::Scheduled { at, .. }, None) => at.plus(lease.claimed.lease_ttl_ms.max(WAIT_MS_MAX)),
+        // The first task waits longer, or a runtime that is always busy would never start any.
+        (Stage::Scheduled { is_first: true, was_returned, .. }, Some(limit_ms)) => {
+            let half_ms = FIRST_WAIT_MS_MIN.max(limit_ms / 2);
+            let usual_ms = WAIT_MS_MAX.max(limit_ms / 10);
+            lease.arrived_at.plus(if was_returned { half_ms } else { usual_ms.min(half_ms) })
+        }
+        (_, Some(limit_ms)) => lease.arrived_at.plus(WAIT_MS_MAX.min(limit_ms / 10)),
+    };
+    Some(last.plus(1))
+}
+
+pub(crate) fn is_late(lease: &Lease, now: TimestampMs) -> bool {
+    late_at(lease).is_some_and(|at| now >= at)
+}

@@ -1,0 +1,69 @@
+//! Measures the polls of handlers, and runs a [pause](crate::blocking) after each long one.
+
+use crate::blocking::Paused;
+use crate::lease::Lease;
+use crate::pool::Pool;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::ready;
+use std::time::Duration;
+
+/// A poll of this length counts as blocking.
+const BLOCKING: Duration = Duration::from_millis(50);
+
+/// The length of each phase of a pause. Waiting for a timer makes the runtime poll its sockets and other timers.
+const TURN: Duration = Duration::from_millis(1);
+
+/// Awaits a handler, measures its polls, and holds it back during a pause.
+pub(crate) async fn watch<F: Future>(pool: &Arc<Pool>, lease: &Lease, mut handler: Pin<&mut F>) -> F::Output {
+    let clock = pool.host.clock();
+    // A jump of a test's clock says nothing about the handler, and a pause would never end on a clock that stands.
+    if !clock.is_real() {
+        return handler.await;
+    }
+
+    let mut has_started = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_started, true) {
+            ready!(pool.blocking.poll_turn(&lease.kind, Paused::All, context));
+        }
+
+        let began = clock.monotonic();
+        lease.timing().polled_since = Some(began);
+        let polled = handler.as_mut().poll(context);
+        lease.timing().polled_since = None;
+
+        let now = clock.monotonic();
+        if now >= began + BLOCKING {
+            pool.blocking.warn(lease, began, now);
+            if pool.blocking.pause(&lease.kind) {
+                pool.spawn(end_pause(pool.clone()));
+            }
+        }
+        polled
+    })
+    .await
+}
+
+/// Ends a pause once the application's runtime has worked off its queue.
+async fn end_pause(pool: Arc<Pool>) {
+    loop {
+        let sleeper = pool.clone();
+        let turn = pool.application.spawn(async move { sleeper.sleep(TURN).await });
+        // The task fails only if that runtime shuts down, together with all handlers.
+        if turn.await.is_err() || pool.blocking.relax() == Paused::None {
+            return;
+        }
+    }
+}
+
+/// Logs the handlers that are blocking right now, since their poll may never end.
+pub(crate) fn warn_of_blocked(pool: &Pool) {
+    let now = pool.host.clock().monotonic();
+    let polled = |lease: &Arc<Lease>| Some((lease.timing().polled_since?, lease.clone()));
+    let polled: Vec<_> = pool.lock().leases.values().filter_map(polled).collect();
+    for (began, lease) in polled {
+        pool.blocking.warn(&lease, began, now);
+    }
+}
