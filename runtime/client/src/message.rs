@@ -7,7 +7,8 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
-use leasehold_wire::STATE_HEADER;
+use leasehold_contract::EngineError;
+use leasehold_wire::{Envelope, STATE_HEADER};
 use std::fmt;
 use std::time::Duration;
 
@@ -74,6 +75,19 @@ pub struct Response {
     /// The header with the final state of an execution.
     pub(crate) state: Option<HeaderValue>,
     pub(crate) retry_after_ms: Option<u64>,
+}
+
+impl Response {
+    /// Returns the error of a 429 from a node or a proxy, with the advice of its body or else of its header.
+    #[doc(hidden)]
+    pub fn too_many_requests(&self) -> Option<EngineError> {
+        if self.status != StatusCode::TOO_MANY_REQUESTS {
+            return None;
+        }
+        let mut envelope = Envelope::read(&self.bytes).unwrap_or_default();
+        envelope.retry_after_ms = envelope.retry_after_ms.or(self.retry_after_ms);
+        Some(envelope.into_error(self.status.as_u16(), "request"))
+    }
 }
 
 /// A response whose body is still arriving.

@@ -1,14 +1,12 @@
 //! Reads the advice in an HTTP 429, and gives the shared retry rules their clock.
 
-use crate::message::Response;
 use futures::future::BoxFuture;
+use hyper::HeaderMap;
 use hyper::header::{DATE, RETRY_AFTER};
-use hyper::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
 use leasehold_contract::EngineError;
 use leasehold_contract::retry::{Timer, is_overload};
-use leasehold_wire::Envelope;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -48,17 +46,4 @@ pub(crate) fn retry_after_ms(headers: &HeaderMap) -> Option<u64> {
     let until = parser.parse_timestamp(text).ok()?;
     let now = headers.get(DATE).and_then(|date| parser.parse_timestamp(date).ok()).unwrap_or_else(Timestamp::now);
     Some(u64::try_from(until.as_millisecond() - now.as_millisecond()).unwrap_or(0))
-}
-
-impl Response {
-    /// Returns the error of a 429 from a node or a proxy, with the advice of its body or else of its header.
-    #[doc(hidden)]
-    pub fn too_many_requests(&self) -> Option<EngineError> {
-        if self.status != StatusCode::TOO_MANY_REQUESTS {
-            return None;
-        }
-        let mut envelope = Envelope::read(&self.bytes).unwrap_or_default();
-        envelope.retry_after_ms = envelope.retry_after_ms.or(self.retry_after_ms);
-        Some(envelope.into_error(self.status.as_u16(), "request"))
-    }
 }

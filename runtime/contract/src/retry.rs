@@ -6,10 +6,10 @@ use crate::{Bulk, CancelGroup, EngineError, EngineResult};
 use std::pin::Pin;
 use std::time::Duration;
 
-/// How long a client retries a call that is refused for overload.
+/// The time for which a client retries a call that is refused for overload.
 pub const OVERLOAD_MAX: Duration = Duration::from_secs(30);
 
-/// How long the cancellation of a group waits for a server to come back.
+/// The time for which the cancellation of a group waits for a server to come back.
 const OUTAGE_MAX: Duration = Duration::from_secs(90);
 
 const PAUSE_MIN: Duration = Duration::from_millis(50);

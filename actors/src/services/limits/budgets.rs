@@ -4,6 +4,7 @@ use super::names;
 use super::pages::{Family, check_home};
 use super::warnings::{budget_differences, budget_zeros, calendar_differences, finishing_differences};
 use crate::engine::EngineHandle;
+use leasehold_contract::retry::is_overload;
 use leasehold_contract::{
     BudgetPage, BudgetStatus, BudgetUsage, CountersReconciled, CreateBudget, CreateBudgetWithWarnings, DeleteBudget,
     EngineError, EngineResult, GetBudgetStatus, LimitAnswer, LimitOutcome, ListBudgets, ReadBudgetUsageAndLimits,
@@ -193,7 +194,10 @@ async fn spend(
     };
     if let Some(stop) = counted.stop {
         // Its intent is on the way too. The reporter must not get its answer and end the execution first.
-        engine.router.submit(StopLease(stop)).await?;
+        engine.router.submit(StopLease(stop)).await.map_err(|error| {
+            // The amounts are counted, and a client would retry a 429 as if the call had done nothing.
+            if is_overload(&error) { EngineError::OutcomeUnknown { op: "report_usage" } } else { error }
+        })?;
     }
     let mut answer = UsageAnswer::from(counted.outcome);
     (answer.retry_at, answer.warnings) = (counted.retry_at.map(Rfc3339), counted.warnings);

@@ -11,7 +11,6 @@ mod access;
 mod actors;
 mod availability;
 mod batch;
-mod creates;
 mod derived;
 mod exchange;
 mod executions;

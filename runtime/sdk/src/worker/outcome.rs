@@ -30,7 +30,7 @@ pub(crate) struct Raised {
     is_conflict: bool,
 }
 
-/// What has decided the class of an error.
+/// The origin of an error's class.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Cause {
     /// The handler or the SDK has chosen the class.

@@ -2,13 +2,15 @@
 //!
 //! A call goes by its own route if it is alone or large, or if the common request has certainly done nothing for it.
 
+mod creates;
+
 use super::HttpEngine;
 use super::availability::Availability;
 use super::batch::BYTES_MAX;
-use super::creates::Creates;
 use super::gather::gather;
 use super::window::Window;
 use crate::overload::is_busy;
+use creates::Creates;
 use futures::future::{BoxFuture, join_all};
 use leasehold_contract::{ActorMessage, EngineError, EngineResult, SEND_ITEMS_MAX, SendToActor, SentToActor};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,7 +28,7 @@ const SHORT_WAIT_MS_MAX: u64 = 100;
 /// The calls of one client that are not sent yet.
 #[derive(Debug)]
 pub(super) struct Merger {
-    pub creates: Arc<Queue<Creates>>,
+    creates: Arc<Queue<Creates>>,
     sends: Arc<Queue<SendToActor>>,
     long_sends: Arc<Queue<SendToActor>>,
     /// A proxy may pass on only the route of a single create.

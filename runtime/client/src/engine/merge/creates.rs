@@ -1,9 +1,9 @@
 //! Sends a client's creates in shared requests, and resends together those that a busy node has refused.
 
-use super::HttpEngine;
-use super::availability::NO_ROUTE;
-use super::merge::{FRAME_BYTES, Mergeable, Merged, is_refused_unread};
-use super::routes::is_identified;
+use super::{FRAME_BYTES, Mergeable, Merged, is_refused_unread};
+use crate::engine::HttpEngine;
+use crate::engine::availability::NO_ROUTE;
+use crate::engine::routes::is_identified;
 use crate::overload::{TokioTimer, is_busy};
 use crate::servers::is_a_move;
 use futures::future::BoxFuture;
@@ -112,7 +112,10 @@ fn order_key(create: &CreateExecutionRequest) -> Option<String> {
 
 impl HttpEngine {
     /// Returns one result for each create.
-    pub(super) async fn create_merged(&self, executions: Vec<CreateExecutionRequest>) -> EngineResult<Results> {
+    pub(in crate::engine) async fn create_merged(
+        &self,
+        executions: Vec<CreateExecutionRequest>,
+    ) -> EngineResult<Results> {
         let (caller, _waiting) = watch::channel(());
         let call =
             Creates { is_repeatable: executions.iter().all(is_identified), executions: executions.into(), caller };
