@@ -28,7 +28,7 @@ async fn submissions_and_messages_wait_for_a_busy_engine() {
     let many = client.submit_many((0..3).map(|_| client.submit("k", "")));
     let list = client.durable(List::at("a"));
 
-    let (one, many, told) = rig.until(futures::future::join3(one, many, list.tell(PUSH, 1))).await;
+    let (one, many, told) = rig.until(Box::pin(futures::future::join3(one, many, list.tell(PUSH, 1)))).await;
     assert!(!one.unwrap().duplicate);
     assert!(many.iter().all(Result::is_ok), "{many:?}");
     told.unwrap();
