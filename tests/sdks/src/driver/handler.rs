@@ -240,10 +240,10 @@ impl Driver {
                 values.push(Value::Array(steps.all(children).await?));
             }
             Stepped::Receive { receive, topic, timeout_ms, as_number: true } => {
-                values.push(message::<i64>(steps, receive, topic, *timeout_ms).await?)
+                values.push(message::<i64>(steps, receive, topic, *timeout_ms).await?);
             }
             Stepped::Receive { receive, topic, timeout_ms, as_number: false } => {
-                values.push(message::<Value>(steps, receive, topic, *timeout_ms).await?)
+                values.push(message::<Value>(steps, receive, topic, *timeout_ms).await?);
             }
             Stepped::First { first, of } => {
                 let branches: Vec<_> =
@@ -271,7 +271,7 @@ impl Driver {
                 values.push(try_join_all(branches).await?.into());
             }
             Stepped::Close { close, topic, as_number: true } => {
-                values.push(steps.close::<i64>(close, topic).await?.into())
+                values.push(steps.close::<i64>(close, topic).await?.into());
             }
             Stepped::Close { close, topic, .. } => values.push(Value::Array(steps.close(close, topic).await?)),
             Stepped::Busy { busy, .. } => values.extend(steps.busy(nested(busy)).await?),

@@ -7,7 +7,7 @@ use std::fmt;
 /// A driver's sample has one in this many cells.
 const SAMPLE_STRIDE: usize = 4;
 
-/// What happens to the work.
+/// The routine event that the work goes through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "snake_case")]
 pub enum Event {
