@@ -46,7 +46,7 @@ async fn a_file_that_cannot_be_used_is_refused_and_left_alone() {
     // The schema's version.
     stamp(&path, 60, 99);
     let before = files(dir.path());
-    store.refused(&["schema version 109", "newer version"]).await;
+    store.refused(&["schema version 99", "newer version"]).await;
     assert!(files(dir.path()) == before, "it is as it was");
 
     std::fs::write(&path, sound).unwrap();

@@ -54,8 +54,11 @@ async fn a_cluster_on_postgres_serves_through_the_switch() {
         sql("DROP FUNCTION keep_heads CASCADE; DROP TABLE heads, claims CASCADE").unwrap();
         sql(&format!("DROP FUNCTION refuse_older_program CASCADE; DELETE FROM migrations WHERE version > {program}"))
             .unwrap();
-        if format == 5 {
+        if format >= 5 {
             sql(include_str!("../../../../../../migrations/postgres/0011_format_5.sql")).unwrap();
+        }
+        if format == 6 {
+            sql(include_str!("../../../../../../migrations/postgres/0012_format_6.sql")).unwrap();
         }
         let register = format!(
             "INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
