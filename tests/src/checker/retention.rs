@@ -97,10 +97,12 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
         for record in pages.into_all() {
             let belongs = match record.named::<Reminder>().as_deref() {
                 Some(reminder @ Reminder { of: Reminded::Execution(id), .. }) => {
-                    // A sweep also leaves one for an execution that unwinds, trims its journal or pauses a mailbox.
+                    // A sweep also leaves one for an execution that is not settled, trims its journal or pauses a mailbox.
                     let owner = contents.executions.get(&id.uuid());
                     let belongs = owner.is_some_and(|owner| {
-                        may_have_poisoned(&owner.execution) || matches!(owner.execution.journal(), Ok(Some(_)))
+                        may_have_poisoned(&owner.execution)
+                            || matches!(owner.execution.lingers_until(), Ok(Some(_)))
+                            || matches!(owner.execution.journal(), Ok(Some(_)))
                     }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref()
                         == Some(reminder);
                     // Any other must go. It is a step of a removal if its execution is gone, or had yet to settle.

@@ -15,6 +15,9 @@ use super::{Case, Options, Outcome, Verdict, is_selected, summarise};
 use cell::Cell;
 use futures::stream::{self, StreamExt};
 
+/// The most real-time cases that run at once. Each starts several processes, which must not starve the others.
+const REAL_TIME_JOBS: usize = 5;
+
 /// The choices of `sdks matrix`.
 #[derive(Debug, clap::Args)]
 pub struct Selection {
@@ -76,6 +79,6 @@ pub async fn matrix(options: Options, selection: Selection) -> Verdict {
     // These have real time limits, so they do not compete with the cells for the CPU.
     let runs = stream::iter(real_time)
         .map(|(name, case, language)| Outcome::of("real time", name, &options, case.run(language, &options)));
-    outcomes.extend(runs.buffer_unordered(selection.jobs.into()).collect::<Vec<_>>().await);
+    outcomes.extend(runs.buffer_unordered(REAL_TIME_JOBS.min(selection.jobs.into())).collect::<Vec<_>>().await);
     summarise(outcomes)
 }
