@@ -188,7 +188,14 @@ async fn a_panic_in_any_kind_of_child_or_task_costs_no_work() {
         let store = Arc::new(MemoryBackend::new(node.store.clone(), node.clock.clone()));
         let env = Env::new(store, node.clock.clone(), node.entropy.clone(), node.options.clone());
         env.plant_panics(kind, 3);
-        node.engine = EngineHandle::start(env).await.unwrap();
+        // A panic before the takeover delays the start by the pause of its restart.
+        let starting = tokio::spawn(EngineHandle::start(env));
+        settle().await;
+        while !starting.is_finished() {
+            node.clock.advance(10);
+            settle().await;
+        }
+        node.engine = starting.await.unwrap().unwrap();
         let mut callers = Callers::of(&node);
         callers.submit_reload_and_drain().await;
         let tree = node.tree().await;
