@@ -22,7 +22,7 @@ import { PollIds } from "./polls.js";
 import { Presence } from "./presence.js";
 import { Slots } from "./slots.js";
 import { Delivery } from "./start.js";
-import { Suspects } from "./suspects.js";
+import { isSuspect, Suspects } from "./suspects.js";
 
 export interface Plan extends Deployment {
   name: string;
@@ -299,8 +299,12 @@ export class Pool implements Host {
       const ready = returned?.then(nextTurn) ?? callbacks?.[at];
       void this.#track(slots, admitted[at]!, ready?.then(() => slot) ?? slot, mayBeStale);
     }
-    if (returned)
-      slots.isolation = this.#suspects.vacancy(this.#stopping.signal).then(() => (slots.isolation = undefined));
+    if (leases.some(isSuspect)) {
+      const isolation = this.#suspects.vacancy(this.#stopping.signal, returns.length > 0).then(() => {
+        if (slots.isolation === isolation) slots.isolation = undefined;
+      });
+      slots.isolation = isolation;
+    }
   }
 
   /** Returns nothing if waiting can harm none of the tasks. They then start at once. */

@@ -6,7 +6,10 @@ import type { Lease } from "./lease.js";
 /** The longest time for which a suspect runs without another. */
 const APART_MS = 60_000;
 
-function isSuspect({ task }: Lease): boolean {
+/** The time without a poll after a suspect has arrived. It may crash before the next one could be given back. */
+const HEAD_START_MS = 1000;
+
+export function isSuspect({ task }: Lease): boolean {
   return task.lease_reclaim_count > 0 && 2 * task.lease_reclaim_count >= (task.terms?.max_reclaim_count ?? 10);
 }
 
@@ -27,11 +30,11 @@ export class Suspects {
     this.#current = undefined;
   }
 
-  /** Resolves once a further suspect may start. */
-  async vacancy(stopping: AbortSignal): Promise<void> {
+  /** Resolves once the worker may poll again. `isCrowded` says that it has given another suspect back. */
+  async vacancy(stopping: AbortSignal, isCrowded: boolean): Promise<void> {
     if (!this.#current) return;
     await pause(
-      Math.max(0, APART_MS - this.#current.lease.ageMs),
+      Math.max(0, (isCrowded ? APART_MS : HEAD_START_MS) - this.#current.lease.ageMs),
       AbortSignal.any([this.#current.end.signal, stopping]),
     );
   }

@@ -10,6 +10,9 @@ from .lease import Lease
 APART_MAX = 60
 """The seconds after which a running task no longer holds the others back."""
 
+HEAD_START = 1
+"""The seconds without a poll after a suspect has arrived. It may crash before the next one could be given back."""
+
 
 def _is_suspect(lease: Lease) -> bool:
     count = lease.task.get("lease_reclaim_count") or 0
@@ -27,8 +30,9 @@ class Suspects:
 
     @property
     def pause(self) -> float:
-        """The seconds for which a poll would only claim the other suspects again."""
-        return max(self._until - time.monotonic(), 0) if self._is_crowded else 0
+        """The seconds for which a poll must wait, because it could claim another suspect."""
+        until = self._until if self._is_crowded else self._until - APART_MAX + HEAD_START
+        return max(until - time.monotonic(), 0)
 
     def admits(self, lease: Lease) -> bool:
         """Returns false if the task must go back. `leave` must follow."""
