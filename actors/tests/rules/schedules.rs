@@ -142,3 +142,18 @@ async fn a_backfill_deals_with_a_thousand_times_a_call() {
     let second = node.engine.backfill_schedule(args).await.unwrap();
     assert_eq!((first.created, second.created, second.next, executions(&node)), (1000, 10, None, 1010));
 }
+
+#[tokio::test]
+async fn a_repeated_backfill_that_is_rejected_halfway_reports_its_progress() {
+    let node = Fixture::new().await;
+    node.engine.put_schedule(every(1, CatchUp::Latest)).await.unwrap();
+    let mut args = BackfillSchedule::new("a", START.minus(500_000), START);
+    args.again = true;
+    node.plan.next_commit(CommitFault::DelayAfter(0));
+    node.plan.next_commit(CommitFault::Full);
+
+    let done = node.engine.backfill_schedule(args).await.unwrap();
+
+    assert!((1..500).contains(&done.created), "{done:?}");
+    assert_eq!(done.next.unwrap().0, START.minus(u64::from(500 - done.created) * 1000));
+}

@@ -148,6 +148,8 @@ pub(crate) async fn backfill_schedule(
             }
             // The caller must learn what was created. Its next call meets the same refusal.
             Ok(None) | Err(EngineError::Validation { .. }) if sum.created > 0 => break,
+            // A client would retry the whole range, and `again` would repeat runs that retention has removed since.
+            Err(error) if args.again && sum.created > 0 && error.retry_after_ms().is_some() => break,
             Ok(None) => return Ok(ScheduleBackfilled::new(ScheduleOutcome::NotFound)),
             Err(error) => return Err(error),
         }
