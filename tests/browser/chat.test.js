@@ -88,9 +88,9 @@ async function converse(t, settings) {
     await model.isAsked();
     await kill();
     model.hangUp();
-    await startApp();
-    // This spares the wait for the lapse.
+    // This saves waiting for the lease to expire. After a slow start, it would revoke the new worker's lease.
     await shop.client.call("revoke_lease", { execution_id: id });
+    await startApp();
   }
 
   return { say: model.say, shows, endsWith, replaceWorker, board };
