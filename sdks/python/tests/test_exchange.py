@@ -59,7 +59,7 @@ def test_a_task_costs_at_most_300_bytes_down_150_up_and_one_asyncio_task(leaseho
         return status, answer
 
     def factory(loop, work, **options):
-        names.append(work.__qualname__)
+        names.append(getattr(work, "__qualname__", ""))
         return asyncio.Task(work, loop=loop, **options)
 
     async def handler(payload):

@@ -73,7 +73,8 @@ def test_the_keeper_reports_finished_tasks_and_gives_unstarted_ones_back(leaseho
     assert neighbours.runs == {run.id: 1 for run in finished + unstarted}
 
 
-def test_a_finished_workflow_is_reported_although_the_next_one_blocks(leasehold):
+def test_a_finished_workflow_is_reported_although_the_next_one_blocks(leasehold, monkeypatch):
+    monkeypatch.setattr("leasehold._worker.timing.WAIT_MAX", PATIENCE)  # A loaded machine must not send it back.
     client = Client()
     neighbours = Neighbours()
 
@@ -85,8 +86,9 @@ def test_a_finished_workflow_is_reported_although_the_next_one_blocks(leasehold)
     client.submit("blocking workflow")
     with working(neighbours.worker):
         assert neighbours.frozen.wait(PATIENCE)
-        eventually(lambda: state(run) == ("completed" if neighbours.runs else "waiting"))
+        eventually(lambda: state(run) == "completed")
         neighbours.thaw.set()
+    assert neighbours.runs == {run.id: 1}
 
 
 @pytest.mark.parametrize("limit", ["timeout", "start_within"])
@@ -154,11 +156,12 @@ def test_a_backlog_of_blocking_tasks_starts_each_with_its_time(leasehold, python
 def test_a_hung_handler_times_out(leasehold, monkeypatch, has_keeper):
     monkeypatch.setattr("sys.frozen", not has_keeper, raising=False)
     neighbours = Neighbours(lease=HOUR if has_keeper else 6)
-    neighbours.worker.on("hang")(lambda: neighbours.thaw.wait(2 * PATIENCE))
+    neighbours.worker.on("hang")(lambda: neighbours.frozen.set() or neighbours.thaw.wait(2 * PATIENCE))
     with working(neighbours.worker):
         # No task starts within this limit, yet it must not go back for ever.
         run = Client().submit("block" if has_keeper else "hang", timeout=0.001)
         assert run.wait(PATIENCE) == "expired"
+        assert neighbours.frozen.wait(PATIENCE)
         neighbours.thaw.set()
 
 
@@ -182,6 +185,7 @@ def test_a_crash_times_no_task_out(leasehold, python):
     assert python("-m", "leasehold", "work", work=CRASHES).end() == 3
 
     dead = [lease["lease_id"] for lease in leasehold.client.call("advance_clock", wait_ms=0)["leases"]]
+    assert len(dead) == 2
     leasehold.client.call("advance_clock", by_ms=601_000, lapse=dead)
     leasehold.start(Neighbours().worker)
     assert (healthy.wait(), poison.wait()) == ("completed", "failed")

@@ -102,8 +102,8 @@ def test_finished_work_is_reported_after_its_lease_has_run_out(url, mock_server,
     assert [name for name, count in runs.items() if count > 1] == ["long"]
 
 
-@pytest.mark.parametrize("count", [1, 2], ids=["alone", "batched"])
-def test_a_handler_that_returns_after_its_time_limit_is_not_completed(url, mock_server, count):
+@pytest.mark.parametrize(("kind", "count"), [("task", 1), ("task", 2), ("method", 1)])
+def test_a_handler_that_returns_after_its_time_limit_is_not_completed(url, mock_server, kind, count):
     renewals = []
 
     def answer(path, body):
@@ -112,7 +112,7 @@ def test_a_handler_that_returns_after_its_time_limit_is_not_completed(url, mock_
         # The server stands for one that defers the timeout after an outage.
         return status, data.replace(b'"terms":{', b'"terms":{"attempt_timeout_at":1,')
 
-    lane = f"late-{count}"
+    lane = f"late-{kind}-{count}"
     worker = Worker(url=mock_server(answer), lanes=[lane])
     together = asyncio.Barrier(count)
 
@@ -120,8 +120,18 @@ def test_a_handler_that_returns_after_its_time_limit_is_not_completed(url, mock_
     async def late():
         await together.wait()
 
+    @worker.actor
+    class Cart(Actor, name=lane, lane=f"{lane}-actors"):
+        async def add(self) -> None: ...
+
+    def submit():
+        client = Client(url)
+        if kind == "method":
+            return client.execution(client.actor(Cart, "a").tell(Cart.add))
+        return client.submit("t", lane=lane)
+
     with working(worker):
-        runs = [Client(url).submit("t", lane=lane) for _ in range(count)]
+        runs = [submit() for _ in range(count)]
         eventually(lambda: sum(renewals) > count)
         for run in runs:
             status = run.status()

@@ -99,7 +99,7 @@ def test_a_neighbour_keeps_an_overdue_handler_alive_only_for_blocked_max(pool, c
     eventually(lambda: not is_alive(stuck))
     (tmp_path / "go").touch()
     assert neighbour.result(PATIENCE)[0] != stuck
-    assert f"{hung.id} has outlasted blocked_max" in stop(program)
+    assert f"{hung.id} has exceeded blocked_max" in stop(program)
 
 
 @pytest.mark.parametrize("how", ["c", "c with the lock"])

@@ -106,11 +106,13 @@ def test_a_cancelled_handler_keeps_its_quota_slot_until_it_returns(
 
 
 def test_the_time_in_which_a_step_could_not_be_stored_is_not_counted(leasehold: Engine, mock_server: Any) -> None:
-    leases = []
+    leases: list[Any] = []
+    has_failed = threading.Event()
 
     def relay(path: str, body: Any) -> Any:
-        if path.endswith("/steps") and leases:
-            leases.pop()._claimed -= 1000  # The outage takes that many seconds.
+        if path.endswith("/steps") and leases and not has_failed.is_set():
+            has_failed.set()
+            leases[0]._claimed -= 1000  # The outage takes that many seconds.
             return 503, b""
         status, data = forward(leasehold.url, path, body)
         if path.endswith("/renew"):
@@ -123,7 +125,8 @@ def test_the_time_in_which_a_step_could_not_be_stored_is_not_counted(leasehold: 
     worker.on("job")(lambda steps, ctx: steps.run("a", lambda _: leases.append(ctx._lease)))
     with working(worker):
         assert Client().submit("job").wait(PATIENCE) == "completed"
-    assert not leases
+    assert has_failed.is_set()
+    assert [lease.timeout_at for lease in leases] == [timeout_at]
 
 
 @pytest.mark.parametrize("fails", [False, True])

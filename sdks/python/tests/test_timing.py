@@ -1,11 +1,13 @@
 """The rules for starting and renewing a task with a time limit, on an injected clock."""
 
 import asyncio
+import math
 from types import SimpleNamespace
 
 import pytest
 
 from leasehold._worker.keeper_process import Keeper
+from leasehold._worker.pause import RenewalPause
 from leasehold._worker.slots import CREDITS_MAX
 from leasehold._worker.starts import Starts, Throttle
 from leasehold._worker.timing import Delivery, NotStarted, Timing, has_time_limit
@@ -18,6 +20,7 @@ def clock(monkeypatch):
     clock.total = lambda: clock.stalled
     monkeypatch.setattr("leasehold._worker.timing.monotonic", clock.monotonic)
     monkeypatch.setattr("leasehold._worker.keeper_process.time", clock)
+    monkeypatch.setattr("leasehold._worker.pause.monotonic", clock.monotonic)
     return clock
 
 
@@ -113,3 +116,25 @@ def test_the_keeper_renews_a_started_task_at_its_limit_and_an_unstarted_one_only
         clock.now = now
         keeper.renew_timed_out()
     assert renewed == [(3, "unstarted"), *((now, "started") for now in (10, 10.1, 20, 21))]
+
+
+def test_renewals_pause_for_the_lost_time_and_overlapping_retries_count_once(clock):
+    pause = RenewalPause(timing_of(clock, {"attempt_timeout_at": 10_000}), 30, lambda: None)
+    assert (pause.begins_at, pause.ends_at) == (9, 9)
+
+    with pause.losing_time(2):
+        clock.now = 3
+    with pause.losing_time(1), pause.losing_time(2.5):  # These were sent earlier, and fail only now.
+        clock.now = 5
+        assert (pause.lost, pause.ends_at) == (4, math.inf)
+    assert (pause.lost, pause.ends_at) == (4, 14)
+
+    clock.now = 15
+    with pause.losing_time(15):  # Its time was already up.
+        assert not pause.is_on
+
+
+def test_a_handler_that_has_returned_in_time_is_not_renewed_near_its_limit(clock):
+    pause = RenewalPause(timing_of(clock, {"attempt_timeout_at": 10_000}), 30, lambda: None)
+    pause.set_returned_in_time(True)
+    assert (pause.begins_at, pause.ends_at) == (9, math.inf)

@@ -26,7 +26,7 @@ DEADLINE = 30
 """The seconds that one address has to answer."""
 
 PATIENCE = 10
-"""The seconds for which a call goes on while partitions move."""
+"""The seconds for which a call is retried while partitions move."""
 
 BREAKS_MAX = 4
 """The rounds over all addresses that a call makes while connections break."""

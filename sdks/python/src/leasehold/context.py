@@ -65,7 +65,9 @@ class _Facts:
     @property
     def reason(self) -> Reason | None:
         """The cause for which this run must end, if it must. A shielded body sees it after the grace."""
-        reason = None if self._lease.is_shielded else self._lease.reason
+        reason: Reason | None = "lease_lost" if self._lease.reveal_lapse() else self._lease.reason
+        if self._lease.is_shielded:
+            return None
         if reason:
             self._lease.is_reason_seen = True
         return reason

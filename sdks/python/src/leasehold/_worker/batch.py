@@ -12,7 +12,7 @@ from typing import Any
 
 from .._transport import Transport, is_outage
 from .._values import Json, loads_verbatim
-from .exchange import Calls, Exchange, answer_of, has_poll, items_of
+from .exchange import BeforeRetry, Calls, Exchange, answer_of, has_poll, items_of
 from .polls import refuses_prefetch
 
 CALLS_MAX = 512
@@ -39,6 +39,7 @@ class _Call:
     """Late, so that a poll counts the slots that became free meanwhile."""
     size: int
     answer: asyncio.Future[Any]
+    before_retry: BeforeRetry
 
     def settle(self, answer: Any) -> None:
         if not self.answer.done():
@@ -60,20 +61,25 @@ class Batcher:
         """The latest request that writes steps."""
         self.is_closed = False
 
-    def call(self, operation: str, arguments: Callable[[], Json], size: int = 0) -> asyncio.Future[Any]:
-        call = _Call(operation, arguments, size + 512, asyncio.get_running_loop().create_future())
+    def call(
+        self, operation: str, arguments: Callable[[], Json], size: int = 0, before_retry: BeforeRetry = None
+    ) -> asyncio.Future[Any]:
+        call = _Call(operation, arguments, size + 512, asyncio.get_running_loop().create_future(), before_retry)
         self._queue.append(call)
         self._gathering = self._gathering or asyncio.create_task(self._gather(), context=self._context.copy())
         return call.answer
 
-    async def alone(self, operation: str, arguments: Json) -> Any:
+    async def alone(self, operation: str, arguments: Json, before_retry: BeforeRetry = None) -> Any:
         """Sends a call in a request of its own, where a poll may wait. A poll is repeated by its own loop."""
         calls = [(operation, arguments)]
         # The route of a single poll takes no prefetch.
-        answers = await (self._together(calls) if "prefetch" in arguments else self._exchange.send(calls))
+        send = self._together if "prefetch" in arguments else self._exchange.send
+        answers = await send(calls, before_retry)
         if not answers:
             repeat = operation != "poll_tasks"
-            return await self._transport.call(operation, arguments, repeat=repeat, read=loads_verbatim)
+            return await self._transport.call(
+                operation, arguments, repeat=repeat, before_retry=before_retry, read=loads_verbatim
+            )
         if isinstance(answers[0], Exception):
             raise answers[0]
         return answers[0]
@@ -111,18 +117,25 @@ class Batcher:
         if any(call.operation == "write_steps" for call in calls):
             self._writing = task
 
-    async def _together(self, calls: Calls) -> list[Any]:
-        if answers := await self._exchange.send(calls):
+    async def _together(self, calls: Calls, before_retry: BeforeRetry = None) -> list[Any]:
+        if answers := await self._exchange.send(calls, before_retry):
             return answers
         body = {"items": items_of(calls)}
-        answer = await self._transport.call("batch", body, repeat=not has_poll(calls), read=loads_verbatim)
+        answer = await self._transport.call(
+            "batch", body, repeat=not has_poll(calls), before_retry=before_retry, read=loads_verbatim
+        )
         return [answer_of(item) for item in answer["items"]]
 
     async def _send(self, calls: list[_Call]) -> None:
+        def before_retry() -> None:
+            for call in calls:
+                if call.before_retry and not call.answer.done():
+                    call.before_retry()
+
         try:
             if len(calls) == 1:
-                return calls[0].settle(await self.alone(calls[0].operation, calls[0].arguments()))
-            answers = await self._together([(call.operation, call.arguments()) for call in calls])
+                return calls[0].settle(await self.alone(calls[0].operation, calls[0].arguments(), before_retry))
+            answers = await self._together([(call.operation, call.arguments()) for call in calls], before_retry)
             for call, answer in zip(calls, answers, strict=True):
                 call.settle(answer)
         except Exception as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import time
+from collections.abc import Callable
 from typing import Any
 
 from .._transport import SEPARATOR, Transport, is_outage
@@ -17,6 +18,9 @@ _INITIAL = {"attempt_index": 0, "priority": 0, "retry_count": 0, "lease_reclaim_
 
 Calls = list[tuple[str, Json]]
 """Operations with the arguments of their own routes."""
+
+BeforeRetry = Callable[[], None] | None
+"""Runs before the transport retries a request by itself, and ends the request if it raises."""
 
 
 def items_of(calls: Calls, *, is_alone: bool = False) -> list[Json]:
@@ -48,7 +52,7 @@ class Exchange:
         self._open_from = 0.0
         self._has_answered = False
 
-    async def send(self, calls: Calls) -> list[Any] | None:
+    async def send(self, calls: Calls, before_retry: BeforeRetry = None) -> list[Any] | None:
         """Returns an answer or a refusal for each call, or none if they must take the older routes."""
         others = [call for call in calls if call[0] != "complete"]
         if time.monotonic() < self._open_from or (len(others) == len(calls) and not has_poll(others)):
@@ -58,7 +62,9 @@ class Exchange:
         head = {"completions": completions, "items": items_of(others, is_alone=len(calls) == 1)}
         try:
             body = {"head": head, "tail": results}
-            answers = await self._transport.call("exchange", body, repeat=not has_poll(others), read=_read)
+            answers = await self._transport.call(
+                "exchange", body, repeat=not has_poll(others), before_retry=before_retry, read=_read
+            )
         except Refused as refusal:
             if refusal.code not in ("", "route_not_found") or is_outage(refusal):
                 raise

@@ -21,7 +21,7 @@ from ..task import Task, as_task
 from .earning import timing_thread
 from .lease import Lease
 from .outcome import Report, completed
-from .threads import in_thread
+from .threads import checkpoint, in_thread
 
 Middleware = Callable[[Context | SyncContext], AbstractContextManager[object] | AbstractAsyncContextManager[object]]
 
@@ -36,7 +36,7 @@ async def _finish_in_thread(lease: Lease, call: Callable[[], Any]) -> Any:
     try:
         await in_thread(lambda: results.append(call()))
     except asyncio.CancelledError:
-        if not (results and lease.has_missed_shutdown):
+        if not (results and lease.reason and lease.keeps_result):
             raise
         lease.reason = None
     return results[0]
@@ -156,6 +156,8 @@ class Handler:
                 if not isinstance(manager, AbstractContextManager):
                     lease.start()  # A middleware is part of the run, and may wait on purpose.
                     await stack.enter_async_context(manager)
+            lease.is_in_thread = True
+            checkpoint.set(lease.reveal_lapse)
             value = await (run.in_thread(call) if run else _finish_in_thread(lease, call))
         if inspect.iscoroutine(value):
             value.close()

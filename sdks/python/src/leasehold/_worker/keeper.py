@@ -124,7 +124,9 @@ class Keeper:
         if word == "!":
             self._failure = rest
         elif lease := self.held.get(word):
-            if refusal := json.loads(rest):
+            if rest == "renewed":
+                lease.restore()
+            elif refusal := json.loads(rest):
                 lease.lose(refusal.get("details") or {})
             else:
                 lease.lapse()
@@ -143,29 +145,38 @@ class Keeper:
                 self._write()
                 if is_round := time.monotonic() >= next_round:
                     next_round = time.monotonic() + period
-                for lease in [lease for lease in self.held.values() if not (lease.is_lost or lease.has_lapsed)]:
+                for lease in [lease for lease in self.held.values() if not lease.is_lost]:
                     if lease in self._lapses and self._lapses[lease] < time.monotonic():
                         lease.lapse()
-                    elif lease not in renewals and _is_due(lease, is_round=is_round):
+                    if lease not in renewals and _is_due(lease, is_round=is_round):
                         renewals[lease] = group.create_task(self._renew(lease, batcher))
 
     async def _renew(self, lease: Lease, batcher: Batcher) -> None:
         if not self._process:  # A process notices the lapse by itself.
             self._lapses.setdefault(lease, time.monotonic() + self._lease * 5 / 6)
+        if lease.is_renewal_paused:
+            return
+
+        arguments = {"execution_id": lease.id, "handle": lease.handle}
         try:
-            await batcher.call("renew", lambda: {"execution_id": lease.id, "handle": lease.handle})
+            await batcher.call("renew", lambda: arguments, before_retry=lease.check_renewal)
         except LeaseholdError as error:
             lease.log.debug("%s is not renewed: %s", lease.id, error)  # The polls report an outage.
             if isinstance(error, Refused) and error.code in keeper_process.LEASE_LOST:
                 lease.lose(error.details)
             return
-        self._lapses.pop(lease, None)
-        if lease.key in self.held:
-            self._announce(lease)  # Keeps the process from reporting a lapse.
+        self.note_renewal(lease)
         if self._failure not in ("", self._logged):
             self._logged = self._failure
             consequence = "the worker renews them itself, and loses them if a handler blocks its event loop"
             self._log.warning("the keeper of leases fails (%s); %s", self._failure, consequence)
+
+    def note_renewal(self, lease: Lease) -> None:
+        """Notes a renewal over the worker's own connection."""
+        lease.restore()
+        self._lapses.pop(lease, None)
+        if lease.key in self.held:
+            self._announce(lease)  # Keeps the process from reporting a lapse.
 
     def _announce(self, lease: Lease) -> None:
         with self._lock:
@@ -177,6 +188,15 @@ class Keeper:
         elif timing:
             self._unsent.append(f"w {lease.key} {timing.held_until} {timing.renew_until}")
 
+    def _announce_pause(self, lease: Lease) -> None:
+        if pause := lease.renewal_pause:
+            self._unsent.append(f"p {lease.key} {pause.begins_at} {pause.ends_at}")
+
+    def update_pause(self, lease: Lease) -> None:
+        with self._lock:
+            self._announce_pause(lease)
+            self._write()
+
     def hold(self, leases: list[Lease]) -> None:
         """Returns once the pipe has the leases, so that a handler may block at once."""
         with self._lock:
@@ -184,6 +204,7 @@ class Keeper:
                 self.held[lease.key] = lease
                 lease.keeper = self
                 self._announce_timing(lease)  # Comes first, so that a late task is not renewed in between.
+                self._announce_pause(lease)
                 self._announce(lease)
             self._write()
 
@@ -220,6 +241,7 @@ class Keeper:
 
     def drop(self, lease: Lease) -> None:
         """Forgets a lease with the next write. A renewal until then is refused, and does no harm."""
+        lease.renewal_pause = None
         if self.held.pop(lease.key, None):
             with self._lock:
                 self._unsent.append(f"- {lease.key}")

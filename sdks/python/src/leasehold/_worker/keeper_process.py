@@ -4,13 +4,15 @@
              `+ LEASE EXECUTION HANDLE`        the parent holds this lease
              `w LEASE HELD_UNTIL RENEW_UNTIL`  its task has a time limit, and waits for its start
              `s LEASE TIMEOUT_AT`              that task has started
+             `p LEASE FROM UNTIL`              it must not be renewed between these times
              `r LEASE DUE ITEM`                it has finished, and this batch item is its report
              `- LEASE`                         the parent has dropped it
              `t`                               the parent's event loop runs
     output   `LEASE ANSWER` for each lost lease, where ANSWER is the refusal as JSON, or `{}` after a lapse;
+             `LEASE renewed` when a lapsed lease has been renewed after all;
              `! CAUSE` when requests begin to fail, and `!` when they begin to succeed
 
-It renews a started task at its timeout, because the server applies a timeout only at a call of the worker.
+It renews a started task at its timeout, because the server applies a timeout only at a renewal.
 It also acts for a frozen parent: it gives waiting tasks back, sends finished reports, keeps the leases of cancelled
 handlers lingering, and tells a supervisor about overdue handlers.
 
@@ -74,6 +76,9 @@ class Keeper:
         self.lingering: dict[str, tuple[str, str]] = {}
         self.waiting: dict[str, tuple[float, float]] = {}
         self.timeouts: dict[str, float] = {}
+        self.pauses: dict[str, tuple[float, float]] = {}
+        self.lapsed: set[str] = set()
+        """These are still renewed, so that the server starts no second copy of a handler that cannot be stopped."""
         self.reports: dict[str, tuple[float, str]] = {}
         self.finished: set[str] = set()
         """The leases whose handlers have returned."""
@@ -120,7 +125,7 @@ class Keeper:
             case ["t"]:
                 self.heard = time.monotonic()
             case ["+", lease, execution, handle]:
-                self.renewed[lease] = time.monotonic()
+                self.note_renewal(lease, time.monotonic())
                 self.held[lease] = (execution, handle)
                 self.running[lease] = execution
             case ["-", lease]:
@@ -135,6 +140,8 @@ class Keeper:
                 self.reports.pop(lease, None)
                 self.finished.discard(lease)
                 self.has_limits.set()
+            case ["p", lease, begins_at, ends_at]:
+                self.pauses[lease] = (float(begins_at), float(ends_at))
             case ["r", lease, due, item]:
                 self.reports[lease] = (float(due), item)
                 self.finished.add(lease)
@@ -142,8 +149,9 @@ class Keeper:
     def forget(self, lease: str) -> None:
         for leases in self.running, self.held, self.renewed, self.refused, self.lingering:
             leases.pop(lease, None)
-        for limits in self.waiting, self.timeouts, self.reports:
+        for limits in self.waiting, self.timeouts, self.pauses, self.reports:
             limits.pop(lease, None)
+        self.lapsed.discard(lease)
         self.finished.discard(lease)
 
     def run(self) -> None:
@@ -160,9 +168,24 @@ class Keeper:
             self.linger()
             # A frozen parent cannot act on a lapse, and only a refusal lets its supervisor kill it.
             for lease, _ in () if self.is_supervised and self.is_frozen() else held:
-                if self.renewed.get(lease, began) < began - self.lease:
-                    self.lose(lease, "{}")
+                self.check_lapse(lease, began)
             pause = max(began + period - time.monotonic(), 0) if is_done else min(period, self.retry_pause())
+
+    def has_expired(self, lease: str, now: float) -> bool:
+        return self.renewed.get(lease, now) < now - self.lease
+
+    def check_lapse(self, lease: str, now: float) -> None:
+        with self.output:
+            if self.has_expired(lease, now) and lease not in self.lapsed:
+                self.lapsed.add(lease)
+                print(lease, "{}", flush=True)
+
+    def note_renewal(self, lease: str, sent: float) -> None:
+        with self.output:
+            self.renewed[lease] = sent
+            if lease in self.lapsed:
+                self.lapsed.discard(lease)
+                print(lease, "renewed", flush=True)
 
     def retry_pause(self) -> float:
         return max(self.retry_at - time.monotonic(), RETRY_PAUSE)
@@ -282,12 +305,25 @@ class Keeper:
         if now - self.heard > self.blocked_max:
             return True
 
-        spared = {lease for lease, (_, renew_until) in self.waiting.copy().items() if now >= renew_until}
-        due = [(lease, held) for lease in leases if lease not in spared and (held := self.held.get(lease))]
-        return all([self.renew(due[at : at + BATCH_MAX]) for at in range(0, len(due), BATCH_MAX)])  # noqa: C419
+        return all([self.renew(leases[at : at + BATCH_MAX]) for at in range(0, len(leases), BATCH_MAX)])  # noqa: C419
 
-    def renew(self, batch: list[tuple[str, tuple[str, str]]]) -> bool:
+    def may_renew(self, lease: str) -> bool:
+        now = time.monotonic()
+        if (waiting := self.waiting.get(lease)) and now >= waiting[1]:
+            return False
+
+        begins_at, ends_at = self.pauses.get(lease, (now, now))
+        if not begins_at <= now < ends_at:
+            return True
+        # A frozen parent cannot end the pause, and only a refusal lets its supervisor kill it.
+        return self.is_supervised and self.is_frozen() and self.has_expired(lease, now) and lease not in self.finished
+
+    def renew(self, leases: list[str]) -> bool:
         """Returns false if a lease needs another try."""
+        batch = [(lease, held) for lease in leases if (held := self.held.get(lease)) and self.may_renew(lease)]
+        if not batch:
+            return True
+
         import json
 
         sent, is_done = time.monotonic(), True
@@ -295,7 +331,7 @@ class Keeper:
         for (lease, _), item in zip(batch, items, strict=False):
             if item["outcome"] == "renewed":
                 if lease in self.held:
-                    self.renewed[lease] = sent
+                    self.note_renewal(lease, sent)
             elif item["answer"].get("code") in LEASE_LOST:
                 self.note_refusal(lease, item["answer"].get("details") or {})
                 self.lose(lease, json.dumps(item["answer"]))

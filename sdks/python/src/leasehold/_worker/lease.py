@@ -10,7 +10,7 @@ import math
 import random
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
@@ -19,12 +19,14 @@ from .._once import Once
 from .._transport import advised_pause, is_outage
 from .._values import Json
 from ..codec.envelope import Codec
-from ..errors import LeaseholdError, Refused
+from ..errors import LeaseholdError, Refused, Unreachable
 from ..steps.awaits import thread_of
 from . import coding
 from .batch import Batcher
+from .exchange import BeforeRetry
 from .frames import Frames
 from .keeper_process import LEASE_LOST, capped_advice
+from .pause import RenewalPause
 from .timing import Timing
 
 if TYPE_CHECKING:
@@ -88,6 +90,8 @@ class Lease:
         self.claimed_at: int = task["lease_expires_at"] - task["lease_ttl_ms"]
         self.timing: Timing | None = None
         """Set if it has a time limit."""
+        self.renewal_pause: RenewalPause | None = None
+        """Set while a renewal could time it out."""
         self.keeper: Keeper | None = None
         self.reason: Reason | None = None
         self.is_reason_seen = False
@@ -98,17 +102,20 @@ class Lease:
         self.is_lost = False
         """True once the server has shown that the lease is gone."""
         self.has_lapsed = False
-        """True once it has run out without an answer. The server may still accept its finished work."""
+        """True from its expiry on this clock until a renewal restores it. The server may still accept its work."""
         self.on_lapse: set[Callable[[], object]] = set()
+        self.is_in_thread = False
+        """True once a blocking handler has been passed to its thread, where no cancellation stops it."""
+        self._loop = asyncio.get_running_loop()
         self.open_calls = 0
         """The calls in flight that outlast a lapse."""
         self._has_returned = False
-        self._returned_at = 0
+        self._missed_limit: float | None = None
+        """The time limit, if the handler has returned after it."""
         self._calls = 0
         self._calling_since = 0
         self._calling_ms = 0
         """The time during which at least one of its calls was waiting for the server."""
-        self._excused_ms = 0
         self.lingers = False
         """True from a cancellation or a timeout until the worker lets go. Undos, retries and successors wait."""
         self.work: set[asyncio.Future[Any]] = set()
@@ -186,9 +193,9 @@ class Lease:
             self.interrupt("shutdown")
 
     @property
-    def has_missed_shutdown(self) -> bool:
-        """True if a blocking handler has not noticed the shutdown. If it returns now, it has done all its work."""
-        return self.reason == "shutdown" and not (self.is_reason_seen or self.is_lost)
+    def keeps_result(self) -> bool:
+        """True if a blocking handler has noticed no shutdown or lapse. If it returns now, it has done all its work."""
+        return self.reason in (None, "shutdown") and not (self.is_reason_seen or self.is_lost)
 
     def lose(self, details: Mapping[str, Any]) -> None:
         has_ended = details.get("terminal_outcome") in ("cancelled", "expired")
@@ -211,12 +218,32 @@ class Lease:
         return is_exclusive and is_unclaimed and is_waiting and "attempt_timeout_at" in self.terms
 
     def lapse(self) -> None:
+        if self.has_lapsed:
+            return
         self.has_lapsed = True
-        while self.on_lapse:
-            self.on_lapse.pop()()
         self._interrupt_if_lapsed()
         effect = "Its handler is cancelled" if self.reason else "Its outcome is kept until the server answers"
         self.log.warning("the lease of %s has lapsed, because the server has confirmed no renewal. %s", self.id, effect)
+
+    def restore(self) -> None:
+        """Notes a successful renewal, which undoes a lapse that has not cancelled the handler."""
+        if not self.reason:
+            self.has_lapsed = False
+
+    @property
+    def _has_unseen_lapse(self) -> bool:
+        return self.has_lapsed and not (self.reason or self.is_ending or self._has_returned)
+
+    def reveal_lapse(self) -> bool:
+        """Cancels a blocking handler whose lease has lapsed, and returns true if so. Any thread may call it.
+
+        A thread cannot be stopped, so its cancellation waits until it reads `ctx.cancelled`, makes a call or fails.
+        Whatever it finishes before that is complete, and is reported.
+        """
+        if is_revealed := self._has_unseen_lapse:
+            with suppress(RuntimeError):  # The worker has ended.
+                self._loop.call_soon_threadsafe(self._cancel_for_lapse)
+        return is_revealed
 
     def go_on(self) -> None:
         """Notes that a call which could have ended the lease has not."""
@@ -224,8 +251,32 @@ class Lease:
         self._interrupt_if_lapsed()
 
     def _interrupt_if_lapsed(self) -> None:
-        if self.has_lapsed and not (self.is_ending or self._has_returned):
-            self.interrupt("lease_lost")
+        if self._has_unseen_lapse and not self.is_in_thread:
+            self._cancel_for_lapse()
+
+    def _cancel_for_lapse(self) -> None:
+        self.has_lapsed = True  # A renewal may have succeeded since the thread saw the lapse.
+        while self.on_lapse:
+            self.on_lapse.pop()()
+        self.interrupt("lease_lost")
+
+    def set_timing(self, timing: Timing) -> None:
+        self.timing = timing
+        if "attempt_timeout_at" in self.terms:
+            self.renewal_pause = RenewalPause(timing, self.task["lease_ttl_ms"] / 1000, self._announce_pause)
+
+    def _announce_pause(self) -> None:
+        if self.keeper:
+            self.keeper.update_pause(self)
+
+    @property
+    def is_renewal_paused(self) -> bool:
+        return self.renewal_pause is not None and self.renewal_pause.is_on
+
+    def check_renewal(self) -> None:
+        """Fails a renewal during the pause, as an outage would."""
+        if self.is_renewal_paused:
+            raise Unreachable(f"a request is not sent, because its renewal would time {self.id} out")
 
     @property
     def awaits_start(self) -> bool:
@@ -244,27 +295,38 @@ class Lease:
 
     def begin_handler(self) -> None:
         self._has_returned = False
+        self.is_in_thread = False
+        if self.renewal_pause:
+            self.renewal_pause.set_returned_in_time(False)
         self._interrupt_if_lapsed()
 
     def end_handler(self, *, has_bodies: bool) -> None:
         """Keeps the time that an outcome takes to be stored from counting against it."""
         self._has_returned = not has_bodies
-        self._returned_at = self.now()
-        self._excused_ms = self._calling_ms
+        if not self.timing:
+            return
+
+        # The time of the handler's own calls is not counted, or a stalled server would time out healthy work.
+        pause = self.renewal_pause
+        excused_ms = max(self._calling_ms, pause.lost * 1000 if pause else 0)
+        timeout_at = self.terms.get("attempt_timeout_at", math.inf) + excused_ms
+        limit = min(timeout_at, self.terms.get("deadline_at", math.inf))
+        is_late = self.now() > limit
+
+        self._missed_limit = limit if is_late else None
+        if pause:
+            pause.set_returned_in_time(self._has_returned and not is_late)
 
     async def check_in_time(self) -> None:
-        """Raises `LeaseLost` if the handler has returned after its time limit, which an outage hides from the server.
+        """Raises `LeaseLost` if the handler has returned after its time limit. The server would accept its report.
 
         The server's clock decides. The lease is renewed until the server ends the attempt, or shows that time is left.
-        The time that the handler's own calls took is not counted, or a server restart would time out healthy work.
         """
-        timeout_at = self.terms.get("attempt_timeout_at", math.inf) + self._excused_ms
-        limit = min(timeout_at, self.terms.get("deadline_at", math.inf))
-        while self._returned_at > limit:
-            answer = await self.call("renew")
-            renewed = answer.get("Renewed", answer)  # In a batch the answer has no tag.
-            if renewed["expires_at"] - self.task["lease_ttl_ms"] < limit:
-                return
+        while self._missed_limit is not None:
+            if answer := await self.call("renew"):
+                renewed = answer.get("Renewed", answer)  # In a batch the answer has no tag.
+                if renewed["expires_at"] - self.task["lease_ttl_ms"] < self._missed_limit:
+                    return
             await asyncio.sleep(OVERDUE_PAUSE)
 
     def check(self) -> None:
@@ -273,12 +335,15 @@ class Lease:
             raise LeaseLost
 
     async def call(self, operation: str, arguments: Json | None = None, size: int = 0) -> Any:
-        """Makes a call that the handle proves."""
+        """Makes a call that the handle proves. During the renewal pause, a renewal returns none and is not sent."""
         return await self.repeat(operation, {"execution_id": self.id, "handle": self.handle, **(arguments or {})}, size)
 
     async def repeat(self, operation: str, arguments: Json, size: int = 0) -> Any:
         """Makes a call through the codec."""
         answer = await self.repeat_uncoded(operation, await coding.encoded(self, operation, arguments), size)
+        # The next step would reveal the lapse, although the server is back.
+        if operation == "write_steps" and self._has_unseen_lapse and self.keeper and await self.call("renew"):
+            self.keeper.note_renewal(self)
         return await coding.decoded(self, operation, answer)
 
     async def repeat_uncoded(self, operation: str, arguments: Json, size: int = 0) -> Any:
@@ -288,8 +353,8 @@ class Lease:
         try:
             if not self.timing:
                 return await self._repeat(operation, arguments, size, is_patient=is_patient)
-            with self._timed_call(operation, arguments):
-                return await self._repeat(operation, arguments, size, is_patient=is_patient)
+            with self._timed_call(operation, arguments), self._watch_retries(operation) as before_retry:
+                return await self._repeat(operation, arguments, size, before_retry, is_patient=is_patient)
         finally:
             self.open_calls -= is_patient
 
@@ -311,32 +376,59 @@ class Lease:
             if keeper:
                 keeper.withdraw_report(self)
 
-    async def _repeat(self, operation: str, arguments: Json, size: int, *, is_patient: bool) -> Any:
+    @contextmanager
+    def _watch_retries(self, operation: str) -> Iterator[BeforeRetry]:
+        """Counts a call of a started task as lost time once it needs a retry. A renewal loses no time."""
+        began = time.monotonic()
+        is_counted = False
+
+        def count() -> None:
+            nonlocal is_counted
+            if self.renewal_pause and not (is_counted or self.awaits_start):
+                is_counted = True
+                stack.enter_context(self.renewal_pause.losing_time(began))
+
+        with ExitStack() as stack:
+            yield self.check_renewal if operation == "renew" else count
+
+    async def _repeat(
+        self, operation: str, arguments: Json, size: int, before_retry: BeforeRetry = None, *, is_patient: bool
+    ) -> Any:
         pause = 0.02
         while True:
+            if operation == "renew" and self.is_renewal_paused:
+                return None
+
             # One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
             is_last = (self.is_lost and not self.lingers) if is_patient else (self.is_lost or self.has_lapsed)
             began = time.monotonic()
             try:
                 if operation in Batcher.OPERATIONS:
-                    return await self._batcher.call(operation, lambda: arguments, size)
-                return await self._batcher.alone(operation, arguments)
+                    return await self._batcher.call(operation, lambda: arguments, size, before_retry)
+                return await self._batcher.alone(operation, arguments, before_retry)
             except LeaseholdError as error:
                 if isinstance(error, Refused) and error.code in (
                     *LEASE_LOST,
                     "stale_owner_cannot_append",
                     "stream_closed",
                 ):
+                    self.renewal_pause = None
                     if error.code not in LEASE_LOST and not self.is_lost:
                         with suppress(LeaseholdError):  # Only the refusal of a renewal names the execution's end.
                             await self.call("renew")
                     self.lose(error.details)
+                    raise LeaseLost from None
+                if is_last and self._has_unseen_lapse:
+                    self._cancel_for_lapse()
                     raise LeaseLost from None
                 lacks_room = _is_full_store(error) and not (operation in _REPORTS or self.lingers or self.awaits_room())
                 if is_last or lacks_room or not is_outage(error):
                     error._lease_call = operation
                     raise
                 advice = capped_advice(advised_pause(error), self.task["lease_ttl_ms"] / 1000)
+
+            if before_retry and operation != "renew":
+                before_retry()
             await asyncio.sleep(max(random.uniform(pause / 2, pause), advice))
             if self._batcher.is_closed:
                 raise LeaseLost

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ..errors import LeaseholdError
-from .lease import Lease, LeaseLost
+from .lease import OVERDUE_PAUSE, Lease, LeaseLost
 
 UNWIND_TIME = 0.25
 """The seconds that are added to the grace, at whose end a shielded body is only just cancelled."""
@@ -33,7 +33,8 @@ class _Work:
 
     async def _await_server(self) -> None:
         with suppress(LeaseLost, LeaseholdError):  # A refusal is an answer too.
-            await self.lease.call("renew")
+            while not await self.lease.call("renew"):
+                await asyncio.sleep(OVERDUE_PAUSE)
 
 
 class Overdue:

@@ -231,7 +231,8 @@ class Service:
                 await asyncio.sleep(HELD_PAUSE)
                 continue
             credits = Credits()
-            leases = await self._claim(slots, credits, waits=waits, is_busy=is_busy, joins=is_busy or joins)
+            with self._suspects.open_poll():
+                leases = await self._claim(slots, credits, waits=waits, is_busy=is_busy, joins=is_busy or joins)
             count = len(leases)
             is_busy = credits.show_backlog(count)
             is_full = count == credits.total
@@ -266,6 +267,11 @@ class Service:
             return present(**fixed, **asked, request_id=id)
 
         while self._claims:
+            # A suspect waits only for a retry that may recover tasks, because its crash would cost them a reclaim.
+            if outages and self._suspects.pause and unanswered_since == math.inf:
+                slots.release(credits)
+                break
+
             sent = time.monotonic()
             try:
                 answer = await (
@@ -304,9 +310,9 @@ class Service:
         if leases:
             self._starts.enter(leases, delivery)
             self._keeper.hold(leases)
-        admitted, no_slot = list(filter(self._admits, leases)), self._loop.create_future()
+        admitted = list(filter(self._admits, leases))
         turns = dict(zip(admitted, slots.enter(admitted, self._is_limited), strict=True))
-        no_slot.set_result(False)
+        no_slot = self._no_slot()
         if self._retirement and slots.earning:
             for turn in turns.values():
                 turn.add_done_callback(self._retirement.discount_unstarted)
@@ -315,6 +321,11 @@ class Service:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         return leases
+
+    def _no_slot(self) -> Turn:
+        turn: Turn = self._loop.create_future()
+        turn.set_result(False)
+        return turn
 
     def _admits(self, lease: Lease) -> bool:
         return self._suspects.admits(lease) and (not self._retirement or self._retirement.admits(lease))
@@ -338,7 +349,8 @@ class Service:
     async def _attempt(self, slots: Slots, lease: Lease, turn: Turn, is_late: bool) -> None:
         self.has_met_mailboxes |= bool(lease.mailbox)
         try:
-            await self._suspects.alone(lease)
+            if not await self._suspects.wait_until_alone(lease):
+                turn = self._no_slot()
             while await self.attempts.run(lease, turn, lambda: self._free_slot(slots, lease), is_late=is_late):
                 (turn,) = slots.enter([lease], self._is_limited)
         except Exception:

@@ -38,9 +38,10 @@ class Starts:
         for lease in leases:
             if has_time_limit(lease.terms):
                 was_returned = lease.id in self._returned
-                lease.timing = Timing(
+                timing = Timing(
                     lease.terms, lease.claimed_at, delivery, is_first=lease is leases[0], was_returned=was_returned
                 )
+                lease.set_timing(timing)
                 self._limited.add(lease)
 
     def leave(self, lease: Lease) -> None:

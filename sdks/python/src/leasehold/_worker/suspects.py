@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext, suppress
 
 from .lease import Lease
 
 APART_MAX = 60
 """The seconds after which a running task no longer holds the others back."""
 
-HEAD_START = 1
-"""The seconds without a poll after a suspect has arrived. It may crash before the next one could be given back."""
+WAIT_MAX = 15
+"""The seconds after which a suspect goes back to its queue, because a poll or a give-back gets no response."""
 
 
 def _is_suspect(lease: Lease) -> bool:
@@ -20,40 +22,65 @@ def _is_suspect(lease: Lease) -> bool:
 
 
 class Suspects:
-    """One suspect runs at a time. The others go back, because a crash costs every held lease a reclaim."""
+    """One suspect runs at a time, with no poll open. The others go back, because a crash costs each lease a reclaim."""
 
     def __init__(self) -> None:
-        self._running: Lease | None = None
+        self._admitted: Lease | None = None
         self._until = 0.0
-        self._is_crowded = False
-        self._returning: dict[Lease, asyncio.Event] = {}
+        self._returning: set[Lease] = set()
+        self._open_polls = 0
+        self._changed = asyncio.Event()
 
     @property
     def pause(self) -> float:
         """The seconds for which a poll must wait, because it could claim another suspect."""
-        until = self._until if self._is_crowded else self._until - APART_MAX + HEAD_START
-        return max(until - time.monotonic(), 0)
+        return max(self._until - time.monotonic(), 0)
+
+    @contextmanager
+    def open_poll(self) -> Iterator[None]:
+        """Holds a suspect's start back. The block must pass the poll's tasks to `admits`."""
+        self._open_polls += 1
+        try:
+            yield
+        finally:
+            self._open_polls -= 1
+            self._changed.set()
 
     def admits(self, lease: Lease) -> bool:
         """Returns false if the task must go back. `leave` must follow."""
         if _is_suspect(lease):
-            self._is_crowded = time.monotonic() < self._until
-            if self._is_crowded:
-                self._returning[lease] = asyncio.Event()
+            if self.pause:
+                self._returning.add(lease)
                 return False
-            self._running, self._until = lease, time.monotonic() + APART_MAX
+            self._admitted = lease
+            self._until = time.monotonic() + APART_MAX
         return True
 
-    async def alone(self, lease: Lease) -> None:
-        """Makes the admitted suspect wait until the others have gone back."""
-        for returned in list(self._returning.values()) if lease is self._running else ():
-            began = time.monotonic()
-            await returned.wait()
-            if lease.timing:
-                lease.timing.waited += time.monotonic() - began
+    @property
+    def _is_alone(self) -> bool:
+        return not (self._open_polls or self._returning)
+
+    async def wait_until_alone(self, lease: Lease) -> bool:
+        """Makes the admitted suspect wait for the open polls and the give-backs. Returns false if it must go back."""
+        if lease is not self._admitted or self._is_alone:
+            return True
+
+        began = time.monotonic()
+        pause = lease.renewal_pause
+        with pause.losing_time(began) if pause else nullcontext(), suppress(TimeoutError):
+            async with asyncio.timeout(WAIT_MAX):
+                while not self._is_alone:
+                    self._changed.clear()
+                    await self._changed.wait()
+
+        if lease.timing:
+            lease.timing.excuse(time.monotonic() - began)
+        return self._is_alone
 
     def leave(self, lease: Lease) -> None:
-        if returned := self._returning.pop(lease, None):
-            returned.set()
-        elif lease is self._running:
-            self._running, self._until = None, 0
+        if lease in self._returning:
+            self._returning.remove(lease)
+            self._changed.set()
+        elif lease is self._admitted:
+            self._admitted = None
+            self._until = 0

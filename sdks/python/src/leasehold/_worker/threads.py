@@ -39,6 +39,9 @@ class Guest:
 guest: ContextVar[Guest | None] = ContextVar("guest", default=None)
 _caller: ContextVar[tuple[int, SimpleQueue[Any] | None] | None] = ContextVar("caller", default=None)
 
+checkpoint: ContextVar[Callable[[], object]] = ContextVar("checkpoint", default=lambda: None)
+"""Runs in a handler's thread before each of its calls, and before its error reaches the event loop."""
+
 _idle: dict[SimpleQueue[Job], None] = {}
 
 if hasattr(os, "register_at_fork"):
@@ -82,6 +85,7 @@ def _job(function: Callable[[], T]) -> tuple[Job, asyncio.Future[Callable[[], T]
         try:
             value, error = context.run(function), None
         except BaseException as raised:
+            context.run(checkpoint.get)()
             error = asyncio.CancelledError() if isinstance(raised, Interrupted) else raised
 
         def outcome() -> T:
@@ -137,6 +141,8 @@ def on_loop(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], *, al
         if own.is_interrupted:
             task.cancel()
 
+    if not always:
+        checkpoint.get()()
     try:
         loop.call_soon_threadsafe(start)
     except RuntimeError:  # The worker has ended.

@@ -70,12 +70,12 @@ class Timing:
         earliest_claim = delivery.arrived_at - delivery.stalled - self.waited
         self.timeout_at = delivery.arrived_at + timeout
         """The time by which its timeout has certainly passed on the server."""
+        self.earliest_timeout = earliest_claim + timeout
         self.report_by = earliest_claim + limit
         self.renew_until = earliest_claim + timeout / 2
         """Until the start, no renewal is sent after this time. One that arrived too late would time the task out."""
         self._start_by = math.inf if is_first else earliest_claim + limit / 2
-        if terms.get("first_start"):
-            self._start_by = min(self._start_by, earliest_claim + seconds_to("start_by"))
+        self._start_deadline = earliest_claim + seconds_to("start_by") if terms.get("first_start") else math.inf
 
         self.has_started = False
         self.is_late = False
@@ -86,11 +86,15 @@ class Timing:
         self.held_until = monotonic() + max(FREEZE_MAX, self.wait_max)
         """The time after which the keeper gives it back, unless it has started."""
 
+    def excuse(self, seconds: float) -> None:
+        """Allows for a wait that the worker has imposed, and that another claim would only repeat."""
+        self._start_by += seconds
+
     def check(self) -> None:
         """Raises `NotStarted` if the task has not started and may no longer do so."""
         if self.has_started:
             return
         self.is_late |= self.waited + self.delivery.stalled > self.wait_max
-        self.is_late |= monotonic() > min(self._start_by, self.held_until)
+        self.is_late |= monotonic() > min(self._start_by, self._start_deadline, self.held_until)
         if self.is_late:
             raise NotStarted

@@ -90,7 +90,7 @@ def _started(task: Any, backend: LeaseholdBackend, call: Call, ctx: SyncContext)
 def _run(backend: LeaseholdBackend, result: Any, function: Callable[..., Any], ctx: SyncContext) -> Any:
     def finish(status: Any) -> None:
         update(result, status=status, finished_at=None if status == Status.READY else moment(ctx._lease.now()))
-        is_kept = status == Status.SUCCESSFUL and ctx._lease.has_missed_shutdown
+        is_kept = status == Status.SUCCESSFUL and ctx._lease.keeps_result
         if is_kept or not ctx.cancelled:  # The outcome of a cancelled run is dropped, so it is not announced.
             # Django logs the error of a receiver. It must not repeat work that is done.
             signals.task_finished.send_robust(type(backend), task_result=result)

@@ -1,0 +1,76 @@
+"""Decides when a task with a timeout must not be renewed.
+
+Only a renewal after the limit times a task out. So a worker makes up for time that the task has lost, for example to
+the 429s of a proxy, by sending no renewal for that long. All times are on the monotonic clock.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from time import monotonic
+
+from .timing import Timing
+
+MARGIN = 1
+"""The seconds before the limit at which a pause begins, so that no renewal is still on its way then."""
+
+
+class RenewalPause:
+    def __init__(self, timing: Timing, lease_seconds: float, on_change: Callable[[], None]) -> None:
+        # The margin alone must not let a short lease expire.
+        self.begins_at = timing.earliest_timeout - min(MARGIN, lease_seconds / 3)
+        self._limit = timing.timeout_at
+        self._on_change = on_change
+        self._has_returned_in_time = False
+
+        self._periods: list[tuple[float, float]] = []
+        """The finished periods of lost time, in order and without overlaps."""
+        self._periods_total = 0.0
+        self._open_waits = 0
+        self._open_since = math.inf
+
+    @property
+    def lost(self) -> float:
+        """The seconds that the task has lost so far."""
+        return self._periods_total + max(monotonic() - self._open_since, 0)
+
+    @property
+    def ends_at(self) -> float:
+        extended_limit = self._limit + self._periods_total
+        # A wait that began in time moves the limit as fast as the clock runs.
+        if self._has_returned_in_time or self._open_since < extended_limit:
+            return math.inf
+        return extended_limit if self._periods else self.begins_at
+
+    @property
+    def is_on(self) -> bool:
+        return self.begins_at <= monotonic() < self.ends_at
+
+    def set_returned_in_time(self, has_returned_in_time: bool) -> None:
+        if has_returned_in_time != self._has_returned_in_time:
+            self._has_returned_in_time = has_returned_in_time
+            self._on_change()
+
+    @contextmanager
+    def losing_time(self, since: float) -> Iterator[None]:
+        """Counts the time from `since` to the end of the block. Overlapping waits count once."""
+        while self._periods and self._periods[-1][1] > since:
+            start, end = self._periods.pop()
+            self._periods_total -= end - start
+            since = min(since, start)
+        self._open_since = min(self._open_since, since)
+        self._open_waits += 1
+        self._on_change()
+
+        try:
+            yield
+        finally:
+            self._open_waits -= 1
+            if not self._open_waits:
+                now = monotonic()
+                self._periods.append((self._open_since, now))
+                self._periods_total += now - self._open_since
+                self._open_since = math.inf
+                self._on_change()
