@@ -149,7 +149,7 @@ def undo(_):
 
 
 def submit_order(leasehold):
-    """Sends the message for the parallel branch only once `ship` has failed for good."""
+    """Sends the message for the parallel branch only once `ship` has failed permanently."""
     run = Client(leasehold.url).submit("t")
     eventually(lambda: any("[programming error]" in (entry.get("reason") or "") for entry in run.steps()))
     with suppress(Refused):  # An order without that branch may have failed already.
