@@ -82,6 +82,46 @@ test.for<Reply>([[502, ""], busy("store", 50)])("finished work outlasts %i and i
   expect(runs.slice(7)).toEqual(["long"]);
 });
 
+test("work that cannot have noticed the expiry of its lease is still renewed, and runs once", async () => {
+  let isDown = false;
+  let renewals = "";
+  const { url, client } = await relay((_, body, pass) => {
+    if (isDown) return [502, ""];
+    if (body.includes('"renew"')) renewals += body;
+    // The longer lease stands for the server's grace.
+    return pass(body.replace('"lease_ttl_ms":2000', '"lease_ttl_ms":600000'));
+  });
+  const end = signal();
+  const runs: string[] = [];
+  const work = (name: string) => (runs.push(name), end.then(() => name));
+  const Cart = actor("cart", { state: {}, methods: { add: method<void, string>() } });
+  const w = worker({ url, lease: { seconds: 2 } })
+    .actor(Cart, { add: () => work("message") })
+    .on("plain", (_) => work("plain"))
+    .on("step", async (_, steps) => {
+      await steps.run("before", () => 1);
+      const name = await steps.run("during", () => work("step"), { timeout: { minutes: 10 } });
+      return steps.run("after", () => name);
+    })
+    .on("reads", (_, __, ctx) => work("reads").then((name) => ctx.reason ?? name))
+    .on("body", (_, steps) => steps.run("a", (step) => work("body").then((name) => step.signal.aborted || name)))
+    .on("emits", async (_, __, ctx) => (await ctx.emit(await work("emits")).catch(() => "half")) ?? "emits");
+  await w.start();
+  const kinds = ["plain", "step", "reads", "body", "emits"];
+  const all = await Promise.all([...kinds.map((kind) => client.submit(kind)), client.actor(Cart, "a").submit.add()]);
+  await until(() => expect(runs).toHaveLength(6));
+
+  isDown = true;
+  await until(() => expect(w.lines.filter((line) => line.includes("has lapsed"))).toHaveLength(6));
+  renewals = "";
+  isDown = false;
+  await until(() => expect(renewals).toContain(all[0].id));
+
+  end.resolve();
+  expect(await Promise.all(all.map((run) => run.result()))).toEqual([...kinds, "message"]);
+  expect(runs.slice(6).sort()).toEqual(["body", "emits", "reads"]);
+});
+
 test.for([1, 2])("a handler that returns after its time limit is not completed, %i at once", async (count) => {
   let renewals = 0;
   const { url, client } = await relay(async (path, body, pass) => {

@@ -49,7 +49,7 @@ test.each(VECTORS)("the shared vector: $name", async ({ headers, body, advice_ms
   expect([isOverload(error), advisedMs(error), requests]).toEqual([is_retried, advice_ms, 1]);
 });
 
-test("a write that is not repeatable outlasts a proxy's 429s", async () => {
+test("a write that is not repeatable is retried after a proxy's 429s", async () => {
   const replies = [limited(), limited({ "retry-after": "1" }), Response.json({})];
   const begun = performance.now();
   await clientOf(() => replies.shift()!).call("replay_execution", { execution_id: "e" });
@@ -78,7 +78,9 @@ test.each(["Node", "a browser"])("a feed in %s waits as advised", async (place) 
     else response.end('data: {"type":"ended"}\n\n');
   });
   const feed = place === "Node" ? new Client({ url }).execution("e").follow() : follow({ url, id: "e", token: "t" });
-  for await (const item of feed) expect(item.type).toBe("ended");
+  const types = [];
+  for await (const item of feed) types.push(item.type);
+  expect(types).toEqual(["ended"]);
   expect(seen[1]! - seen[0]!).toBeGreaterThan(990);
 });
 
@@ -220,7 +222,8 @@ test("messages that wait for the window fail unsent when a node refuses all othe
     (payloads) => (requests++, Response.json({ items: payloads.map(() => ({ error: REFUSED })) })),
   );
   const results = await Promise.allSettled(range(5000).map((n) => client.actor("log", String(n)).tell("add", n)));
-  expect([requests, results.every(({ status }) => status === "rejected")]).toEqual([32, true]);
+  const names = results.map((result) => result.status === "rejected" && (result.reason as Error).name);
+  expect([requests, new Set(names)]).toEqual([32, new Set(["Refused"])]);
 });
 
 test("an ask's signal ends its wait during the retries of its message", async () => {

@@ -118,9 +118,11 @@ test("a workflow that has slept beyond its start deadline continues", async () =
 test("a hung handler times out, even if its timeout is shorter than any wait", async () => {
   const { url, client } = await server();
   const runs = await times(3, () => client.submit("hang", null, { timeout: { milliseconds: 1 } }));
-  const w = worker({ url }).on("hang", (_, __, ctx) => once(ctx.signal, "abort"));
+  let starts = 0;
+  const w = worker({ url }).on("hang", (_, __, ctx) => (starts++, once(ctx.signal, "abort")));
   await w.start();
   for (const run of runs) expect(await run.wait()).toBe("expired");
+  expect(starts).toBe(3);
 });
 
 test("the task of a dead worker runs again after its timeout has passed", async () => {
@@ -131,7 +133,9 @@ test("the task of a dead worker runs again after its timeout has passed", async 
   const w = worker({ url }).on("crash", (_, __, ctx) => [ctx.attempt, ctx.retryCount]);
   await w.start();
   expect(await run.result()).toEqual([1, 0]);
-  expect(JSON.stringify(await client.call("list_workers", {}))).not.toContain("leasehold.timeouts");
+  const listed = async () => JSON.stringify(await client.call("list_workers", {}));
+  await until(async () => expect(await listed()).toContain("leasehold.steps"));
+  expect(await listed()).not.toContain("leasehold.timeouts");
 });
 
 test("a cancelled handler keeps its quota slot beyond its lease, also if it blocks the event loop", async () => {
@@ -170,31 +174,7 @@ test("a cancelled handler keeps its quota slot beyond its lease, also if it bloc
   expect(await Promise.all([check(false), check(true)])).toEqual([true, true]);
 });
 
-test("time that a workflow waits for the server does not make its result late", async () => {
-  const { url, client } = await server();
-  const time = clock();
-  let writes = 0;
-  const restarting = await proxy(url, (_, response, body) => {
-    if (!body.includes('"entries"') || ++writes > 1) return false;
-    time.pass(11 * MINUTE_MS);
-    return response.writeHead(503).end();
-  });
-  const leases: Current.Current["lease"][] = [];
-  const w = worker({ url: restarting }).on("t", async (minutes, steps) => {
-    leases.push(current()!.lease);
-    await steps.run("a", () => 1);
-    time.pass(Number(minutes) * MINUTE_MS);
-  });
-  await w.start();
-
-  for (const minutes of [9, 11]) {
-    writes = 0;
-    await (await client.submit("t", minutes, LIMITED)).result();
-  }
-  expect(leases.map(({ isOverdue }) => isOverdue)).toEqual([false, true]);
-});
-
-test("a task that an outage has pushed past its timeout is not given back, which would time it out", async () => {
+test("a task that an outage has pushed past its timeout is given back at a stop", async () => {
   const { url, client } = await server();
   const time = clock();
   const slow = await proxy(url, ({ url }) => url!.endsWith("progress") && time.pass(11 * MINUTE_MS));
@@ -208,7 +188,7 @@ test("a task that an outage has pushed past its timeout is not given back, which
   await Promise.all([w.start(), waited]);
 
   await w.stop({ grace: { seconds: 0 } });
-  expect((await run.status()).public_state).toBe("active");
+  expect((await run.status()).public_state).toBe("resumable");
 });
 
 test("a stop returns the handlers that obey their signal, and completes one that has never read it", async () => {

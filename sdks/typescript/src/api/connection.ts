@@ -40,6 +40,8 @@ export interface CallOptions {
   waitMs?: number;
   /** Overrides how long this call retries a 429. */
   overloadMs?: number;
+  /** Is called before each further try. If it returns false, the call fails instead. */
+  beforeRetry?: () => boolean;
   signal?: AbortSignal;
 }
 
@@ -109,12 +111,13 @@ export class Connection {
     const backoff = new Backoff(call.overloadMs ?? this.overloadMs);
     let begun = performance.now();
     let unknown: OutcomeUnknown | undefined;
+    let failure: Failure | undefined;
     for (let round = 0, repeats = 0; ; round++) {
-      let failure: Failure | undefined;
       let overload: LeaseholdError | undefined;
       let isBroken = false;
       let adviceMs: number | undefined;
       for (let tried = 0, first = this.#preferred; tried < urls.length; tried++) {
+        if (failure && call.beforeRetry?.() === false) throw unknown ?? failure.error;
         if (unknown && call.mayRepeat && !(await call.mayRepeat())) throw unknown;
         const index = (first + tried) % urls.length;
         const outcome = await this.#exchange(urls[index]!, call, read);

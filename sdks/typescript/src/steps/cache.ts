@@ -12,7 +12,9 @@ export const keyOf = ({ task }: Lease): string => `${task.execution_id}@${task.c
 
 export async function readEntries(lease: Lease, after: number): Promise<Entry[]> {
   const call = route("list_steps", { execution_id: lease.task.id, after });
-  const page = await lease.repeat(() => lease.host.connection.send(call, withValueTexts<Wire["StepPage"]>));
+  const page = await lease.repeat((beforeRetry) =>
+    lease.host.connection.send({ ...call, beforeRetry }, withValueTexts<Wire["StepPage"]>),
+  );
   return decodeEntries(lease, page.items);
 }
 

@@ -147,6 +147,7 @@ function nextTry(site: Site, queued: Queued | undefined, isShielded: boolean): C
     retryCount: (state.journal.parkedSteps.get(name) ?? 0) + (stored?.errors ?? 0),
     key: () => stepKey(execution_id, created_at, generation, name),
     get signal() {
+      state.lease.mayHaveNoticed = true;
       return signalOf(body);
     },
   };
@@ -170,7 +171,7 @@ export async function resultEntry<T>(
   { returns, undo, undoes }: RunOptions<T>,
 ): Promise<NewEntry> {
   const body = currentBody();
-  if (body) body.hasFinished = !signalOf(body).aborted;
+  if (body) body.hasFinished = !signalOf(body).aborted || site.state.lease.isLapseUnnoticed;
   await site.state.lease.frames.flush().catch((error: unknown) => {
     // The stream ends with the execution, but the undo is still needed.
     if (!site.state.lease.hasEnded) throw unstorable(error);

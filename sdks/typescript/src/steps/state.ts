@@ -75,7 +75,7 @@ export interface Body {
   signal?: AbortSignal;
   /** True once its timeout is the final error of its step. */
   hasFailed?: boolean;
-  /** True if it has returned before it was asked to stop. Its frames may still be on their way. */
+  /** True if it has returned without knowing of a request to stop. Its frames may still be on their way. */
   hasFinished?: boolean;
   abandon?: () => void;
   output?: Output;

@@ -7,7 +7,7 @@ import { isCausedBy, isMark, Proof } from "../database/proof.js";
 import { keyOf } from "./cache.js";
 import { encodeValue, resultEntry, type RunOptions, type Step, type Try } from "./run.js";
 import { RENAME, type Site } from "./site.js";
-import type { NewEntry } from "./state.js";
+import { type NewEntry, signalOf } from "./state.js";
 
 /** The conflicts in a row that count as one failed try, so that a body that always reports one ends. */
 const CONFLICTS_MAX = 100;
@@ -79,7 +79,7 @@ export class Transact<Tx, T> {
     const value = encodeValue(this.site, await this.#callBody(tx, proof)) ?? "null";
     // After a cancel it rolls back, which needs no undo.
     lease.signal.throwIfAborted();
-    this.next.step.signal.throwIfAborted();
+    signalOf(this.next.body).throwIfAborted();
     if (typeof value !== "string") throw refused("the value is no JSON");
     if (!(await proof.isInTransaction())) {
       if (await proof.isRolledBack()) throw refused(`its changes were rolled back: ${RULE}`);

@@ -6,7 +6,7 @@ import { type Codec, hasMark, isSet, MARK, toText } from "../codec/envelope.js";
 import { ownerOf } from "../codec/notes.js";
 import { type Holder, type Places, WORKERS_ENTRY, WORKERS_SUSPENSION } from "../codec/places.js";
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
-import { CodecError, hasFault, messageOf } from "../core/errors.js";
+import { CodecError, hasFault, messageOf, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
 import type { Assignment, Lease } from "./lease.js";
 
@@ -55,7 +55,10 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
       if (failures > 0) await show(lease);
       return encoded;
     } catch (error) {
-      if (lease.isLost || lease.hasLapsed || lease.reason === "shutdown") throw error;
+      lease.mayHaveNoticed ||= lease.hasLapsed;
+      // The server may still accept a report, so this must not look like a value that can never be stored.
+      if (lease.hasLapsed) throw new Unreachable(messageOf(error), { cause: error });
+      if (lease.isLost || lease.reason === "shutdown") throw error;
       if (failures > 0) continue;
       lease.log.warn(`It waits: ${messageOf(error)}`);
       await show(lease, error);

@@ -45,6 +45,7 @@ export class Context {
 
   /** Aborts when the handler should stop. Pass it to `fetch` and the like. In a body it is `step.signal`. */
   get signal(): AbortSignal {
+    this.#lease.mayHaveNoticed = true;
     const body = currentBody();
     return body?.state.lease === this.#lease ? signalOf(body) : this.#lease.signal;
   }

@@ -78,7 +78,10 @@ export class Frames {
   }
 
   #refusal(): Promise<never> | undefined {
-    if (this.lease.isLost || this.#isCutOff) return Promise.reject(this.lease.signal.reason as Error);
+    if (this.lease.isLost || this.#isCutOff) {
+      this.lease.mayHaveNoticed = true;
+      return Promise.reject(this.lease.signal.reason as Error);
+    }
     return this.#failure && Promise.reject(this.#failure);
   }
 

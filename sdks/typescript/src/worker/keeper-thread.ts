@@ -1,7 +1,7 @@
 // The code of the keeper's thread. It is a string, so that no bundler can lose or alter it.
 //
 // The thread renews all leases in rounds. It also renews a started task at its time limit, because the server times an
-// attempt out only when its worker calls. While the event loop is blocked, the thread acts for the worker: it sends
+// attempt out only at a renewal. While the event loop is blocked, the thread acts for the worker: it sends
 // finished reports, returns unstarted tasks, and keeps the quota slots of cancelled handlers.
 import { VIA_SOURCE } from "../api/proxy.js";
 import { BLOCK_MS } from "./blocks.js";
@@ -25,7 +25,7 @@ const STATES = ${JSON.stringify(START_STATES)};
 const isFrozen = () => performance.now() - tickedAt > FROZEN_MS;
 const hasStarted = ({ states, index }) => Atomics.load(states, index) === STATES.started;
 // A renewal that arrives after the time limit would time out a task that has never run.
-const mayRenew = (lease) => hasStarted(lease) || lease.limitAt - performance.now() >= lease.limitMs / 2;
+const mayRenew = (lease) => (hasStarted(lease) ? !isHeld(lease) : lease.limitAt - performance.now() >= lease.limitMs / 2);
 const namesOf = (some) => some.slice(0, 20).map(({ kind, id }) => kind + " " + id).join(", ");
 const print = (text) => load("node:fs").writeSync(2, "leasehold: " + text + "\\n");
 const periodMs = Math.min(3000, leaseMs / 3);
@@ -35,7 +35,7 @@ let preferred = 0;
 let openCalls = 0;
 let watching;
 
-parentPort.on("message", ({ add = [], drop = [], helped, finished, report }) => {
+parentPort.on("message", ({ add = [], drop = [], helped, abandoned, finished, report }) => {
   // Every other message is a tick. A report may come between two handlers that block in a row.
   if (report) {
     if (leases.has(finished)) Object.assign(leases.get(finished), { report, reports: undefined });
@@ -44,10 +44,12 @@ parentPort.on("message", ({ add = [], drop = [], helped, finished, report }) => 
 
   tickedAt = performance.now();
   isReported = false;
-  for (const [key, id, kind, handle, states, index, limitMs, leftMs, hasQuota, reports] of add) {
+  for (const [key, id, kind, handle, states, index, limitMs, leftMs, hasQuota, reports, hold] of add) {
+    if (hold) hold.beginsAt = tickedAt + hold.inMs;
     const limitAt = tickedAt + leftMs;
     leases.set(key, {
-      key, id, kind, handle, states, index, limitMs, limitAt, hasQuota, reports, renewedAt: tickedAt, nextCallAt: 0,
+      key, id, kind, handle, states, index, limitMs, limitAt, hasQuota, reports, hold,
+      renewedAt: tickedAt, nextCallAt: 0,
     });
     running.set(key, leases.get(key));
   }
@@ -55,6 +57,7 @@ parentPort.on("message", ({ add = [], drop = [], helped, finished, report }) => 
     leases.delete(key);
     running.delete(key);
   }
+  leases.delete(abandoned);
   const lease = leases.get(helped?.key);
   if (lease) lease.renewedAt = lease.helpedAt = Math.max(lease.renewedAt, helped.at);
   if (running.size > 0) watching ??= setTimeout(watch, 100);
@@ -62,6 +65,24 @@ parentPort.on("message", ({ add = [], drop = [], helped, finished, report }) => 
 
 function lose({ key }, refusal, cause) {
   if (leases.delete(key)) parentPort.postMessage({ key, refusal, cause });
+}
+
+// See RenewalHold. Once a frozen worker's report is delivered, only a refused renewal shows that the task has ended.
+function isHeld({ hold, index, isDelivered }) {
+  if (!hold || (isDelivered && isFrozen())) return false;
+  const heldMs = performance.now() - hold.beginsAt;
+  return heldMs >= 0 && heldMs < Atomics.load(hold.lengthsMs, index);
+}
+
+// A started task is still renewed afterwards, so that the server starts no second copy beside its handler.
+function lapseIfExpired(lease, cause) {
+  if (lease.hasLapsed || performance.now() - lease.renewedAt <= leaseMs) return;
+  // A frozen worker cannot act on a lapse, and only a refusal ends its process before blockedMax.
+  if (exitsWhenFrozen && isFrozen()) return;
+
+  lease.hasLapsed = true;
+  if (!hasStarted(lease)) lose(lease, undefined, cause);
+  else if (leases.has(lease.key)) parentPort.postMessage({ key: lease.key, cause });
 }
 ${VIA_SOURCE}
 
@@ -82,16 +103,16 @@ async function renew(some) {
   const [url, ca] = routes[index];
   const answer = await post(url + "/v1/batch", ca, JSON.stringify({ items })).catch((error) => error);
   const cause = answer?.message || answer?.code || "the answer has no renewal";
-  // A frozen worker cannot act on a lapse, and only a refusal ends its process before blockedMax.
-  const mayLapse = !(exitsWhenFrozen && isFrozen());
   const open = some.filter((lease, at) => {
     const item = answer?.items?.[at];
     if (item?.outcome === "renewed") lease.renewedAt = sentAt;
     else if (lostCodes.includes(item?.answer.code)) {
       lease.refusedAt = performance.now();
       lose(lease, item.answer);
-    } else if (mayLapse && performance.now() - lease.renewedAt > leaseMs) lose(lease, undefined, cause);
-    else return !(performance.now() - lease.helpedAt < periodMs / 2);
+    } else {
+      lapseIfExpired(lease, cause);
+      return leases.has(lease.key) && !(performance.now() - lease.helpedAt < periodMs / 2);
+    }
   });
   if (open.length > 0) {
     preferred = (index + 1) % routes.length;
@@ -149,7 +170,8 @@ function takeSharedReport(lease) {
 
 async function sendReport(lease) {
   const { report } = lease;
-  if ((await sendItem(lease, report)) && lease.report === report) lease.report = undefined;
+  lease.isDelivered = !!(await sendItem(lease, report));
+  if (lease.isDelivered && lease.report === report) lease.report = undefined;
 }
 
 async function giveBack(lease) {
@@ -193,7 +215,9 @@ function watch() {
   const overdue = [];
   for (const lease of running.values()) {
     if (now >= lease.nextCallAt && openCalls < CALLS_MAX) callDue(lease, now)?.(lease);
-    if (now >= lease.limitAt && hasStarted(lease) && leases.has(lease.key)) overdue.push(lease);
+    if (!hasStarted(lease) || !leases.has(lease.key)) continue;
+    if (isHeld(lease)) lapseIfExpired(lease, "none was sent, because it would have timed the task out");
+    else if (now >= lease.limitAt) overdue.push(lease);
   }
   while (overdue.length > 0) renewOverdue(overdue.splice(0, 256));
   watching = running.size > 0 ? watching.refresh() : undefined;

@@ -86,10 +86,9 @@ export class Keeper {
   async #renew(key: number, { at, cause }: Unrenewed): Promise<void> {
     const lease = this.#leases.get(key);
     if (!lease?.mayRenew || this.#renewing.has(key)) return;
-    const { id, handle } = lease.task;
     this.#renewing.add(key);
     try {
-      await this.host.outbox.add({ operation: "renew", id, body: () => JSON.stringify({ execution_id: id, handle }) });
+      await lease.tryRenew();
     } catch (error) {
       // The thread sends the lease again, and its lapse is logged.
       if (error instanceof Refused && this.#leases.has(key)) lease.learn(error);
@@ -102,6 +101,12 @@ export class Keeper {
     this.#loggedCauses.add(cause);
     const effect = "While that lasts, the event loop renews them, and a handler that blocks it may lose its lease";
     this.host.logger.warn(`The thread that renews leases cannot reach the server (${cause}). ${effect}.`);
+  }
+
+  #lapse(lease: Lease, cause: string): void {
+    lease.lapse(cause);
+    // Its result will not count, so the task must be free to run again even if this handler never returns.
+    if (lease.mayHaveStoppedEarly) this.#thread?.postMessage({ abandoned: this.#keys.get(lease) });
   }
 
   #spawn(): Thread {
@@ -130,7 +135,7 @@ export class Keeper {
       if ("open" in note) return note.open.forEach((key) => void this.#renew(key, note));
       const lease = this.#leases.get(note.key);
       if (note.refusal) lease?.learn(note.refusal);
-      else lease?.lapse(note.cause!);
+      else if (lease) this.#lapse(lease, note.cause!);
     });
     thread.on("error", (error) => logger.error(`The thread that renews leases has failed: ${messageOf(error)}`));
     thread.on("exit", () => (this.#thread = undefined));
@@ -145,10 +150,24 @@ function defaultAuthorities(urls: string[]): string[] | undefined {
   return (builtin("node:tls") as { getCACertificates?(): string[] }).getCACertificates?.();
 }
 
-function entry([key, { task, start, limitMs, ageMs }]: [number, Lease]) {
+function entry([key, lease]: [number, Lease]) {
+  const { task, start, limitMs, ageMs } = lease;
   const { states, unreadMs } = start.delivery;
   const leftMs = limitMs - ageMs - unreadMs;
   const hasQuota = !!task.terms?.quota_policy_id;
   const reports = limitMs < Infinity ? start.delivery.reports : undefined;
-  return [key, task.id, task.execution_kind, task.handle, states, start.index, limitMs, leftMs, hasQuota, reports];
+  const hold = lease.hold && { inMs: lease.hold.beginsAt - lease.now(), lengthsMs: start.delivery.holdsMs };
+  return [
+    key,
+    task.id,
+    task.execution_kind,
+    task.handle,
+    states,
+    start.index,
+    limitMs,
+    leftMs,
+    hasQuota,
+    reports,
+    hold,
+  ];
 }

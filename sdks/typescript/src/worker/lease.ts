@@ -11,6 +11,7 @@ import { performance } from "../core/timers.js";
 import type { BlockMonitor } from "./blocks.js";
 import { coded } from "./coding.js";
 import { Frames } from "./frames.js";
+import { RenewalHold } from "./hold.js";
 import { itemOf, type Outbox, type Outgoing } from "./outbox.js";
 import { type Delivery, Start } from "./start.js";
 import { Writer } from "./writer.js";
@@ -35,6 +36,7 @@ export interface Host {
   readonly outbox: Outbox;
   readonly keeper: { backUp(lease: Lease, report: string): void };
   readonly blocks: BlockMonitor;
+  readonly suspects: { openAsks: number };
   readonly logger: Logger;
   readonly telemetry?: Telemetry;
   /** The time for which a body with an undo goes on after a cancel or its timeout. */
@@ -82,6 +84,8 @@ export class Lease {
   isLost = false;
   /** True once it has run out without an answer. The server may still accept its finished work. */
   hasLapsed = false;
+  /** True once the application has read a signal, or one of its calls has failed after the lease ran out. */
+  mayHaveNoticed = false;
   /** True once its worker has let go of it, and repeats nothing more. */
   isDropped = false;
   /** The server's time at which the handler has returned or thrown. */
@@ -106,6 +110,8 @@ export class Lease {
   onCancel?: () => void;
   readonly frames = new Frames(this);
   readonly start: Start;
+  /** Set if the task has a timeout. */
+  readonly hold?: RenewalHold;
   /** The time from the claim to the timeout or the deadline. It is infinite for a task that has neither. */
   readonly limitMs: number;
   readonly #claimedAt = performance.now();
@@ -126,6 +132,8 @@ export class Lease {
   ) {
     this.start = new Start(this, delivery, index);
     this.limitMs = Math.max(0, this.#timeLimit - this.now());
+    const timeoutAt = task.terms?.attempt_timeout_at;
+    if (timeoutAt) this.hold = new RenewalHold(this, timeoutAt);
   }
 
   get payload(): Uint8Array {
@@ -172,15 +180,21 @@ export class Lease {
     return this.#hooks !== undefined;
   }
 
+  /** True if the lease has run out, but the application cannot know that. What it finishes is then complete. */
+  get isLapseUnnoticed(): boolean {
+    return this.hasLapsed && !this.isLost && !this.mayHaveNoticed;
+  }
+
   /** True if a handler that has returned may have stopped early. Only its signal tells it of a shutdown. */
   get mayHaveStoppedEarly(): boolean {
     if (this.reason === "shutdown" && !this.isLost && !this.hasLapsed) return !!(this.#controller ?? this.#shield);
-    return this.reason !== undefined;
+    return this.reason !== undefined && !this.isLapseUnnoticed;
   }
 
-  /** False while a renewal that is retried could time out a task that has not started. */
+  /** False while a renewal could time out a task that has not started, or has not used up its time. */
   get mayRenew(): boolean {
-    return this.start.hasHappened || this.limitMs > this.task.lease_ttl_ms;
+    if (this.start.hasHappened) return !this.hold?.isActive;
+    return this.limitMs > Math.max(this.task.lease_ttl_ms, 2 * this.ageMs);
   }
 
   /** Cancels the run of a task that may no longer start, so that its handler is not called. */
@@ -188,6 +202,7 @@ export class Lease {
     this.#hooks = [];
     this.parking = parking;
     this.returnedAt = undefined;
+    this.hold?.setReporting(false);
     if (this.hasLapsed || !this.start.commit()) this.cancel("lease_lost");
   }
 
@@ -276,11 +291,11 @@ export class Lease {
   }
 
   /**
-   * Throws for an overdue handler. After an outage the server could not see that its completion is late.
+   * Throws for an overdue handler. The server would accept its late report.
    * The server's clock decides. The lease is renewed until the server ends the attempt, or shows that time is left.
    */
   async checkInTime(): Promise<void> {
-    while (!this.isDropped && (await this.renew()) >= this.#timeLimit) await pause(OVERDUE_PAUSE_MS);
+    while (!this.isDropped && (await this.#renew()) >= this.#timeLimit) await pause(OVERDUE_PAUSE_MS);
     if (this.isDropped) throw this.signal.reason;
   }
 
@@ -288,16 +303,12 @@ export class Lease {
     return (this.returnedAt ?? 0) > this.#timeLimit;
   }
 
-  /** True if the attempt is past its timeout only because the handler had to wait for the server. */
-  get isDelayedByServer(): boolean {
-    const now = this.now();
-    return now >= (this.task.terms?.attempt_timeout_at ?? Infinity) && (this.returnedAt ?? now) <= this.#timeLimit;
-  }
-
-  /** Waiting for the server extends the timeout. The server itself enforces the plain timeout, except after an outage. */
+  /** Waiting for the server extends the timeout. */
   get #timeLimit(): number {
     const { terms } = this.task;
-    return Math.min((terms?.attempt_timeout_at ?? Infinity) + this.#serverWait.totalMs, terms?.deadline_at ?? Infinity);
+    const { calls, since, totalMs } = this.#serverWait;
+    const openMs = calls > 0 ? (this.returnedAt ?? this.now()) - since : 0;
+    return Math.min((terms?.attempt_timeout_at ?? Infinity) + totalMs + openMs, terms?.deadline_at ?? Infinity);
   }
 
   #countServerWait(change: 1 | -1): void {
@@ -309,8 +320,30 @@ export class Lease {
     wait.since = now;
   }
 
-  /** Repeats a call during an outage, until the server answers it or has refused the lease. */
-  async repeat<T>(call: () => Promise<T>, operation = ""): Promise<T> {
+  /** Waits before the start, without using up the timeout. */
+  async excuse(wait: Promise<void>): Promise<void> {
+    const endLoss = this.hold?.beginLoss(this.now());
+    this.#countServerWait(1);
+    await wait;
+
+    this.#countServerWait(-1);
+    endLoss?.();
+    this.start.excusedMs = this.ageMs;
+  }
+
+  /**
+   * Repeats a call during an outage, until the server answers it or has refused the lease.
+   * The call passes `beforeRetry` to the connection, whose own retries lose time too.
+   */
+  async repeat<T>(call: (beforeRetry?: () => boolean) => Promise<T>, operation = ""): Promise<T> {
+    const hold = operation === "renew" ? undefined : this.hold;
+    const firstTryAt = hold ? this.now() : 0;
+    let endLoss: (() => void) | undefined;
+    const beforeRetry = () => {
+      endLoss ??= hold?.beginLoss(firstTryAt);
+      return true;
+    };
+
     const isPatient = !OF_HANDLER.includes(operation);
     this.openCalls += Number(isPatient);
     this.#countServerWait(1);
@@ -320,20 +353,25 @@ export class Lease {
         // One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
         const isLast = (this.isLost && !lingers) || (this.hasLapsed && !isPatient);
         try {
-          return await call();
+          return await call(beforeRetry);
         } catch (error) {
           // This refusal does not say how the lease has ended, and that of a renewal does.
-          if (isRefused(error, "stream_closed") && !this.isLost) await Promise.allSettled([this.renew()]);
+          if (isRefused(error, "stream_closed") && !this.isLost) await Promise.allSettled([this.#renew()]);
           if (error instanceof Refused) this.learn(error);
           if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);
           const waitsForRoom = REPORTS.includes(operation) || (this.waitsForRoom && this.reason !== "shutdown");
           if (isLast || !isOutage(error) || (isStoreFull(error) && !waitsForRoom)) throw error;
           this.start.hasMetOutage = true;
+          beforeRetry();
           await pause(this.#retryPauseMs(failures, error));
           if (this.isDropped) throw error;
         }
       }
+    } catch (error) {
+      this.mayHaveNoticed ||= this.hasLapsed;
+      throw error;
     } finally {
+      endLoss?.();
       this.openCalls -= Number(isPatient);
       this.#countServerWait(-1);
     }
@@ -350,15 +388,31 @@ export class Lease {
   call<Name extends Operation>(name: Name, args: Omit<Arguments<Name>, "execution_id">): Promise<Answer<Name>> {
     return coded(this, name, JSON.stringify({ ...args, execution_id: this.task.id }), (all) =>
       this.repeat(
-        () => this.host.connection.call(name, JSON.parse(all) as Arguments<Name>, { repeatable: true }),
+        (beforeRetry) =>
+          this.host.connection.call(name, JSON.parse(all) as Arguments<Name>, { repeatable: true, beforeRetry }),
         name,
       ),
     );
   }
 
+  /** Sends a renewal, unless that could time out a healthy task. */
+  async tryRenew(): Promise<void> {
+    if (this.mayRenew) await this.host.outbox.add({ ...this.#renewal, beforeRetry: () => this.mayRenew });
+  }
+
+  /** Throws if a renewal shows that the lease is gone. */
+  confirm(): Promise<void> {
+    return this.repeat(() => this.tryRenew(), "renew");
+  }
+
+  get #renewal(): Outgoing {
+    const { id, handle } = this.task;
+    return { operation: "renew", id, body: () => JSON.stringify({ execution_id: id, handle }) };
+  }
+
   /** Throws unless the lease still holds. Returns the server's time. */
-  async renew(): Promise<number> {
-    const answer = await this.post("renew", JSON.stringify({ execution_id: this.task.id, handle: this.task.handle }));
+  async #renew(): Promise<number> {
+    const answer = await this.#send(this.#renewal);
     // In a batch the answer has no tag.
     const renewed = (answer as Partial<Answer<"renew">>).Renewed ?? (answer as Answer<"renew">["Renewed"]);
     return renewed.expires_at - this.task.lease_ttl_ms;
@@ -382,6 +436,6 @@ export class Lease {
     if (this.limitMs < Infinity && REPORTS.includes(item.operation)) {
       keeper.backUp(this, itemOf({ item, body: item.body() }));
     }
-    return this.repeat(() => outbox.add(item), item.operation);
+    return this.repeat((beforeRetry) => outbox.add(this.hold ? { ...item, beforeRetry } : item), item.operation);
   }
 }

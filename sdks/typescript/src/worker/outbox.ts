@@ -12,7 +12,7 @@ import { type Answered, type Completion, pack, unpack } from "./exchange.js";
 /** The longest wait behind an unanswered request, so that a silent connection blocks nothing. */
 const GATHER_MAX_MS = 20;
 
-export interface Outgoing extends Item {
+export interface Outgoing extends Item, Pick<CallOptions, "beforeRetry"> {
   operation: "complete" | "finish_messages" | "fail" | "write_steps" | "renew" | "poll_tasks";
   /** The execution, or for a poll the worker. */
   id: string;
@@ -47,7 +47,7 @@ export class Outbox extends Batcher<Outgoing, unknown> {
 
   constructor(private readonly connection: Connection) {
     super({
-      one: (call) => this.#track([call], this.#one(call)),
+      one: (call) => this.#track([call], this.#one(call, { beforeRetry: call.item.beforeRetry })),
       many: (calls) => this.#track(calls, this.#many(calls)),
     });
   }
@@ -102,7 +102,8 @@ export class Outbox extends Batcher<Outgoing, unknown> {
   }
 
   async #many(calls: Ready<Outgoing>[]): Promise<unknown[]> {
-    const answers = (await this.#exchange(calls)) ?? (await this.#batch(calls));
+    const options = { beforeRetry: () => !calls.map(({ item }) => item.beforeRetry?.()).includes(false) };
+    const answers = (await this.#exchange(calls, options)) ?? (await this.#batch(calls, options));
     return answers.map((item) => this.#answerOf(item));
   }
 

@@ -101,6 +101,7 @@ async function finishMessages(lease: Lease, body: string, hasFollowers: boolean)
   delete part.followers;
   try {
     if (lease.isOverdue) await lease.checkInTime();
+    lease.hold?.setReporting(true);
     const answer = (await lease.post("finish_messages", body)) as Wire["MessagesFinished"] & { stored: string };
     for (const warning of answer.warnings ?? []) lease.host.warnOnce(warning);
     part.stored = answer.stored;
@@ -130,7 +131,8 @@ export async function report(lease: Lease, outcome: Outcome): Promise<boolean | 
   const isCutOff = lease.hasLapsed && outcome.type === "leave" && outcome.isStarted !== false;
   if (isCutOff && !lease.task.terms?.max_reclaim_count) return;
   try {
-    if (outcome.type === "complete" && lease.isOverdue) await lease.checkInTime();
+    if (outcome.type !== "leave" && lease.isOverdue) await lease.checkInTime();
+    lease.hold?.setReporting(true);
     await send(lease, outcome);
   } catch (error) {
     if (lease.isLost) return;

@@ -65,7 +65,7 @@ export class Pacer {
     const { start } = lease;
     const kind = lease.task.execution_kind;
     for (let probe; (probe = this.#probes.get(kind));) {
-      if (!(await within(Math.max(0, start.waitMaxMs - lease.ageMs), probe.end.promise))) return start.refuse();
+      if (!(await within(Math.max(0, start.waitMaxMs - start.waitedMs), probe.end.promise))) return start.refuse();
       await nextTurn();
     }
     if (!start.check() || !this.needsProbe(lease)) return;

@@ -9,6 +9,7 @@ import { ADVICE_MAX_MS, type Assignment } from "./lease.js";
 import type { Outbox, Outgoing } from "./outbox.js";
 import type { PollIds } from "./polls.js";
 import { type Ask, CREDITS_MAX, NO_ASK, type Slots } from "./slots.js";
+import type { Suspects } from "./suspects.js";
 
 /** A stop reads the open poll to its end, so this bounds its time. */
 export const POLL_WAIT_MS = 2000;
@@ -32,8 +33,11 @@ export interface PollHost {
   readonly blocks: BlockMonitor;
   readonly pollIds: PollIds;
   readonly stopping: AbortSignal;
-  /** Ends a poll that waits. */
-  readonly hangUp: AbortSignal;
+  readonly suspects: Suspects;
+  /** Returns the signal that ends the polls which are open now. */
+  hangUp(): AbortSignal;
+  /** Returns false while a suspect is kept apart. */
+  mayPoll(): boolean;
   /** Returns true while too many outcomes wait for the server. */
   holdsTooMany(): boolean;
   offer(): Offer;
@@ -46,6 +50,11 @@ interface Polled {
   sentAt: number;
   /** See `Delivery.unreadMs`. */
   unreadMs: number;
+}
+
+interface Begun {
+  tasks: Assignment[];
+  hasBacklog: boolean;
 }
 
 const mayHaveClaimed = (error: unknown) => error instanceof OutcomeUnknown || isRefused(error, ...UNKNOWN_OUTCOMES);
@@ -72,22 +81,20 @@ export class Poller {
       }
       if (slots.pacer.creditsMax < Infinity) await slots.pacer.probesEnded();
       if (stopping.aborted) return;
-      if (slots.isolation || !slots.hasRoom(roomMin, isBusy)) {
-        await (slots.isolation ?? slots.freed());
+      if (!slots.hasRoom(roomMin, isBusy)) {
+        await slots.freed();
         continue;
       }
-      if (host.holdsTooMany()) {
+      if (host.holdsTooMany() || !host.mayPoll()) {
         await pause(HELD_PAUSE_MS, stopping);
         continue;
       }
-      const answer: Polled | undefined = await this.#claim(waits, isBusy);
+      const answer: Begun | undefined = await host.suspects.track(this.#claimAndBegin(waits, isBusy));
       if (!answer) return;
-      const { tasks, ask, sentAt, unreadMs } = answer;
-      const hasBacklog = slots.release(ask, tasks.length);
+      const { tasks, hasBacklog } = answer;
       isBusy = hasBacklog && (waits || slots.keepsSecondPoll);
       roomMin = 1;
       if (tasks.length === 0) continue;
-      host.begin(tasks, performance.now() - sentAt > plan.leaseMs / 3, unreadMs);
       // With a backlog, a poll waits until half of the queue is free.
       if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
       if (isBusy) continue;
@@ -98,6 +105,17 @@ export class Poller {
     }
   }
 
+  async #claimAndBegin(waits: boolean, isBusy: boolean): Promise<Begun | undefined> {
+    const { host, slots } = this;
+    const answer = await this.#claim(waits, isBusy);
+    if (!answer) return undefined;
+
+    const { tasks, ask, sentAt, unreadMs } = answer;
+    const hasBacklog = slots.release(ask, tasks.length);
+    if (tasks.length > 0) host.begin(tasks, performance.now() - sentAt > host.plan.leaseMs / 3, unreadMs);
+    return { tasks, hasBacklog };
+  }
+
   /** Repeats one poll until it is answered. Returns none once the worker stops. */
   async #claim(waits: boolean, isBusy: boolean): Promise<Polled | undefined> {
     const { host, slots } = this;
@@ -105,6 +123,7 @@ export class Poller {
     let ask = slots.ask(NO_ASK, isBusy);
     let id = pollIds.first();
     let failures = 0;
+    let hasWarned = false;
     let blockedBeforeMs = 0;
     // The time of the first try that may have claimed tasks, although it got no response.
     let lostAt = Infinity;
@@ -117,7 +136,7 @@ export class Poller {
         ...host.offer(),
         credits: ask.credits,
         lease_ttl_ms: host.plan.leaseMs,
-        max_wait_ms: isBusy ? 0 : POLL_WAIT_MS,
+        max_wait_ms: isBusy || !host.mayPoll() ? 0 : POLL_WAIT_MS,
         payload_json: false,
         request_id: id,
       });
@@ -125,16 +144,25 @@ export class Poller {
     const poll: Outgoing = { operation: "poll_tasks", id: host.plan.name, isSingle: true, body };
     for (; !stopping.aborted; failures++) {
       const sentAt = performance.now();
+      // Beside a suspect, a poll is retried only to recover what it may have claimed.
+      if (lostAt === Infinity && !host.mayPoll()) return { tasks: [], ask, sentAt, unreadMs: 0 };
+
+      const signal = host.hangUp();
       try {
         // A busy poll does not wait, so it may share a request with the reports that have freed its slots.
         const { tasks } = (await (isBusy && failures === 0
           ? outbox.add(poll)
-          : outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal: host.hangUp }))) as { tasks: Assignment[] };
-        if (waits && failures > 0) logger.info("The server answers again.");
+          : outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal }))) as { tasks: Assignment[] };
+        if (hasWarned) logger.info("The server answers again.");
         const unreadMs = Math.max(host.blocks.measure() - blockedBeforeMs, sentAt - lostAt);
         return { tasks, ask, sentAt, unreadMs };
       } catch (error) {
         if (stopping.aborted) break;
+        if (signal.aborted) {
+          lostAt = Math.min(lostAt, sentAt);
+          id = pollIds.repeat(id);
+          continue;
+        }
         if (ask.prefetch > 0 && hasFault(error, "unknown_field")) {
           // It has claimed nothing. The next poll asks only for free slots.
           pollIds.takesPrefetch = false;
@@ -143,7 +171,8 @@ export class Poller {
         if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
           throw error;
         if (mayHaveClaimed(error)) lostAt = Math.min(lostAt, sentAt);
-        if (waits && failures === 0) logger.warn(`${messageOf(error)} The worker keeps trying.`);
+        if (waits && !hasWarned) logger.warn(`${messageOf(error)} The worker keeps trying.`);
+        hasWarned = waits;
         await pause(Math.max(backoffMs(failures, 2000), Math.min(advisedMs(error), ADVICE_MAX_MS)), stopping);
         id = pollIds.repeat(id);
       }

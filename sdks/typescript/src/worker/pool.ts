@@ -43,8 +43,11 @@ export interface Plan extends Deployment {
   telemetry?: Telemetry;
 }
 
-/** Asks the server to time an attempt out only when this worker calls, so that a dead worker's tasks are reclaimed. */
+/** Asks the server to time an attempt out only at a renewal, so that a dead worker's tasks are reclaimed. */
 const TIMEOUTS_CAPABILITY = "leasehold.timeouts";
+
+/** The time that open polls get to end by themselves. */
+const POLL_END_MS = POLL_WAIT_MS + 1000;
 
 /** A task that has waited longer is renewed before it starts. */
 const FRESH_MS = 1000;
@@ -61,6 +64,9 @@ const STUCK_MS = 60_000;
 /** The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server. */
 const HELD_FACTOR = 4;
 
+/** A handler whose result will still count is not stuck, although it was cancelled. */
+const isStuck = (lease: Lease) => performance.now() - lease.cancelledAt >= STUCK_MS && !lease.isLapseUnnoticed;
+
 export class Pool implements Host {
   readonly connection: Connection;
   readonly outbox: Outbox;
@@ -68,18 +74,18 @@ export class Pool implements Host {
   readonly warnOnce: (message: string) => void;
   readonly telemetry?: Telemetry;
   readonly keeper: Keeper;
+  readonly suspects = new Suspects();
   readonly blocks = new BlockMonitor((ms) => {
     for (const { pacer, running } of [this.#slots, this.#actorSlots]) pacer.noteBlock(ms, running);
   });
   readonly #id: string;
   readonly #cache: Cache;
   readonly #catalogue: Catalogue;
-  readonly #suspects = new Suspects();
   readonly #loggedAsHung = new WeakSet<Lease>();
   readonly #pollIds: PollIds;
   readonly #presence: Presence;
   readonly #stopping = new AbortController();
-  readonly #hangUp = new AbortController();
+  #hangUp = new AbortController();
   readonly #end = deferred();
   /** Each lease until its report is done. */
   readonly #leases = new Map<Lease, Promise<void>>();
@@ -213,7 +219,7 @@ export class Pool implements Host {
   }
 
   async #drain(graceMs: number): Promise<void> {
-    const polled = within(POLL_WAIT_MS + 1000, Promise.resolve(this.#polling)).then(() => this.#hangUp.abort());
+    const polled = within(POLL_END_MS, Promise.resolve(this.#polling)).then(() => this.#hangUp.abort());
     await within(graceMs, Promise.all(this.#leases.values()));
     for (const lease of this.#running) lease.cancel("shutdown");
     const reported = within(CANCEL_WAIT_MS, Promise.all(this.#leases.values()));
@@ -239,7 +245,9 @@ export class Pool implements Host {
     const { plan, outbox, logger } = this;
     const heldMax = () => HELD_FACTOR * (plan.slots + (plan.prefetch ?? this.#earned?.prefetch() ?? 0));
     const host: PollHost = {
-      ...{ plan, outbox, logger, pollIds: this.#pollIds, stopping: this.#stopping.signal, hangUp: this.#hangUp.signal },
+      ...{ plan, outbox, logger, pollIds: this.#pollIds, stopping: this.#stopping.signal, suspects: this.suspects },
+      hangUp: () => this.#hangUp.signal,
+      mayPoll: () => this.suspects.allowsPoll(slots === this.#actorSlots),
       holdsTooMany: () => this.#leases.size >= heldMax(),
       blocks: this.blocks,
       offer: () => this.#pollOfferFor(slots),
@@ -261,7 +269,7 @@ export class Pool implements Host {
 
   #logHungHandlers(): void {
     for (const lease of this.#running) {
-      if (performance.now() - lease.cancelledAt < STUCK_MS || this.#loggedAsHung.has(lease)) continue;
+      if (!isStuck(lease) || this.#loggedAsHung.has(lease)) continue;
       this.#loggedAsHung.add(lease);
       lease.log.warn(
         `The handler was told to stop a minute ago (${lease.reason}), but still runs and holds a slot. ` +
@@ -274,7 +282,7 @@ export class Pool implements Host {
     // A cancelled run that waits for the server to store its steps is not stuck.
     for (const lease of running) if (lease.reason && lease.openCalls > 0) lease.cancelledAt = performance.now();
     if (this.isStopping || running.size < this.plan.slots) return;
-    if ([...running].some((lease) => performance.now() - lease.cancelledAt < STUCK_MS)) return;
+    if (![...running].every(isStuck)) return;
     this.#error = new LeaseholdError("Cancelled handlers have held all slots for a minute; make them obey ctx.signal.");
     void this.stop(0);
   }
@@ -289,22 +297,27 @@ export class Pool implements Host {
     const admitted: Lease[] = [];
     const returns: Promise<void>[] = [];
     for (const lease of leases) {
-      if (this.#suspects.admit(lease)) admitted.push(lease);
-      else returns.push(this.#track(slots, lease, Promise.resolve(false), false));
+      if (this.suspects.admit(lease)) admitted.push(lease);
+      else returns.push(this.suspects.track(this.#track(slots, lease, Promise.resolve(false), false)));
     }
     const returned = returns.length > 0 ? Promise.all(returns) : undefined;
 
     const callbacks = this.#stagger(admitted);
     for (const [at, slot] of slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
-      const ready = returned?.then(nextTurn) ?? callbacks?.[at];
-      void this.#track(slots, admitted[at]!, ready?.then(() => slot) ?? slot, mayBeStale);
+      const lease = admitted[at]!;
+      const ready = isSuspect(lease) ? lease.excuse(this.#endPolls()) : (returned?.then(nextTurn) ?? callbacks?.[at]);
+      void this.#track(slots, lease, ready?.then(() => slot) ?? slot, mayBeStale);
     }
-    if (leases.some(isSuspect)) {
-      const isolation = this.#suspects.vacancy(this.#stopping.signal, returns.length > 0).then(() => {
-        if (slots.isolation === isolation) slots.isolation = undefined;
-      });
-      slots.isolation = isolation;
-    }
+  }
+
+  /** Resolves once no poll is open, and the other suspects are back at the server. */
+  async #endPolls(): Promise<void> {
+    const settled = this.suspects.settled();
+    if (await within(POLL_END_MS, settled)) return;
+
+    this.#hangUp.abort();
+    this.#hangUp = new AbortController();
+    await settled;
   }
 
   /** Returns nothing if waiting can harm none of the tasks. They then start at once. */
@@ -321,9 +334,13 @@ export class Pool implements Host {
     return done;
   }
 
-  /** An older server sends no terms, so the declared ones stand in. */
-  #mayWait({ task: { terms, execution_kind } }: Lease): boolean {
+  #mayWait(lease: Lease): boolean {
+    // The worker would not poll for as long as a suspect is queued.
+    if (isSuspect(lease)) return false;
+
+    const { terms, execution_kind } = lease.task;
     if (terms) return !countsFromClaim(terms);
+    // An older server sends no terms, so the declared ones stand in.
     const { quota, timeout, deadline } = this.plan.handlers.get(execution_kind)?.task.policy ?? {};
     return !(quota ?? timeout ?? deadline);
   }
@@ -333,13 +350,13 @@ export class Pool implements Host {
     let outcome: Outcome | undefined;
     try {
       // The answer may have waited for a blocked event loop, while nobody renewed its leases.
-      if (mayBeStale && start.check() && lease.mayRenew) await lease.renew();
+      if (mayBeStale && start.check()) await lease.confirm();
       const hasSlot = await turn;
       if (hasSlot && !start.hasHappened && slots.pacer.needsProbe(lease)) await slots.pacer.admit(lease);
 
       const mayStart = hasSlot && start.check();
       // It may have been cancelled or replaced meanwhile, or after a pause of this process be with another worker.
-      if (mayStart && lease.ageMs > Math.min(FRESH_MS, this.plan.leaseMs) && lease.mayRenew) await lease.renew();
+      if (mayStart && lease.ageMs > Math.min(FRESH_MS, this.plan.leaseMs)) await lease.confirm();
       if (mayStart && !this.isStopping && !lease.reason)
         outcome = await handle(lease, this.plan, this.#cache, this.#catalogue);
     } catch (error) {
@@ -357,7 +374,7 @@ export class Pool implements Host {
     if (lease.mayLinger) await lease.writer.release();
     if (runsAgain && !lease.isLost) return this.#work(slots, lease, slots.enter([lease], () => true)[0]!, false);
 
-    this.#suspects.leave(lease);
+    this.suspects.leave(lease);
     lease.isDropped = true;
     this.keeper.drop(lease);
     this.#leases.delete(lease);
@@ -365,8 +382,6 @@ export class Pool implements Host {
 
   #report(lease: Lease, outcome: Outcome | undefined): Promise<boolean | void> | undefined {
     if (!outcome || (outcome.type === "leave" && !lease.start.hasHappened)) return this.#giveBack(lease);
-    // Giving it back would time it out. Once its lease has expired, it runs again with its full time.
-    if (outcome.type === "leave" && lease.isDelayedByServer) return undefined;
     return report(lease, outcome);
   }
 

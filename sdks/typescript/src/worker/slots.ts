@@ -39,8 +39,6 @@ interface Queue {
 export class Slots {
   /** The leases whose handlers hold a slot. */
   readonly running = new Set<Lease>();
-  /** Set while a poll would bring the same suspects again. */
-  isolation?: Promise<void>;
   /** In ascending order of priority. */
   readonly #queues: Queue[] = [];
   #waiting = 0;

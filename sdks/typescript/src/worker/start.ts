@@ -17,6 +17,7 @@ export class Delivery {
   readonly states: Uint8Array;
   startedCount = 0;
   #reports?: SharedReports;
+  #holdsMs?: Uint32Array;
 
   constructor(
     count: number,
@@ -28,6 +29,12 @@ export class Delivery {
     this.states = new Uint8Array(new SharedArrayBuffer(count));
   }
 
+  /** The length of each task's `RenewalHold`, in memory that the keeper's thread shares. */
+  get holdsMs(): Uint32Array {
+    const bytes = this.states.length * Uint32Array.BYTES_PER_ELEMENT;
+    return (this.#holdsMs ??= new Uint32Array(new SharedArrayBuffer(bytes)));
+  }
+
   get reports(): SharedReports {
     return (this.#reports ??= new SharedReports(this.states.length));
   }
@@ -36,6 +43,8 @@ export class Delivery {
 export class Start {
   /** True once a call under the lease had to be retried, such as the read of its journal. */
   hasMetOutage = false;
+  /** The wait of a suspect for open polls, which does not count against its timeout. */
+  excusedMs = 0;
 
   constructor(
     private readonly lease: Lease,
@@ -50,6 +59,11 @@ export class Start {
   /** True once the task must go back unstarted. */
   get isRefused(): boolean {
     return Atomics.load(this.delivery.states, this.index) === START_STATES.returned;
+  }
+
+  /** The time since the task could first have started. */
+  get waitedMs(): number {
+    return this.lease.ageMs - this.excusedMs;
   }
 
   /** The longest wait of a task with a time limit. */
@@ -87,10 +101,11 @@ export class Start {
   #hasWaitedTooLong(): boolean {
     const { lease, delivery } = this;
     if (lease.limitMs === Infinity) return false;
-    if (delivery.startedCount > 0) return delivery.unreadMs + lease.ageMs > this.waitMaxMs;
+    if (delivery.startedCount > 0) return delivery.unreadMs + this.waitedMs > this.waitMaxMs;
 
     // Waiting for a slow server never returns a poll's first task, or no task would ever start.
-    const lostMs = this.hasMetOutage ? lease.ageMs : lease.host.blocks.measure() - delivery.blockedBeforeMs;
+    const blockedMs = lease.host.blocks.measure() - delivery.blockedBeforeMs;
+    const lostMs = this.hasMetOutage ? this.waitedMs : Math.min(blockedMs, this.waitedMs);
     return delivery.unreadMs + lostMs > lease.limitMs * WAIT_SHARE;
   }
 }
