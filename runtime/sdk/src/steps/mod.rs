@@ -56,6 +56,7 @@ mod child;
 mod children;
 mod choice;
 mod close;
+mod compensation;
 mod current;
 mod driver;
 mod ending;
