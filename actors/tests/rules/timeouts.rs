@@ -1,4 +1,4 @@
-//! Tests timeouts that take effect at the worker's next call. The fixture's lease lasts 9 s, and its grace 14 s.
+//! Tests timeouts that take effect at the worker's next renewal. The fixture's lease lasts 9 s, and its grace 14 s.
 
 use crate::fixture::{Fixture, cancellation, completion};
 use leasehold_contract::{
@@ -78,18 +78,18 @@ async fn a_worker_that_has_not_opted_in_keeps_the_timer() {
 }
 
 #[tokio::test]
-async fn a_late_result_times_out_and_uses_a_retry() {
+async fn a_late_renewal_times_out_and_uses_a_retry() {
     let (node, task) =
         running(r#"{"retry_policy":{"max_retries":1},"timeout_policy":{"attempt_timeout_ms":5000}}"#).await;
     node.pass(6).await;
     assert_eq!(node.state_of_task(&task).await, PublicState::Active);
-    assert_eq!(node.engine.complete_execution(completion(&task)).await.unwrap_err().code(), "execution_not_active");
+    assert_eq!(renew(&node, &task).await.unwrap_err().code(), "execution_not_active");
     node.pass(1).await;
     assert_eq!(poll(&node, None).await.unwrap().retry_count, 1);
 }
 
 #[tokio::test]
-async fn only_a_started_task_times_out_when_it_is_given_back_late() {
+async fn reports_that_a_proxy_has_held_up_past_the_limit_are_accepted() {
     let (node, unstarted) = running(&timeout(5)).await;
     node.pass(6).await;
     give_back(&node, &unstarted, false).await.unwrap();
@@ -98,7 +98,26 @@ async fn only_a_started_task_times_out_when_it_is_given_back_late() {
     node.pass(6).await;
     assert_eq!(renew(&node, &unstarted).await.unwrap_err().code(), "stale_lease");
     assert_eq!(node.state_of_task(&task).await, PublicState::Active, "an earlier holder triggers nothing");
-    assert_eq!(give_back(&node, &task, true).await.unwrap_err().code(), "execution_not_active");
+    give_back(&node, &task, true).await.unwrap();
+
+    let task = poll(&node, None).await.unwrap();
+    node.pass(6).await;
+    node.engine.complete_execution(completion(&task)).await.unwrap();
+    assert_eq!(node.state_of_task(&task).await, PublicState::Completed);
+}
+
+#[tokio::test]
+async fn runs_between_delays_time_out_once_they_have_used_the_limit_and_the_allowance() {
+    let (node, mut task) = running(&timeout(5)).await;
+    for run in 1..=9 {
+        node.pass(4).await;
+        let until = node.engine.env().time.now().plus(1000);
+        let delayed = node.engine.delay(&task.claimed.handle(BackendTag::Memory), until).await;
+        assert_eq!(delayed.is_ok(), run < 9, "run {run}");
+
+        node.pass(1).await;
+        task = poll(&node, None).await.unwrap_or(task);
+    }
     assert_eq!(node.state_of_task(&task).await, PublicState::Expired);
 }
 
@@ -129,10 +148,10 @@ async fn a_run_that_an_outage_has_interrupted_starts_over() {
 }
 
 #[tokio::test]
-async fn a_delay_uses_up_the_time_of_its_run_but_not_that_of_an_outage() {
-    for (seconds, has_outage, left) in [(5, false, 4), (5, true, 5), (23, true, 23)] {
+async fn a_delay_that_is_reported_late_does_not_shorten_the_next_run() {
+    for (seconds, held_up, has_outage) in [(5, 4, false), (5, 8, false), (5, 1, true), (23, 1, true)] {
         let (mut node, task) = running(&timeout(seconds)).await;
-        node.pass(1).await;
+        node.pass(held_up).await;
         if has_outage {
             node.crash().await;
         }
@@ -141,7 +160,7 @@ async fn a_delay_uses_up_the_time_of_its_run_but_not_that_of_an_outage() {
 
         node.pass(1).await;
         let task = poll(&node, None).await.unwrap();
-        assert_eq!(seconds_until_timeout(&node, &task).await, left);
+        assert_eq!(seconds_until_timeout(&node, &task).await, seconds);
     }
 }
 

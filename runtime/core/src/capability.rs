@@ -20,8 +20,8 @@ pub const CAPABILITY_BYTES_MAX: usize = 4096;
 
 /// The capability by which a worker promises to renew each running task at its time limit.
 ///
-/// An attempt timeout then takes effect at the worker's first call after the limit. If the worker has died, its lease
-/// expires and the task runs again.
+/// An attempt timeout then takes effect at the worker's first renewal after the limit. If the worker has died, its
+/// lease expires and the task runs again.
 pub const TIMEOUTS_CAPABILITY: &str = "leasehold.timeouts";
 
 /// A bounded set of well-formed tokens.

@@ -169,12 +169,20 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Returns true if the lease is known to be lost.
     pub fn is_lease_lost(&self) -> bool {
-        self.lease.is_lost()
+        self.reveal_loss(self.lease.is_lost())
+    }
+
+    /// Records bad news that the handler gets, because it may then return early as if its token were cancelled.
+    fn reveal_loss(&self, is_lost: bool) -> bool {
+        if is_lost {
+            self.lease.is_token_shared.store(true, Ordering::Release);
+        }
+        is_lost
     }
 
     /// Returns true if the lease is held and fewer than three renewals in a row have failed.
     pub fn is_lease_healthy(&self) -> bool {
-        self.lease.is_healthy()
+        !self.reveal_loss(!self.lease.is_healthy())
     }
 
     /// Renewals that failed in a row.

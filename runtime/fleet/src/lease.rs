@@ -20,7 +20,8 @@ const FAILURES_BORNE: u32 = 3;
 /// The most reclaims of a task whose server names none.
 const RECLAIMS_DEFAULT: u32 = 10;
 
-fn is_suspect(assignment: &Assignment) -> bool {
+/// Returns true if a task has used half its reclaims. The fleet closes the intake that delivers such a task.
+pub fn is_suspect(assignment: &Assignment) -> bool {
     let most = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
     assignment.lease_reclaim_count >= most.div_ceil(2).max(1)
 }
@@ -31,12 +32,13 @@ pub(crate) enum Returned {
     InTime,
     /// After this time limit, as far as the worker's clock shows.
     Overdue(TimestampMs),
-    /// After its lease had run out. It may have obeyed its token, and left half its work undone.
+    /// After it could see that its lease had run out. It may have left half its work undone.
     Lapsed,
     /// After a stop had cancelled a token that it could read. It may also have left half its work undone.
     Interrupted,
-    /// After a stop had cancelled a token that it could not read. A success is real, but the stop may cause a failure.
-    DuringStop,
+    /// After a stop or an outage had cancelled a token that it could not read. A success is real, but the event may
+    /// have caused a failure.
+    Unaware,
 }
 
 /// A lease while its handler runs. Its renewals count [steady time](Host::steady_now).
@@ -47,7 +49,7 @@ pub(crate) struct Lease {
     pub(crate) kind: Arc<str>,
     /// Cancelled when the lease is lost or given back, or the fleet drains.
     pub(crate) token: CancellationToken,
-    /// The application's code has obtained the token.
+    /// The application's code has obtained the token, or has been told that the lease is lost.
     pub(crate) is_token_shared: AtomicBool,
     /// A stop of the fleet has cancelled the token.
     is_stopped: AtomicBool,
@@ -200,6 +202,18 @@ impl Lease {
         is_due && !self.has_returned() && !self.renewing.swap(true, Ordering::AcqRel)
     }
 
+    /// Ends a started renewal and returns true, if sending it could time out a healthy handler.
+    pub(crate) fn skip_harmful_renewal(&self, now: TimestampMs) -> bool {
+        let has_returned = self.returned().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
+        let is_harmful = self.timing().must_skip_renewal(&self.limits, has_returned, now);
+        if is_harmful {
+            // It counts as failed, so that the handler is cancelled if the lease runs out meanwhile.
+            self.failures.fetch_max(1, Ordering::AcqRel);
+            self.renewing.store(false, Ordering::Release);
+        }
+        is_harmful
+    }
+
     /// Ends a prolongation, and sets the steady time of the next one.
     pub(crate) fn prolong_at(&self, next: Option<TimestampMs>) {
         self.renew_at_ms.store(next.map_or(i64::MAX, |next| next.0), Ordering::Release);
@@ -281,15 +295,16 @@ impl Lease {
     /// Notes that the handler has returned. The first call of a run counts.
     pub(crate) fn note_return(&self, host: &dyn Host) -> Returned {
         *self.returned().get_or_insert_with(|| {
-            if self.is_presumed_lost() {
+            if self.is_presumed_lost() && (self.may_have_stopped_early() || self.is_cut_off.load(Ordering::Acquire)) {
                 return Returned::Lapsed;
             }
             if self.may_have_stopped_early() {
                 return Returned::Interrupted;
             }
             match self.passed_limit(host.steady_now()) {
+                Some(_) if self.is_presumed_lost() => Returned::Lapsed,
                 Some(limit) => Returned::Overdue(limit),
-                None if self.is_stopped.load(Ordering::Acquire) => Returned::DuringStop,
+                None if self.is_stopped.load(Ordering::Acquire) || self.is_presumed_lost() => Returned::Unaware,
                 None => Returned::InTime,
             }
         })

@@ -54,7 +54,7 @@ pub(crate) struct State {
     pub fair_until: Option<TimestampMs>,
     /// A task that must not wait has arrived since the last turns.
     pub has_limited: bool,
-    /// A suspect has gone back, and would be claimed again at once.
+    /// The fleet holds a suspect, and claims nothing.
     pub isolates: bool,
     /// Number of handlers that have a slot.
     pub handlers: u32,
@@ -86,6 +86,11 @@ impl State {
 
     pub fn is_quiet(&self) -> bool {
         self.leases.is_empty() && !self.taking
+    }
+
+    /// Returns true if the intake has credits, or is closed but may still deliver tasks.
+    pub const fn is_polling(&self) -> bool {
+        self.offered > 0 || (self.taking && self.intake.is_none())
     }
 
     /// Sets the prefetch by the tasks that have just arrived.

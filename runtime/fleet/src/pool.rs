@@ -79,8 +79,8 @@ pub(crate) struct Pool {
     pub(crate) busy: Notify,
     /// A task waits for a slot.
     pub(crate) queued: Notify,
-    /// The last handler has ended.
-    idle: Notify,
+    /// The last handler has ended, or an intake has been closed.
+    pub(crate) idle: Notify,
     wanted: watch::Sender<Wanted>,
     state: Mutex<State>,
     panics: AtomicU64,
@@ -228,13 +228,18 @@ impl Pool {
         }
         state.has_limited |= state.ahead.count > 0 && tasks.iter().any(|held| !held.lease.may_be_prefetched);
         let mut surplus = tasks.split_off(tasks.len().min(wanted));
+        for held in surplus.iter().filter(|held| held.lease.is_suspect) {
+            self.suspects.set_aside(&held.lease);
+        }
         for held in tasks {
+            if held.lease.is_suspect {
+                state.isolates = true;
+                self.open_anew(&mut state);
+            }
             if !held.lease.is_suspect || self.suspects.admit(&held.lease) {
                 self.check_limits_at(&mut state, late_at(&held.lease));
                 state.waiting.push(held);
             } else {
-                state.isolates = true;
-                self.fit_credits(&mut state);
                 surplus.push(held);
             }
         }
@@ -284,15 +289,6 @@ impl Pool {
         state.forfeit();
         state.offer();
         state.waiting.remove(|_| true)
-    }
-
-    /// Claims again once no suspect keeps others out.
-    pub(crate) fn end_isolation(&self) {
-        let mut state = self.lock();
-        if state.isolates && !self.suspects.has_one(self.host.steady_now()) {
-            state.isolates = false;
-            state.offer();
-        }
     }
 
     /// A handler has ended for good, and its slot is free. What it gets next can

@@ -22,6 +22,10 @@ pub(crate) fn renewal(lease: &Lease, ttl_ms: u64) -> RenewLease {
 pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     let sent = pool.host.steady_now();
     let is_lingering = lease.is_lingering();
+    if !is_lingering && lease.skip_harmful_renewal(sent) {
+        return;
+    }
+
     let call = async {
         if is_lingering {
             return linger::prolong(pool, &lease).await;

@@ -4,6 +4,7 @@ use crate::Fault;
 use crate::lease::Lease;
 use crate::pool::Pool;
 use leasehold_contract::EngineResult;
+use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
 /// The pause before the first repeat. It doubles each time.
@@ -34,6 +35,25 @@ impl Until {
     }
 }
 
+/// Counts time as lost to retries until it is dropped.
+struct Retrying<'a> {
+    pool: &'a Pool,
+    lease: &'a Lease,
+}
+
+impl<'a> Retrying<'a> {
+    fn begin(pool: &'a Pool, lease: &'a Lease, sent: TimestampMs) -> Self {
+        lease.timing().retries.begin(sent);
+        Self { pool, lease }
+    }
+}
+
+impl Drop for Retrying<'_> {
+    fn drop(&mut self) {
+        self.lease.timing().retries.end(self.pool.host.steady_now());
+    }
+}
+
 /// Repeats a call until the engine has answered it.
 pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
     pool: &Pool,
@@ -41,6 +61,8 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
     until: Until,
     mut call: impl FnMut() -> F,
 ) -> EngineResult<T> {
+    let sent = lease.limits.timeout.map(|_| pool.host.steady_now());
+    let mut retrying = None;
     let mut pause = PAUSE_MIN;
     let mut is_last = lease.is_lost() && !lease.is_lingering() && until.has_come(pool, lease);
     loop {
@@ -51,6 +73,10 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
         lease.learn(&error);
         if pool.host.fault(&error) != Fault::Outage || is_last || pool.is_over() {
             return Err(error);
+        }
+
+        if let Some(sent) = sent {
+            retrying.get_or_insert_with(|| Retrying::begin(pool, lease, sent));
         }
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "a call under a lease is repeated");
         let advice = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);

@@ -131,7 +131,7 @@ fn counts(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
         Returned::Lapsed => false,
         // These run the handler again anyway, at the time that it has asked for.
         Returned::Interrupted => matches!(ended, Ended::Outcome(HandlerOutcome::Delay(_) | HandlerOutcome::Suspend(_))),
-        Returned::DuringStop => !has_failed,
+        Returned::Unaware => !has_failed,
         // The engine may still accept the report, and would blame the handler for the outage.
         Returned::InTime | Returned::Overdue(_) => !(has_failed && lease.is_cut_off.load(Ordering::Acquire)),
     }

@@ -27,7 +27,7 @@ pub(crate) enum Settled {
     Satisfied,
 }
 
-/// Fails if the handler has returned after its time limit. After an outage the engine could not see that.
+/// Fails if the handler has returned after its time limit. The engine cannot see that from the report.
 ///
 /// The engine's clock decides. The lease is renewed until the engine ends the attempt, or shows that time is left.
 pub(crate) async fn check_in_time(pool: &Pool, lease: &Lease) -> EngineResult<()> {

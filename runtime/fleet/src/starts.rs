@@ -11,13 +11,9 @@ use crate::pool::Pool;
 use crate::renew::renew;
 use crate::timing::Stage;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The wait after which a prefetched task is renewed before it starts.
 const FRESH_MS: u64 = 1000;
-
-/// The time for which a suspect waits for others that are on their way to this fleet.
-const SUSPECT_WAIT_MS: u64 = 500;
 
 /// The most returned tasks that a fleet remembers.
 const RETURNED_MAX: usize = 4096;
@@ -34,11 +30,8 @@ pub(crate) enum Turn {
 /// Waits for the turn of a scheduled task.
 pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> Turn {
     if lease.is_suspect {
-        // The next poll is already open. A suspect that it claims must go back before this one can crash the process.
-        if pool.host.clock().is_real() {
-            let spare_ms = lease.limits.shortest_ms().map_or(u64::MAX, |limit_ms| limit_ms / 20);
-            pool.sleep(Duration::from_millis(SUSPECT_WAIT_MS.min(spare_ms))).await;
-        }
+        // An open poll may still claim another suspect, which must go back before this one can crash the process.
+        pool.until_polls_end().await;
         pool.suspects.alone().await;
     }
 

@@ -1,7 +1,7 @@
 //! Keeps tasks apart that have used half their reclaims. One may be crashing its workers.
 //!
 //! A crash counts against every lease that the process holds. So the others wait at the engine, not in the fleet.
-//! They go back unstarted, because a delay would reset their count, and the fleet claims nothing meanwhile.
+//! They go back unstarted, because a delay would reset their count, and the fleet claims nothing while it holds one.
 
 use crate::lease::Lease;
 use leasehold_core::ids::LeaseId;
@@ -27,14 +27,19 @@ impl Suspects {
     /// Returns false if a suspect must go back.
     pub fn admit(&self, lease: &Lease) -> bool {
         let is_second = self.has_one(lease.arrived_at);
-        self.0.send_modify(|held| {
-            if is_second {
-                held.aside.insert(lease.claimed.lease_id);
-            } else {
-                held.current = Some((lease.claimed.lease_id, lease.arrived_at));
-            }
-        });
+        if is_second {
+            self.set_aside(lease);
+        } else {
+            self.0.send_modify(|held| held.current = Some((lease.claimed.lease_id, lease.arrived_at)));
+        }
         !is_second
+    }
+
+    /// Notes that a suspect is on its way back.
+    pub fn set_aside(&self, lease: &Lease) {
+        self.0.send_modify(|held| {
+            held.aside.insert(lease.claimed.lease_id);
+        });
     }
 
     /// Returns true while a suspect keeps the others out.

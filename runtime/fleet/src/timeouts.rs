@@ -1,6 +1,6 @@
 //! Watches the time limits of a fleet's tasks.
 //!
-//! The engine times an attempt out only when its worker calls after the limit. It can then tell a hung handler from a
+//! The engine times an attempt out only when its worker renews after the limit. It can then tell a hung handler from a
 //! crashed worker, whose tasks run again. So this loop renews a running task at its limit, until the engine refuses.
 
 use crate::lateness::late_at;

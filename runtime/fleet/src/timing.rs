@@ -7,6 +7,9 @@ use std::time::Duration;
 /// The time between two renewals of a handler that has passed its limit.
 const OVERDUE_RENEWAL_MS: u64 = 500;
 
+/// The time that a renewal may need to reach the engine.
+const TRANSIT_MS: u64 = 1000;
+
 /// The time limits of a task. They count from its claim, so the worker's wall clock plays no part.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
@@ -39,7 +42,7 @@ impl Limits {
         Some(self.end().into_iter().chain(self.start_by).min()?.since(self.claimed_at))
     }
 
-    /// Returns true if any call under the lease may now trigger the attempt timeout.
+    /// Returns true if a renewal may now trigger the attempt timeout.
     pub fn has_reached_timeout(&self, now: TimestampMs) -> bool {
         self.timeout.is_some_and(|at| now >= at)
     }
@@ -82,6 +85,7 @@ pub(crate) struct Timing {
     calling_since: Option<TimestampMs>,
     /// The time before the start and in finished calls.
     waited_ms: u64,
+    pub retries: Retries,
 }
 
 impl Timing {
@@ -117,11 +121,72 @@ impl Timing {
         self.calls > 0
     }
 
+    /// Returns true if a renewal could now time out a handler that is within its limit.
+    pub fn must_skip_renewal(&self, limits: &Limits, has_returned: bool, now: TimestampMs) -> bool {
+        let Some(timeout) = limits.timeout.filter(|at| now.plus(TRANSIT_MS) >= *at) else { return false };
+        let lost_ms = self.retries.lost_ms(now);
+        has_returned || (lost_ms > 0 && now < timeout.plus(lost_ms))
+    }
+
     /// Returns true if the handler's own work has taken longer than its timeout.
     ///
     /// Waiting for the engine does not count, or an outage would time out a healthy handler. That gives no handler
-    /// extra time otherwise, because the engine enforces the plain limit except after an outage.
+    /// extra time otherwise, because a renewal enforces the plain limit unless calls had to be retried.
     pub fn has_overrun(&self, limits: &Limits, now: TimestampMs) -> bool {
         limits.timeout.is_some_and(|at| self.calling_since.unwrap_or(now) > at.plus(self.waited_ms))
+    }
+}
+
+/// Counts the time that a handler loses in calls that must be retried. Overlapping calls count once.
+#[derive(Debug, Default)]
+pub(crate) struct Retries {
+    open: u32,
+    counted_until: Option<TimestampMs>,
+    counted_ms: u64,
+}
+
+impl Retries {
+    /// Notes that a call, first sent at this time, has failed and will be retried.
+    pub fn begin(&mut self, sent: TimestampMs) {
+        if self.open == 0 {
+            self.counted_until = self.counted_until.max(Some(sent));
+        }
+        self.open += 1;
+    }
+
+    pub fn end(&mut self, now: TimestampMs) {
+        self.counted_ms = self.lost_ms(now);
+        self.counted_until = Some(now);
+        self.open -= 1;
+    }
+
+    fn lost_ms(&self, now: TimestampMs) -> u64 {
+        self.counted_ms + self.counted_until.filter(|_| self.open > 0).map_or(0, |since| now.since(since))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Limits, TimestampMs, Timing};
+
+    #[test]
+    fn renewals_pause_at_the_limit_for_as_long_as_calls_were_retried() {
+        let timeout = Some(TimestampMs(10_000));
+        let limits = Limits { claimed_at: TimestampMs(0), timeout, deadline: None, start_by: None };
+        let skipped = |timing: &Timing, has_returned| -> Vec<i64> {
+            (7..16)
+                .filter(|second| timing.must_skip_renewal(&limits, has_returned, TimestampMs(second * 1000)))
+                .collect()
+        };
+        let mut timing = Timing::default();
+        assert!(skipped(&timing, false).is_empty());
+        assert_eq!(skipped(&timing, true), [9, 10, 11, 12, 13, 14, 15]);
+
+        timing.retries.begin(TimestampMs(1000));
+        timing.retries.begin(TimestampMs(2000));
+        timing.retries.end(TimestampMs(3000));
+        assert_eq!(skipped(&timing, false), [9, 10, 11, 12, 13, 14, 15]);
+        timing.retries.end(TimestampMs(4000));
+        assert_eq!(skipped(&timing, false), [9, 10, 11, 12]);
     }
 }

@@ -58,6 +58,7 @@ impl Decide for Delay {
         if gives_back {
             leasing::restore_time(&mut next);
         }
+        next.apply_allowance(context.now)?;
         leasing::interrupt(view, &mut next, "worker_delay", Park::Until(DelayReason::Requested), context.now);
         let starts_over = gives_back && next.has_stream();
         if let Some(attempt) = next.attempt.as_mut().filter(|_| starts_over) {

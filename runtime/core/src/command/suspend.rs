@@ -272,6 +272,7 @@ impl Suspend {
             SuspendOutcome::AlreadySatisfied { details }
         } else {
             let mut next = (**execution).clone();
+            next.apply_allowance(now)?;
             leasing::suspend(view, &mut next, self.suspension_id, self.reason_code.suspended_for(), now);
             next.blocking_detail =
                 Some(format!("suspended: waitpoint {} awaiting {}", details.primary.waitpoint_id, self.reason_code));

@@ -45,6 +45,7 @@ impl Decide for WaitChildren {
         let mut next = (*held.execution).clone();
         // An execution has no inbound edges, so nothing is left unsatisfied,
         // and waiting for nothing must not last for ever.
+        next.apply_allowance(context.now)?;
         leasing::interrupt(view, &mut next, "waiting_children", Park::Eligible, context.now);
         let public_state = next.vector().public_state();
         view.put_execution(Arc::new(next));

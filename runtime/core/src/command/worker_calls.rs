@@ -4,6 +4,7 @@ use super::{Command, ExpireExecution, ExpirePhase, Subject};
 use crate::decision::Context;
 use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::Execution;
+use crate::time::TimestampMs;
 
 /// Returns the lease whose holder gets the answer of a command.
 pub(super) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
@@ -30,11 +31,16 @@ pub(super) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
     if let Subject::Execution(id) = command.subject() { Some((id, epoch)) } else { None }
 }
 
-/// Returns true for a call that is no evidence of a running handler.
-fn is_without_handler(command: &Command) -> bool {
+/// Returns true if a call that arrives after the time limit shows that the handler has run for too long.
+///
+/// A late report shows nothing, because a proxy may have held it up. The worker checks that its handler was in time.
+fn shows_overrun(command: &Command, execution: &Execution, now: TimestampMs) -> bool {
     match command {
-        Command::GiveBack(args) => !args.started,
-        Command::AwaitHandler(_) | Command::SettleDelivery(_) | Command::StopLease(_) => true,
+        Command::RenewLease(_) => true,
+        // Otherwise an endless series of short runs, which never need a renewal, would never time out.
+        Command::Delay(_) | Command::Suspend(_) | Command::WaitChildren(_) => {
+            execution.attempt_timeout_at().is_some_and(|at| at.plus(execution.allowance_ms()) <= now)
+        }
         _ => false,
     }
 }
@@ -47,7 +53,7 @@ impl ExpireExecution {
         let is_triggered = execution.times_out_on_call(context.now)
             && context.lease_is_live(lease)
             && caller(command) == Some((execution.id, lease.lease_epoch))
-            && !is_without_handler(command);
+            && shows_overrun(command, execution, context.now);
         is_triggered.then_some(Self {
             execution_id: execution.id,
             phase: ExpirePhase::AttemptTimeout,

@@ -99,6 +99,7 @@ tags! {
     Membership = 230 since SIX,
     StartDeadline = 231 since SIX,
     TimeoutOnCall = 232 since SEVEN,
+    UsedAllowance = 233 since SEVEN,
     StartOptions = 240 since SEVEN,
 }
 

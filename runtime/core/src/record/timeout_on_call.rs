@@ -1,10 +1,10 @@
-//! Marks a lease whose attempt timeout takes effect at the worker's next call, instead of on a timer (ADR 0092).
+//! Marks a lease whose attempt timeout takes effect at the worker's next renewal, instead of on a timer (ADR 0092).
 //!
-//! A timer cannot tell a hung handler from a dead worker. A call after the time limit proves that the worker is alive.
+//! A timer cannot tell a hung handler from a dead worker. A renewal after the time limit proves that the handler runs.
 
 use super::{AttemptTimeout, Execution, Extension, Tag};
 use crate::error::EngineError;
-use crate::ids::LeaseEpoch;
+use crate::ids::{AttemptId, LeaseEpoch};
 use crate::time::TimestampMs;
 
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
@@ -16,6 +16,21 @@ pub(crate) struct TimeoutOnCall {
 
 impl Extension for TimeoutOnCall {
     const TAG: u16 = Tag::TimeoutOnCall as u16;
+}
+
+/// The running time before its waits and delays that does not count against an attempt.
+///
+/// A proxy may have held up the call that starts a wait, and the engine cannot tell that time from the handler's own.
+const ALLOWANCE_MS: u64 = 30_000;
+
+#[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
+struct UsedAllowance {
+    attempt_id: AttemptId,
+    used_ms: u64,
+}
+
+impl Extension for UsedAllowance {
+    const TAG: u16 = Tag::UsedAllowance as u16;
 }
 
 impl Execution {
@@ -30,7 +45,7 @@ impl Execution {
         self.extension::<TimeoutOnCall>().ok()?.filter(|mark| mark.lease_epoch == self.lease_epoch)
     }
 
-    /// Returns true if the time limit and any grace have passed, so the worker's next call times the attempt out.
+    /// Returns true if the time limit and any grace have passed, so the worker's next renewal times the attempt out.
     #[doc(hidden)]
     pub fn times_out_on_call(&self, now: TimestampMs) -> bool {
         self.attempt_timeout_at().is_some_and(|at| at <= now)
@@ -43,5 +58,31 @@ impl Execution {
         let Some(mark) = self.timeout_on_call() else { return false };
         self.attempt_timeout = Some(AttemptTimeout::At(now.plus(mark.limit_ms)));
         true
+    }
+
+    /// Returns what the current attempt has left of its allowance. A damaged record leaves nothing.
+    pub(crate) fn allowance_ms(&self) -> u64 {
+        let Ok(used) = self.extension::<UsedAllowance>() else { return 0 };
+        let current = self.attempt.as_ref().map(|attempt| attempt.attempt_id);
+        let used_ms = used.filter(|used| Some(used.attempt_id) == current).map_or(0, |used| used.used_ms);
+        ALLOWANCE_MS.saturating_sub(used_ms)
+    }
+
+    /// Gives a marked lease back the time of its run, as far as the allowance covers it. Call it before a wait starts.
+    pub(crate) fn apply_allowance(&mut self, now: TimestampMs) -> Result<(), EngineError> {
+        let Some((mark, timeout_at)) = self.timeout_on_call().zip(self.attempt_timeout_at()) else { return Ok(()) };
+        let Some(attempt_id) = self.attempt.as_ref().map(|attempt| attempt.attempt_id) else { return Ok(()) };
+
+        let left_ms = self.allowance_ms();
+        let covered_ms = now.since(timeout_at.minus(mark.limit_ms)).min(left_ms);
+        self.attempt_timeout = Some(AttemptTimeout::At(timeout_at.plus(covered_ms)));
+        self.set_extension(&UsedAllowance { attempt_id, used_ms: ALLOWANCE_MS - left_ms + covered_ms })
+    }
+
+    /// Restores the whole allowance, because the timeout starts again.
+    pub(crate) fn reset_allowance(&mut self) {
+        if self.has_extension::<UsedAllowance>() {
+            self.remove_extension::<UsedAllowance>();
+        }
     }
 }

@@ -223,6 +223,10 @@ impl Server {
                 () = hang_up => return,
             };
             let tasks = answer.as_deref().unwrap_or_default();
+            if tasks.iter().any(leasehold_fleet::is_suspect) {
+                // It cannot start while a poll is open, so no further one may begin before the fleet has seen it.
+                polls.close();
+            }
             let count = credits.min(tasks.len() as u32);
             polls.grant(credits - count);
             expected = asked.then(count);

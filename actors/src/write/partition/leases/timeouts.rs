@@ -1,4 +1,4 @@
-//! Times an attempt out when its worker calls after the time limit (ADR 0092).
+//! Times an attempt out when its worker renews it after the time limit (ADR 0092).
 
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;

@@ -135,6 +135,7 @@ impl AppendSteps {
             Some(ms) => execution.attempt_timeout = Some(AttemptTimeout::Remaining(ms)),
             None => leasing::restore_time(execution),
         }
+        execution.reset_allowance();
         leasing::interrupt(view, execution, "parked", place, now);
         true
     }

@@ -80,3 +80,22 @@ async fn tasks_with_half_their_reclaims_start_apart_and_keep_their_count() {
     }
     assert!((60_000..71_000).contains(&(starts[1] - starts[0])) && starts[2] - starts[1] < 1000, "{starts:?}");
 }
+
+#[tokio::test]
+async fn a_worker_claims_nothing_while_a_task_that_may_crash_it_runs() {
+    let rig = Rig::start().await;
+    let (stage, mut signals) = stage();
+    rig.submit("held", &plain()).await;
+    let mut dying = FleetOptions::new(WorkerId::new("w"), WorkerInstanceId::new("w-1"), vec![LaneId::new("default")]);
+    dying.lease_ttl = Duration::from_secs(1);
+    for _ in 0..5 {
+        assert_eq!(rig.until(rig.engine.poll_tasks(dying.poll(1, Duration::from_secs(20)))).await.unwrap().len(), 1);
+    }
+    rig.worker().data(stage).on("held", held).on("other", || async {}).start().await.unwrap();
+    rig.until(signals.began.recv()).await;
+
+    let other = rig.submit("other", &plain()).await;
+    rig.pass(Duration::from_secs(50)).await;
+    assert_eq!(rig.engine.read_execution_state(other).await.unwrap(), Some(PublicState::Waiting));
+    assert!(rig.outcome(other).await.is_success());
+}

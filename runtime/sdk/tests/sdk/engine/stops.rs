@@ -114,6 +114,7 @@ async fn a_task_with_a_timeout_survives_the_crash_of_its_node() {
     rig.pass(SECOND * 70).await;
     rig.worker().on("work", || async {}).start().await.unwrap();
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Completed);
+    assert_eq!(rig.attempts(id).await.len(), 2);
 }
 
 #[tokio::test]
@@ -181,4 +182,20 @@ async fn a_cancelled_handler_keeps_its_quota_slot_until_it_returns() {
     assert!(rig.outcome(submit().await).await.is_success());
     assert_eq!(world.effects().concat(), "()()");
     assert_eq!(rig.clock_ms() / 1000, 24);
+}
+
+#[tokio::test]
+async fn a_handler_that_finishes_unaware_of_a_long_outage_does_not_run_again() {
+    async fn work(context: Context, world: Data<World>) {
+        context.internal_token().cancelled().await;
+        world.note("done");
+    }
+    let (rig, world, worker) = World::start().await;
+    worker.on("work", work).start().await.unwrap();
+    let id = rig.submit("work", &plain()).await;
+    rig.pass(SECOND).await;
+
+    rig.faults.next_commit(CommitFault::DelayBefore(120_000));
+    assert_eq!(rig.outcome(id).await.public_state, PublicState::Completed);
+    assert_eq!(world.effects(), ["done"]);
 }

@@ -226,6 +226,10 @@ async fn a_burst_to_many_actor_keys_opens_32_requests() {
     })
     .await;
     let engine = merging(&url);
-    tokio::task::unconstrained(join_all((0..5000).map(|key| engine.send_to_actor(message_to(key))))).await;
+    let burst = tokio::task::unconstrained(join_all((0..5000).map(|key| engine.send_to_actor(message_to(key)))));
+    for result in burst.await {
+        let error = result.and_then(|mut sent| sent.items.remove(0)).unwrap_err();
+        assert_eq!(error.retry_after_ms(), Some(3_600_000), "{error}");
+    }
     assert_eq!(seen.lock().unwrap().len(), 32);
 }
