@@ -55,7 +55,7 @@ impl Compensation {
         }
 
         let steps = || journal.records().filter(|(name, _)| !name.starts_with(INTERNAL_PREFIX));
-        // Earlier code may have reacted with a step that this code no longer self.
+        // Earlier code may have reacted with a step that this code no longer calls.
         let has_reacted = bug <= self.reacted || steps().any(|(name, one)| one.seq > bug && !called.contains(name));
         let uses_undos = steps().any(|(_, one)| journal.undoable.contains(&one.seq));
         if !has_reacted {
