@@ -25,6 +25,7 @@ use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::error::Error;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -36,6 +37,9 @@ const POLL: &str = "POST poll-tasks";
 
 /// The wait of a poll that names none.
 const POLL_WAIT_MS: u64 = 30_000;
+
+/// The reclaim limit of a task without terms.
+const RECLAIMS_DEFAULT: u64 = 10;
 
 type Reply = Response<Either<Full<Bytes>, Incoming>>;
 
@@ -57,6 +61,8 @@ pub enum Faults {
     /// Breaks one request in ten.
     Chance(Box<Mutex<StdRng>>),
     Aimed(Targets),
+    /// Responds to every request with a 429 while the flag is set.
+    Overload(Arc<AtomicBool>),
 }
 
 impl Faults {
@@ -173,7 +179,7 @@ fn refusal(status: u16) -> Relayed<Reply> {
     reply(status, &json!({"error": "the proxy refuses this", "code": code, "retryable": status != 401}))
 }
 
-/// Returns the tasks in the answer to a poll, a batch or an exchange. Each has `execution_id` and `lease_id`.
+/// Returns the tasks in the answer to a poll, a batch or an exchange. Each has the members that [`claimed`] reads.
 fn tasks(body: &[u8]) -> Relayed<Vec<Value>> {
     let (head, payloads) = exchange::split(body);
     let answer: Value = serde_json::from_slice(head)?;
@@ -183,8 +189,13 @@ fn tasks(body: &[u8]) -> Relayed<Vec<Value>> {
         return Ok(items(&poll["tasks"]).to_vec());
     }
     let (tasks, _) = exchange::unpack(serde_json::from_str(&poll.to_string())?, payloads)?;
-    let leases = tasks.iter().map(|task| &task.claimed);
-    Ok(leases.map(|lease| json!({"execution_id": lease.execution_id, "lease_id": lease.lease_id})).collect())
+    let tasks = tasks.iter().map(|task| {
+        json!({
+            "execution_id": task.claimed.execution_id, "lease_id": task.claimed.lease_id,
+            "lease_reclaim_count": task.lease_reclaim_count, "terms": task.terms,
+        })
+    });
+    Ok(tasks.collect())
 }
 
 impl Relay {
@@ -205,6 +216,14 @@ impl Relay {
         if let Faults::Aimed(targets) = &self.faults {
             let reply = self.send(&asked, asked.bytes.clone()).await?.map(Either::Right);
             return if asked.hits(targets) { Err("the answer is lost".into()) } else { Ok(reply) };
+        }
+        if let Faults::Overload(is_overloaded) = &self.faults {
+            if is_overloaded.load(Ordering::Relaxed) {
+                self.note(&asked, "429");
+                return Ok(Throttler::Proxy.response()?.map(Either::Left));
+            }
+            self.note(&asked, "relayed");
+            return Ok(self.send(&asked, asked.bytes.clone()).await?.map(Either::Right));
         }
         if let Faults::Chance(chance) = &self.faults {
             let roll = chance.lock().unwrap().random_range(0..20);
@@ -331,9 +350,18 @@ fn claimed(state: &mut State, worker: &str, task: &Value, is_lost: bool) {
     state.claims += 1;
     // A new run has come to no gate yet.
     state.worker(worker).gates.retain(|(execution, _)| task["execution_id"] != *execution);
+    if !is_lost && is_suspect(task) {
+        state.suspect_leases.insert(lease.clone());
+    }
     if is_lost {
         state.unknown_leases.insert(lease);
     } else {
         state.unknown_leases.remove(&lease);
     }
+}
+
+/// Returns true if a task has used half of its reclaims.
+fn is_suspect(task: &Value) -> bool {
+    let used = task["lease_reclaim_count"].as_u64().unwrap_or_default();
+    used > 0 && 2 * used >= task["terms"]["max_reclaim_count"].as_u64().unwrap_or(RECLAIMS_DEFAULT)
 }

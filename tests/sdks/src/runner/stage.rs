@@ -264,8 +264,10 @@ impl<'a> Stage<'a> {
     fn laggards(&self, state: &State) -> Vec<&str> {
         let lags = |started: &&Started| {
             let worker = &state.workers[&started.name];
-            let held = self.leases.iter().filter(|lease| lease["worker_id"] == started.name).count();
-            let could = worker.phase == Phase::Working && worker.block.is_none() && held < started.slots;
+            let held = self.leases.iter().filter(|lease| lease["worker_id"] == started.name);
+            let mut ids = held.clone().filter_map(|lease| lease["lease_id"].as_str());
+            let has_room = held.count() < started.slots && !ids.any(|id| state.suspect_leases.contains(id));
+            let could = worker.phase == Phase::Working && worker.block.is_none() && has_room;
             could && worker.idle_in[..started.polls].iter().any(|round| *round < state.round)
         };
         self.workers.iter().filter(lags).map(|started| started.name.as_str()).collect()

@@ -50,6 +50,8 @@ pub struct State {
     pub has_errors: bool,
     /// The leases in answers that were lost.
     pub unknown_leases: BTreeSet<String>,
+    /// The leases of tasks that may be poison. A worker does not poll while it holds one.
+    pub suspect_leases: BTreeSet<String>,
 }
 
 #[derive(Default)]

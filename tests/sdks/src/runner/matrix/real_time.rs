@@ -3,9 +3,13 @@
 use super::cell::Work;
 use super::rig::Rig;
 use super::work::Job;
+use crate::driver::KIND;
 use crate::runner::process::Language;
+use crate::runner::proxy::Faults;
 use crate::runner::{Options, Verdict};
 use serde_json::{Value, json};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -22,6 +26,9 @@ const RECLAIMS_MAX: usize = 4;
 #[derive(Clone, Copy)]
 pub enum Case {
     Poison { has_timeout: bool },
+    LatePoison,
+    Throttled,
+    ThrottledHang,
     Crash,
     Block,
     Backlog,
@@ -33,6 +40,9 @@ pub const CASES: &[(&str, Case)] = &[
     ("real_time/poison_fails_alone/none", Case::Poison { has_timeout: false }),
     ("real_time/poison_fails_alone/timeout", Case::Poison { has_timeout: true }),
     ("real_time/blocking_backlog", Case::Backlog),
+    ("real_time/hang_times_out/throttled", Case::ThrottledHang),
+    ("real_time/poison_fails_alone/late", Case::LatePoison),
+    ("real_time/throttled_past_the_timeout", Case::Throttled),
     ("real_time/neighbour_crashes", Case::Crash),
     ("real_time/neighbour_blocks", Case::Block),
     ("real_time/hang_times_out/waiting", Case::Hang { blocks: false }),
@@ -44,6 +54,9 @@ impl Case {
         let mut rig = Rig::new(language, options).await?;
         let verdict = match self {
             Self::Poison { has_timeout } => poison(&mut rig, has_timeout).await,
+            Self::LatePoison => late_poison(&mut rig).await,
+            Self::Throttled => throttled(&mut rig).await,
+            Self::ThrottledHang => throttled_hang(&mut rig).await,
             Self::Crash => crash(&mut rig).await,
             Self::Block => block(&mut rig).await,
             Self::Backlog => backlog(&mut rig).await,
@@ -95,6 +108,111 @@ async fn poison(rig: &mut Rig<'_>, has_timeout: bool) -> Verdict {
     // A crash can interrupt a neighbour anywhere, also between its last effect and its report.
     let effects = jobs.iter().flat_map(|job| ["start", "end"].map(|what| (job.effect(what), [1, crashes])));
     rig.expect_effects(effects.chain([("poison".to_owned(), [crashes, crashes])]).collect(), 0)
+}
+
+/// A poison task runs for a while, and then blocks and kills its worker. A healthy task becomes ready during the block.
+///
+/// Both have used their only reclaim by then, so the healthy task fails if that worker has a poll open.
+async fn late_poison(rig: &mut Rig<'_>) -> Verdict {
+    let policy = json!({"max_reclaim_count": 1});
+    let job = Job { name: "healthy", work: Work::Plain };
+    let mut submission = job.submission();
+    submission["policy"] = policy.clone();
+    let healthy = rig.submit(submission).await?;
+    rig.start_worker(LONG_LEASE_MS)?;
+    rig.reach(job.name).await?;
+
+    let payload = json!([{"crash": "poison", "times": 1}, {"gate": "poison"}, {"block": "block"}]);
+    let poison = rig.submit(json!({"kind": "plain", "payload": payload, "policy": policy})).await?;
+    rig.crash().await?;
+    rig.revoke_lease(&poison).await?;
+    rig.start_worker(LEASE_MS)?;
+    rig.reach("poison").await?;
+
+    // A correct worker sends nothing to wait for. These pauses let a faulty one open a poll, block, and claim the task.
+    pass(1_500).await;
+    rig.open("poison").await?;
+    rig.reach("block").await?;
+    pass(200).await;
+    rig.revoke_lease(&healthy).await?;
+    pass(500).await;
+    // The line `crash` would first yield to the event loop, and so let the worker give the healthy task back.
+    rig.kill_worker().await?;
+
+    rig.open(job.name).await?;
+    rig.start_worker(LEASE_MS)?;
+    rig.expect_result(&healthy, &job.result()).await?;
+    rig.expect_end(&poison, "failed", Some("max_reclaims_exceeded")).await?;
+    rig.expect_effects([job.effects(1), vec![("poison".to_owned(), [2, 2])]].concat(), 0)
+}
+
+/// A burst of 429s holds back a saga's step write, and the reports of a task and an actor, until after their timeouts.
+async fn throttled(rig: &mut Rig<'_>) -> Verdict {
+    let is_overloaded = Arc::new(AtomicBool::new(false));
+    let proxy = rig.start_proxy(Faults::Overload(is_overloaded.clone())).await?;
+    // The first regular renewal is due during the burst, and the lease outlasts the case.
+    rig.start_worker_with(&json!({"url": proxy.url, "lease_ms": 3 * TIMEOUT_MS, "actors": true}))?;
+
+    let saga = Job { name: "saga", work: Work::Workflow };
+    let jobs = [saga, Job { name: "task", work: Work::Plain }, Job { name: "actor", work: Work::Actor }];
+    let mut ids = Vec::new();
+    for job in jobs {
+        let mut submission = with_timeout(job.submission());
+        if job.work == Work::Workflow {
+            submission["payload"].as_array_mut().expect("a list of lines").push(json!({"gate": "after the burst"}));
+        }
+        ids.push(rig.submit(submission).await?);
+        rig.reach(job.name).await?;
+    }
+
+    burst(rig, &is_overloaded, &jobs.map(|job| job.name)).await?;
+
+    // The saga still has time left. It uses some, so that a retried renewal would arrive before its report.
+    let work = async {
+        rig.reach("after the burst").await?;
+        pass(1_200).await;
+        rig.open("after the burst").await
+    };
+    let results = async {
+        for (job, id) in jobs.iter().zip(&ids) {
+            rig.expect_result(id, &job.result()).await?;
+        }
+        Ok(())
+    };
+    futures::future::try_join(work, results).await?;
+    rig.expect_effects(jobs.iter().flat_map(|job| job.effects(0)).collect(), saga.steps())
+}
+
+/// A task hangs during a burst of 429s, and a workflow hangs after it has held back a step write. Both time out.
+async fn throttled_hang(rig: &mut Rig<'_>) -> Verdict {
+    let is_overloaded = Arc::new(AtomicBool::new(false));
+    let proxy = rig.start_proxy(Faults::Overload(is_overloaded.clone())).await?;
+    rig.start_worker_with(&json!({"url": proxy.url, "lease_ms": LONG_LEASE_MS}))?;
+
+    let never = json!({"gate": "never", "ignores_cancel": true});
+    let plain = rig.submit(with_timeout(json!({"kind": "plain", "payload": [{"effect": "task"}, never]}))).await?;
+    rig.reach("never").await?;
+    let payload = json!([{"run": "first", "gate": "first"}, {"run": "second", "inner": [never]}]);
+    let workflow = rig.submit(with_timeout(json!({"kind": KIND, "payload": payload}))).await?;
+    rig.reach("first").await?;
+
+    burst(rig, &is_overloaded, &["first"]).await?;
+
+    for id in [plain, workflow] {
+        rig.expect_end(&id, "expired", Some("attempt_timeout")).await?;
+    }
+    rig.expect_effects(["task", "first", "second"].map(|effect| (effect.to_owned(), [1, 1])).into(), 2)
+}
+
+/// Refuses all of the worker's requests for longer than the timeout, and opens these gates at the start.
+async fn burst(rig: &Rig<'_>, is_overloaded: &AtomicBool, gates: &[&str]) -> Verdict {
+    is_overloaded.store(true, Ordering::Relaxed);
+    for gate in gates {
+        rig.open(gate).await?;
+    }
+    pass(TIMEOUT_MS + 1_000).await;
+    is_overloaded.store(false, Ordering::Relaxed);
+    Ok(())
 }
 
 /// A task kills its worker once, beside a saga and a task that have timeouts.

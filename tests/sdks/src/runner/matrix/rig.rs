@@ -1,11 +1,13 @@
-//! A server whose clock runs, a client process and a worker process, with no proxy between them.
+//! A server whose clock runs, a client process and a worker process. They connect directly unless a case adds a proxy.
 
 use crate::runner::facts::{compare_effects, contains, same};
 use crate::runner::process::{Language, Process};
+use crate::runner::proxy::{Faults, Proxy};
 use crate::runner::server::Server;
 use crate::runner::table::Expected;
 use crate::runner::world::{Worker, World};
 use crate::runner::{Options, Verdict, within};
+use leasehold_client::encoded;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,21 +34,43 @@ impl<'a> Rig<'a> {
         Ok(Self { world, options, server, client, workers: Vec::new() })
     }
 
-    /// Starts a worker process. It does not wait for the response, because the first task may end or block the process.
+    pub async fn start_proxy(&self, faults: Faults) -> Verdict<Proxy> {
+        self.world.change(|state| state.server = self.server.url());
+        Proxy::start(&self.world, None, faults).await
+    }
+
     pub fn start_worker(&mut self, lease_ms: u64) -> Verdict {
+        self.start_worker_with(&json!({"lease_ms": lease_ms}))
+    }
+
+    /// Starts a worker process. It does not wait for the response, because the first task may end or block the process.
+    pub fn start_worker_with(&mut self, settings: &Value) -> Verdict {
         let name = format!("w{}", self.workers.len());
         self.world.change(|state| state.workers.insert(name.clone(), Worker::default()));
 
         let process = Process::start(self.client.driver, self.options, self.world.clone())?;
-        let members = json!({
+        let mut members = json!({
             "worker": name, "url": self.server.url(), "version": 1, "handlers": "all",
-            "slots": 64, "lease_ms": lease_ms, "grace_ms": 30_000,
+            "slots": 64, "grace_ms": 30_000,
         });
+        for (setting, value) in settings.as_object().ok_or("the settings must be an object")? {
+            members[setting] = value.clone();
+        }
+
         let started = process.call("start_worker", members);
         let log = process.log.clone();
         tokio::spawn(async move { log.push(format!("start_worker: {:?}", started.await)) });
         self.workers.push(process);
         Ok(())
+    }
+
+    pub async fn kill_worker(&mut self) -> Verdict {
+        self.workers.last_mut().ok_or("no worker runs")?.kill().await
+    }
+
+    /// Makes a dead worker's task ready immediately. This uses a reclaim, as an expired lease does.
+    pub async fn revoke_lease(&self, id: &str) -> Verdict {
+        self.server.post(&format!("/v1/executions/{}/revoke-lease", encoded(id)), &json!({})).await.map(drop)
     }
 
     /// Waits until the worker process has died.
@@ -112,6 +136,8 @@ impl<'a> Rig<'a> {
         let effects = json!(self.world.state.borrow().effects);
         let workers: Vec<_> = self.workers.iter().map(|worker| worker.log.take()).collect();
         let server = self.server.log.take();
-        format!("{failure}\n-- effects\n{effects}\n-- server\n{server}\n-- workers\n{}", workers.join("\n--\n"))
+        let requests = self.world.traffic.take();
+        let workers = workers.join("\n--\n");
+        format!("{failure}\n-- effects\n{effects}\n-- requests\n{requests}\n-- server\n{server}\n-- workers\n{workers}")
     }
 }
