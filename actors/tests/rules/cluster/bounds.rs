@@ -1,14 +1,17 @@
 //! Callers reach the bounds of forwarding, and of the wishes.
 
-use super::Cluster;
+use super::{CONFIG, Cluster};
 use crate::fixture::{completion, settle, spawn};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use leasehold_actors::cluster::Wishes;
-use leasehold_contract::{CompleteExecution, CreateExecution, EngineError, Executions};
+use leasehold_contract::{Budgets, CompleteExecution, CreateExecution, EngineError, Executions, Reads};
 use leasehold_core::command::Operation;
+use leasehold_core::partition::PartitionFamily;
+use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
+use serde_json::{from_value, json};
 use tokio::task::JoinHandle;
 
 /// Starts creates for the partitions of node 1 at node 0. Each call yields its refusal.
@@ -50,6 +53,46 @@ async fn a_call_beyond_the_room_of_a_link_is_refused_with_its_bound() {
     let (refusals, _) = cluster.time(start(&cluster, 1025).collect::<Vec<_>>()).await;
     let crowded = EngineError::ResourceExhausted { pool: "peer", max: 1024, retry_after_ms: Some(1000) };
     assert_eq!(refusals.into_iter().filter_map(Result::unwrap).filter(|error| *error == crowded).count(), 1);
+}
+
+#[tokio::test]
+async fn a_breach_that_is_counted_but_cannot_stop_its_task_is_not_reported_as_overload() {
+    let cluster = Cluster::of(2).await;
+    let budget_id = uuid::Uuid::nil();
+    let near = usize::from(cluster.serves(1, CONFIG.partition_of(PartitionFamily::Budget, budget_id.as_bytes())));
+    let far = 1 - near;
+    let engine = cluster.engine(near);
+    let budget = json!({"budget_id": budget_id, "hard_limits": {"tokens": 100}, "stop_work": "fail"});
+    engine.create_budget(from_value(budget).unwrap()).await.unwrap();
+
+    let id = cluster.id_at(far);
+    let policy_json = Some(json!({"budget_ids": [budget_id]}).to_string().into());
+    engine.create_execution(CreateExecution { policy_json, ..cluster.nodes[far].create_args(id) }).await.unwrap();
+    let (task, _) = cluster.time(cluster.nodes[far].claim()).await;
+
+    // These creates fill the link from the budget's node to the task's node.
+    cluster.nodes[far].plan.next_commit(CommitFault::DelayBefore(2500));
+    let create = |_| {
+        let engine = engine.clone();
+        let args = cluster.nodes[near].create_args(cluster.id_at(far));
+        spawn(async move { engine.create_execution(args).await })
+    };
+    let flood: FuturesUnordered<_> = (0..1024).map(create).collect();
+    settle().await;
+
+    let report = json!({
+        "budget_id": budget_id, "execution_id": id, "lease_epoch": task.claimed.lease_epoch,
+        "dimensions": {"tokens": 300},
+    });
+    let (response, _) = cluster.time(engine.report_usage(from_value(report).unwrap())).await;
+    assert_eq!(response, Err(EngineError::OutcomeUnknown { op: "report_usage" }));
+
+    // The report has taken effect once, and the stored intent stops the task when the link has room again.
+    cluster.time(flood.count()).await;
+    cluster.pass(5000).await;
+    let status = engine.get_budget_status(from_value(json!({"budget_id": budget_id})).unwrap()).await.unwrap();
+    assert_eq!(status.refused["tokens"], 300);
+    assert_eq!(engine.read_execution_state(id).await, Ok(Some(PublicState::Failed)));
 }
 
 #[tokio::test]
