@@ -155,5 +155,6 @@ async fn a_repeated_backfill_that_is_rejected_halfway_reports_its_progress() {
     let done = node.engine.backfill_schedule(args).await.unwrap();
 
     assert!((1..500).contains(&done.created), "{done:?}");
+    assert_eq!(executions(&node), done.created as usize);
     assert_eq!(done.next.unwrap().0, START.minus(u64::from(500 - done.created) * 1000));
 }

@@ -168,6 +168,12 @@ fn audit(orders: usize, workers: &Workers) -> Vec<String> {
         }
     }
 
+    // Every effect is much shorter than the default grace period.
+    let cut_short = unfinished(&workers.stopped_output);
+    if cut_short > 0 {
+        problems.push(format!("graceful shutdowns have interrupted {cut_short} effects"));
+    }
+
     let mut finished = BTreeSet::new();
     for (effect, _) in effects(&workers.stopped_output, "end ") {
         if !finished.insert(effect) {

@@ -115,13 +115,19 @@ async fn a_handler_that_hangs_or_blocks_times_out_and_frees_its_slot() {
     let folder = tempfile::tempdir().unwrap();
     let node = open(&folder).await;
     // It blocks the application's only thread until the node's own threads cancel it.
-    let freeze = |cancel: Cancel| async move {
+    let freeze = |cancel: Cancel, runs: Data<Runs>| async move {
+        runs.fetch_add(1, Ordering::SeqCst);
         while !cancel.is_cancelled() {
             std::thread::park_timeout(SECOND / 100);
         }
     };
-    let worker = node.worker("worker").slots(1).lease_ttl(SECOND * 2).on("healthy", || async {});
-    worker.on("hang", std::future::pending::<()>).on("freeze", freeze).start().await.unwrap();
+    let hang = |runs: Data<Runs>| {
+        runs.fetch_add(1, Ordering::SeqCst);
+        std::future::pending::<()>()
+    };
+    let runs = Runs::default();
+    let worker = node.worker("worker").data(runs.clone()).slots(1).lease_ttl(SECOND * 2).on("healthy", || async {});
+    worker.on("hang", hang).on("freeze", freeze).start().await.unwrap();
 
     for kind in ["hang", "freeze"] {
         let id = node.client().submit(kind, "").timeout(SECOND / 4).await.unwrap().execution_id;
@@ -129,6 +135,7 @@ async fn a_handler_that_hangs_or_blocks_times_out_and_frees_its_slot() {
     }
     let id = node.client().submit("healthy", "").await.unwrap().execution_id;
     assert_ends(&node, id, PublicState::Completed).await;
+    assert_eq!(runs.load(Ordering::SeqCst), 2, "both handlers must have started");
 }
 
 #[tokio::test]
