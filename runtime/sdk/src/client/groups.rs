@@ -21,7 +21,7 @@ both_clients!(
     impl Clients {
         /// Cancels all open work of a [group](super::Submission::group), and returns once no member is open.
         ///
-        /// Work that is submitted after its start goes on, and so do undos and hooks.
+        /// Work that is submitted after its start continues, and so do undos and hooks.
         /// The call continues through an outage of up to 90 s. After an error, call it again.
         pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
             CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }

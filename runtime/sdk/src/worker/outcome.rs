@@ -40,7 +40,7 @@ enum Cause {
     Converted,
     /// The body of a step has panicked.
     Panic,
-    /// It is permanent only because a step has failed for good.
+    /// It is permanent only because a step has used up its retries.
     FailedStep,
 }
 

@@ -199,7 +199,7 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Opens a gate for good, or ends a block.
+    /// Opens a gate permanently, or ends a block.
     pub async fn open(&self, name: &str) -> Verdict {
         self.wait("the end of the block", self.world.open(name)).await
     }

@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The length of a burst. A client that obeys `Retry-After` outlasts it, and one with a few quick retries does not.
+/// The length of a burst. A client that obeys `Retry-After` survives it, and one with a few quick retries does not.
 const BURST: Duration = Duration::from_millis(900);
 
 /// The sender of a 429.

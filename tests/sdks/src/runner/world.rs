@@ -132,7 +132,7 @@ impl World {
         async move { _ = states.wait_for(condition).await }
     }
 
-    /// Opens a gate for good, or ends a block.
+    /// Opens a gate permanently, or ends a block.
     pub async fn open(&self, name: &str) -> Verdict {
         let is_block = self.change(|state| {
             state.open.insert(name.to_owned());

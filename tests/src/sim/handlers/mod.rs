@@ -31,7 +31,7 @@ use tokio::task::JoinHandle;
 pub const HANDLER_CASES: &[&str] = &[
     "child_undone",
     "group_cancelled",
-    "handler_outlasts_cancel",
+    "handler_runs_after_cancel",
     "hook_runs",
     "key_is_full",
     "order_completes",

@@ -29,7 +29,7 @@ async fn sync(Data(ledger): Data<Arc<Ledger>>, cancel: Cancel) -> Result<(), Han
     ledger.work(3500).await;
     ledger.seen().is_syncing = false;
     if cancel.is_cancelled() {
-        ledger.meet("handler_outlasts_cancel");
+        ledger.meet("handler_runs_after_cancel");
     }
     Ok(())
 }

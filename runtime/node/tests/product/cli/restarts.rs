@@ -92,7 +92,7 @@ fn refusing(to: SocketAddr, part: &'static str, status: u16, count: usize) -> St
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_submit_outlasts_a_rate_limit_and_cancel_all_an_outage() {
+async fn a_submit_survives_a_rate_limit_and_cancel_all_an_outage() {
     let server = Server::start().await;
     let limited = refusing(server.address, "POST /", 429, 2);
     server.json(&["submit", "greet", "--group", "org", "--url", &limited]).await;

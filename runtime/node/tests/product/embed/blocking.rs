@@ -37,7 +37,7 @@ fn options() -> EngineOptions {
     EngineOptions { partitions, ..EngineOptions::default() }
 }
 
-/// Opens a node whose commits wait for no disk, so that a busy machine cannot outlast the short limits.
+/// Opens a node whose commits wait for no disk, so that a busy machine cannot exceed the short limits.
 async fn open(folder: &tempfile::TempDir) -> Node {
     let mut file = leasehold::SqliteOptions::new(folder.path().join("work.db"));
     file.synchronous = leasehold::Synchronous::Normal;

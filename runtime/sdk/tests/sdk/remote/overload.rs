@@ -79,7 +79,7 @@ async fn a_429_is_read_as_the_shared_vectors_say() {
 }
 
 #[tokio::test]
-async fn a_submission_without_a_key_outlasts_the_429s_of_a_proxy() {
+async fn a_submission_without_a_key_survives_the_429s_of_a_proxy() {
     let (url, _) = mock(|number, _| match number {
         0 => response(429, "", &Value::Null),
         1 => response(429, "retry-after: 1\r\n", &Value::Null),

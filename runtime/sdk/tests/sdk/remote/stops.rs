@@ -52,7 +52,7 @@ async fn a_blocked_worker_keeps_its_lease_and_returns_the_task_that_cannot_start
 
     let neighbour = rig.client.submit("work", "").timeout(Duration::from_secs(3)).await.unwrap().execution_id;
     let waited = rig.client.wait(neighbour, Duration::from_secs(4)).await;
-    assert_eq!(waited.unwrap_err().code(), "timeout", "it outlasts its limit and the blocker's lease");
+    assert_eq!(waited.unwrap_err().code(), "timeout", "it waits beyond its limit and the blocker's lease");
     tokio::spawn(rig.worker().on("work", || async { "elsewhere" }).run(CancellationToken::new()));
     assert_eq!(rig.client.wait(neighbour, PATIENCE).await.unwrap().result.unwrap(), "elsewhere");
 

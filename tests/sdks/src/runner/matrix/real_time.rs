@@ -150,7 +150,7 @@ async fn late_poison(rig: &mut Rig<'_>) -> Verdict {
 async fn throttled(rig: &mut Rig<'_>) -> Verdict {
     let is_overloaded = Arc::new(AtomicBool::new(false));
     let proxy = rig.start_proxy(Faults::Overload(is_overloaded.clone())).await?;
-    // The first regular renewal is due during the burst, and the lease outlasts the case.
+    // The first regular renewal is due during the burst, and the lease is longer than the case.
     rig.start_worker_with(&json!({"url": proxy.url, "lease_ms": 3 * TIMEOUT_MS, "actors": true}))?;
 
     let saga = Job { name: "saga", work: Work::Workflow };

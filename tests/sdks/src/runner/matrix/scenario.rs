@@ -31,7 +31,7 @@ const SHORT_LEASE_MS: u64 = 6_000;
 /// A grace period that ends soon, but still lets a Rust handler react to its cancellation before it is dropped.
 const SHORT_GRACE_MS: u64 = 500;
 
-/// A grace period that no cell outlasts.
+/// A grace period that no cell exceeds.
 const LONG_GRACE_MS: u64 = 600_000;
 
 /// A daily schedule, and the time from the start of a scenario to just after its first run.
