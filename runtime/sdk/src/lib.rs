@@ -1,31 +1,47 @@
-//! Workers and clients of an engine in the same process, or of a server.
+//! The Rust SDK of Leasehold: typed tasks, durable workflows and actors.
 //!
-//! The feature `remote` adds `RemoteClient` and `RemoteWorker`. Without the default feature `engine`, the crate links
-//! no engine. `transact-postgres` and `transact-sqlite` add `Steps::transact`.
-//!
-//! A [`WorkerRuntime`] runs async functions whose arguments are extracted from
-//! the task; an application's own actor can be a handler too
-//! ([`ActorHandler`]). A handler that takes [`Steps`] keeps its progress. A [`Client`] submits executions, waits for their
-//! results and listens to events. A [`DurableActor`] has a stored state and a mailbox.
+//! Use this crate directly if your program talks to a Leasehold server. To run the engine inside your program, use the
+//! crate `leasehold`, which re-exports everything here.
 //!
 //! ```no_run
-//! # use leasehold_actors::EngineHandle;
-//! # use leasehold_sdk::{Client, Json, Payload, WorkerRuntime};
-//! # use std::time::Duration;
-//! # async fn example(engine: EngineHandle) -> Result<(), leasehold_contract::EngineError> {
-//! async fn double(Payload(number): Payload<u64>) -> Json<u64> {
-//!     Json(number * 2)
+//! # #[cfg(all(feature = "anyhow", feature = "remote"))]
+//! # mod example {
+//! use leasehold_sdk::{RemoteClient, RemoteWorker, TaskDef};
+//! use std::time::Duration;
+//! use tokio_util::sync::CancellationToken;
+//!
+//! const SERVER: &str = "http://127.0.0.1:7420";
+//! const PARSE: TaskDef<String, u64> = TaskDef::new("parse").retries(3);
+//!
+//! async fn parse(text: String) -> anyhow::Result<u64> {
+//!     Ok(text.parse()?)
 //! }
 //!
-//! let worker = WorkerRuntime::builder(engine.clone()).on("double", double).start().await?;
-//! let client = Client::new(engine);
-//! let id = client.submit_json("double", &21).await?.execution_id;
-//! let outcome = client.wait(id, Duration::from_secs(5)).await?;
-//! assert_eq!(outcome.result.as_deref(), Some(&b"42"[..]));
-//! worker.drain(Duration::from_secs(5)).await;
-//! # Ok(())
+//! // In the worker's process:
+//! async fn work(stop: CancellationToken) -> anyhow::Result<()> {
+//!     Ok(RemoteWorker::new(SERVER, None)?.task(PARSE, parse).run(stop).await?)
+//! }
+//!
+//! // In your application:
+//! async fn submit() -> anyhow::Result<u64> {
+//!     let task = RemoteClient::new(SERVER, None)?.submit_task(PARSE, &"42".into()).await?;
+//!     Ok(task.result(Duration::from_secs(30)).await?)
+//! }
 //! # }
 //! ```
+//!
+//! Start with [`TaskDef`]. A handler that takes [`Steps`] is a workflow, which keeps its progress through a crash.
+//! A [`DurableActor`] has a stored state and a mailbox. [`HandlerError`] decides which failures are retried.
+//!
+//! # Cargo features
+//!
+//! | Feature | Adds |
+//! |---|---|
+//! | `engine` (default) | `Client`, workers and keyed actors of an embedded engine. Turn it off if you use a server |
+//! | `remote` | `RemoteClient` and `RemoteWorker`, which reach a server over HTTP |
+//! | `anyhow` | `anyhow::Result` in handlers, steps and actor methods. The examples use it |
+//! | `transact-postgres`, `transact-sqlite` | `Steps::transact`, which commits a step in your own sqlx transaction |
+//! | `codecs`, `s3` | [Codecs](codec) that encrypt values, and store large ones in a folder or in S3 |
 
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub mod client;
@@ -39,7 +55,10 @@ mod once;
 mod queueing;
 #[cfg(feature = "remote")]
 pub mod remote;
+mod results;
 pub mod steps;
+mod task_def;
+mod task_defaults;
 pub mod waits;
 pub mod worker;
 
@@ -47,24 +66,28 @@ pub mod worker;
 pub use client::{Client, forward_events};
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub use client::{Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submission, Submitted, SubmittedFlow};
+#[cfg(feature = "anyhow")]
+pub use worker::ErrorContext;
+pub use worker::Next;
 #[cfg(feature = "engine")]
 pub use worker::{ActorHandler, ActorTask, Context, Worker, WorkerBuilder, WorkerRuntime};
 pub use worker::{
     Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
-    Rejection, Reserved, Spend, SpendError, TaskInfo, TaskOptions, Trace, Upstreams, category,
+    Rejection, Reserved, Spend, SpendError, TaskHandler, TaskInfo, TaskOptions, Trace, Upstreams, category,
 };
 
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub use client::{ActorHandle, AskError, Asked, CancelAll};
+pub use client::{ActorHandle, AskError, Asked, CancelAll, TaskError, TaskHandle};
 pub use durable::{Address, DurableActor, Me, Method, Remind};
 pub use hook::Hook;
 pub use leasehold_contract::FindExecution;
 pub use leasehold_core::hook::Failure;
 pub use leasehold_core::mailbox::OnFailure;
+pub use task_def::TaskDef;
 
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub use steps::transact;
-pub use steps::{Branch, Child, OnBug, OnError, Spawned, Step, StepDefaults, StepFailed, Steps, Won};
+pub use steps::{Branch, Child, OnBug, OnError, Spawned, SpawnedTask, Step, StepDefaults, StepFailed, Steps, Won};
 pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
 #[cfg(feature = "remote")]
 pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};
@@ -76,7 +99,9 @@ pub use leasehold_actors::fleet::HandlerContext;
 #[cfg(feature = "engine")]
 pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
 #[cfg(feature = "engine")]
-pub use leasehold_actors::keyed::{ActorAddress, ActorContext, ActorMessage, ActorOptions, Actors, KeyedActor};
+pub use leasehold_actors::keyed::{
+    ActorAddress, ActorContext, ActorMessage, ActorOptions, Actors, HookError, KeyedActor,
+};
 pub use leasehold_contract as contract;
 pub use leasehold_contract::{CatchUp, Overlap, ScheduleOutcome, ScheduledExecution, ScheduledFlow, ScheduledMember};
 pub use leasehold_contract::{

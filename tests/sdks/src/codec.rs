@@ -5,7 +5,7 @@
 use leasehold_sdk::codec::{BoxError, Codec, Encryption, Folder, S3};
 use leasehold_sdk::{
     AskError, Child, Data, DurableActor, Failure, FollowItem, Frames, HandlerError, Issued, Json, Me, Method, Payload,
-    PayloadBytes, Remind, RemoteClient, RemoteWorker, Schedule, Steps, Upstreams, Wait, Waits,
+    PayloadBytes, Remind, RemoteClient, RemoteWorker, Schedule, Steps, TaskDef, TaskError, Upstreams, Wait, Waits,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -38,6 +38,10 @@ impl DurableActor for Note {
 const PUT: Method<Note, String, String> = Method::new("put");
 const REFUSE: Method<Note, String> = Method::new("refuse");
 
+const RELAY: TaskDef<String, String> = TaskDef::new("relay");
+const TOUR: TaskDef<String, String> = TaskDef::new("tour").lane(OWN);
+const HOOK: TaskDef<Failure, String> = TaskDef::new("hook");
+
 type Ended = Result<Json<String>, HandlerError>;
 
 fn head(text: &str) -> String {
@@ -55,17 +59,22 @@ fn refuse(_: &mut Me<Note>, text: String) -> Result<(), HandlerError> {
     Err(HandlerError::permanent(text))
 }
 
-async fn tour(Payload(text): Payload<String>, steps: Steps, frames: Frames, Data(client): Data<RemoteClient>) -> Ended {
+async fn tour(
+    text: String,
+    steps: Steps,
+    frames: Frames,
+    Data(client): Data<RemoteClient>,
+) -> Result<String, HandlerError> {
     let kept = steps.run("keep", |_| ready(Ok::<_, HandlerError>(text.clone())));
-    let kept: String = kept.undo(|kept| Child::json("relay", kept)).await?;
+    let kept: String = kept.undo(|kept| RELAY.child(kept)).await?;
     let failed = steps.run("fail", |_| ready(Err::<(), _>(HandlerError::permanent(head(&text))))).await;
-    let relayed: String = steps.call("relay", Child::json("relay", &kept)).await?;
+    let relayed = steps.call_task("relay", RELAY, &kept).await?;
     let received: String = steps.receive("receive", "topic").await?;
     let word = failed.unwrap_err().reason;
     let tell = |to: Vec<Issued>| async move { client.signal(&to[0], "done").json(&word).await.map(drop) };
     let resumed = steps.wait("wait", Wait::callback().telling(tell)).await?;
     frames.send(resumed.signals[0].json::<String>()?).await?;
-    Ok(Json(relayed + &received))
+    Ok(relayed + &received)
 }
 
 /// The second wait keeps the signal of the first in its pointer.
@@ -87,9 +96,10 @@ async fn undone(Payload(text): Payload<String>, steps: Steps) -> Ended {
 
 async fn call_everything(client: &RemoteClient, text: &str) -> Result<(), BoxError> {
     let (word, submit) = (head(text), |kind: &str| client.submit_json(kind, &text).lane(OWN));
-    let id = submit("tour").await?.execution_id;
+    let tour = client.submit_task(TOUR, &text.to_owned()).await?;
+    let id = tour.id();
     client.send(id, "topic", text).await?;
-    assert!(client.wait(id, DAY).await?.json::<String>()? == text.repeat(2));
+    assert!(tour.result(DAY).await? == text.repeat(2));
     let first = client.follow(id).await?.next().await.transpose()?;
     assert!(matches!(first, Some(FollowItem::Frame(frame)) if frame.payload == word));
     assert!(client.steps(id).await?.iter().any(|entry| entry.reason.as_ref() == Some(&word)));
@@ -111,6 +121,21 @@ async fn call_everything(client: &RemoteClient, text: &str) -> Result<(), BoxErr
     let key = format!("{OWN}-{}", text.len());
     assert!(submit("relay").idempotency_key(&*key).refuse_different().await?.duplicate);
     assert!(client.submit_json("relay", &1).lane(OWN).idempotency_key(&*key).refuse_different().await.is_err());
+    call_other_languages(client).await
+}
+
+/// Calls the handlers of the other SDKs through typed definitions.
+async fn call_other_languages(client: &RemoteClient) -> Result<(), BoxError> {
+    const GROW: TaskDef<String, String> = TaskDef::new("grow");
+    const FAIL: TaskDef<String> = TaskDef::new("fail");
+
+    let text = "\"caf\u{e9}\"".to_owned();
+    for lane in ["python", "typescript"] {
+        let grown = client.submit_task(GROW, &text).lane(lane).await?.result(DAY).await?;
+        assert!(grown == text.repeat(1000));
+        let failed = client.submit_task(FAIL, &text).lane(lane).await?.result(DAY).await;
+        assert!(matches!(&failed, Err(TaskError::Failed { reason, .. }) if reason.contains(&text)), "{failed:?}");
+    }
     Ok(())
 }
 
@@ -136,10 +161,10 @@ pub async fn serve(settings: &str) -> Result<(), BoxError> {
         .data(client.clone())
         .on("relay", |PayloadBytes(bytes): PayloadBytes| ready(bytes))
         .on("fail", |Payload(text): Payload<String>| ready(Ended::Err(HandlerError::permanent(text))))
-        .on("hook", |Payload(failure): Payload<Failure>| ready(Json(failure.reason)))
+        .task(HOOK, |failure: Failure| ready(failure.reason))
         .on("gather", gather)
         .on("grow", grow)
-        .on("tour", tour)
+        .task(TOUR, tour)
         .on("undone", undone)
         .on("waits", waits)
         .pure_method(PUT, put)

@@ -24,6 +24,9 @@ mod ending;
 mod look;
 #[doc(hidden)]
 pub mod skip;
+mod tasks;
+
+pub use tasks::run_task;
 
 use crate::codec::Codec;
 use crate::{EngineOptions, FleetHealth, IntoHandler, Node, NodeBuilder, Outcome, Submission, WorkerBuilder};
@@ -60,6 +63,28 @@ pub async fn run<Marker>(handler: impl IntoHandler<Marker>, payload: &(impl Seri
 }
 
 /// A [`Node`] for one test. Its clock runs at the usual speed, and jumps on request. Retention removes nothing.
+///
+/// ```
+/// use leasehold::{Steps, TaskDef, testing::TestNode};
+/// use std::time::Duration;
+///
+/// const TRIAL: TaskDef<u64, String> = TaskDef::new("trial");
+///
+/// async fn trial(days: u64, steps: Steps) -> anyhow::Result<String> {
+///     steps.sleep("trial", Duration::from_hours(24 * days)).await?;
+///     Ok("expired".to_owned())
+/// }
+///
+/// # #[tokio::main]
+/// # async fn main() -> anyhow::Result<()> {
+/// let node = TestNode::start().await;
+/// node.worker("accounts").task(TRIAL, trial).start().await?;
+///
+/// let task = node.client().submit_task(TRIAL, &14).await?;
+/// assert_eq!(node.output(&task).await?, "expired"); // skips the 14 days
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct TestNode {
     node: Node,
@@ -107,6 +132,7 @@ impl TestNode {
         let clock = Arc::new(SkippingClock::new(time, runs));
         builder.keeps_all = true;
         let node = builder.options(options).clock(clock.clone()).open().await?;
+        node.actors().always_encode();
         let skipper = Skipper::new(node.engine().clone(), clock);
         Ok(Self { node, skipper, patience: PATIENCE, allows_poison: false, codec: Codec::new() })
     }

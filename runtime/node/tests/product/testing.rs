@@ -160,3 +160,17 @@ async fn an_outcome_comes_after_the_undos_unless_no_time_runs_them() {
         assert_eq!((node.outcome(id).await.public_state, tries.load(Ordering::Relaxed)), (PublicState::Failed, 3));
     }
 }
+
+#[tokio::test]
+async fn a_typed_task_returns_its_output_or_its_reason_without_real_waiting() {
+    const TRIAL: leasehold::TaskDef<u8, u8> = leasehold::TaskDef::new("trial").lane("trials").retries(2);
+    async fn trial(seats: u8, steps: Steps) -> Result<u8, HandlerError> {
+        // tidy: sleep because the test node skips this time
+        steps.sleep("trial", Duration::from_hours(24)).await?;
+        seats.checked_sub(1).ok_or_else(|| HandlerError::transient("no seat left"))
+    }
+
+    assert_eq!(leasehold::testing::run_task(TRIAL, trial, &3).await, Ok(2));
+    let error = leasehold::testing::run_task(TRIAL, trial, &0).await.unwrap_err();
+    assert!(error.to_string().ends_with("no seat left"), "{error}");
+}

@@ -124,11 +124,7 @@ impl<O> Asked<O> {
         O: DeserializeOwned,
     {
         let json = result(&*self.target, &self.sent, max).await?;
-        serde_json::from_slice(json.as_deref().unwrap_or(b"null")).map_err(|error| {
-            let (id, expected) = (self.id(), std::any::type_name::<O>());
-            EngineError::invalid_input(format!("{id} has completed, but its result is not a {expected}: {error}"))
-                .into()
-        })
+        Ok(decode(self.id(), json.as_deref())?)
     }
 }
 
@@ -141,7 +137,7 @@ impl<O> fmt::Debug for Asked<O> {
 async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Option<bytes::Bytes>, AskError> {
     let &Sent { message: ref sent, is_repeat } = sent;
     let execution_id = sent.execution_id;
-    let (state, (mut reason, category)) = match sent.public_state {
+    let (state, stored) = match sent.public_state {
         Some(PublicState::Completed) => {
             let stored = sent.result.as_ref().map(|json| json.bytes().clone());
             // As below, this is no refusal.
@@ -149,14 +145,11 @@ async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Optio
             return target.codec().open_bytes(stored).await.map_err(unread);
         }
         Some(state @ (PublicState::Failed | PublicState::Expired | PublicState::Cancelled)) => {
-            (state, (sent.reason.clone(), sent.category.clone()))
+            (state, Ok((sent.reason.clone(), sent.category.clone())))
         }
         _ => match target::wait(target, execution_id, max).await {
             Ok(outcome) if outcome.is_success() => return Ok(outcome.result),
-            Ok(outcome) => {
-                let unread = |error| (Some(format!("its reason cannot be read: {error}")), None);
-                (outcome.public_state, failure(target, execution_id).await.unwrap_or_else(unread))
-            }
+            Ok(outcome) => (outcome.public_state, failure(target, execution_id).await),
             Err(EngineError::Timeout { .. }) => {
                 return Err(AskError::Timeout { execution_id, cause: cause(target, execution_id).await });
             }
@@ -165,9 +158,7 @@ async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Optio
             Err(error) => return Err(AskError::Timeout { execution_id, cause: error.to_string() }),
         },
     };
-    let category = category.filter(|_| state == PublicState::Failed).unwrap_or_else(|| state.to_string());
-    target.codec().open_reason(&mut reason).await;
-    let reason = reason.unwrap_or_default();
+    let (reason, category) = readable(target, state, stored).await;
     Err(if is_rejection(&category) {
         let category = category.trim_start_matches(REJECTED).to_owned();
         AskError::Rejected { execution_id, reason, category, is_repeat }
@@ -176,8 +167,28 @@ async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Optio
     })
 }
 
+pub(super) fn decode<O: DeserializeOwned>(id: ExecutionId, result: Option<&[u8]>) -> EngineResult<O> {
+    crate::results::decode(result).map_err(|error| {
+        let expected = std::any::type_name::<O>();
+        EngineError::invalid_input(format!("{id} has completed, but its result is not a {expected}: {error}"))
+    })
+}
+
+/// Decrypts the reason of a [`failure`], and fills in a missing reason or category.
+pub(super) async fn readable(
+    target: &dyn Target,
+    state: PublicState,
+    stored: EngineResult<(Option<String>, Option<String>)>,
+) -> (String, String) {
+    let (mut reason, category) =
+        stored.unwrap_or_else(|error| (Some(format!("its reason cannot be read: {error}")), None));
+    let category = category.filter(|_| state == PublicState::Failed).unwrap_or_else(|| state.to_string());
+    target.codec().open_reason(&mut reason).await;
+    (reason.unwrap_or_default(), category)
+}
+
 /// Reads the reason and the category of an end without success.
-async fn failure(target: &dyn Target, id: ExecutionId) -> EngineResult<(Option<String>, Option<String>)> {
+pub(super) async fn failure(target: &dyn Target, id: ExecutionId) -> EngineResult<(Option<String>, Option<String>)> {
     let Some(status) = target.engine().read_execution_status(id).await? else { return Ok((None, None)) };
     let before = status.info.current_attempt_index.0.checked_sub(1).map(AttemptIndex);
     let last = target.engine().list_attempts(id, before, 1).await?.attempts.pop();
@@ -185,7 +196,7 @@ async fn failure(target: &dyn Target, id: ExecutionId) -> EngineResult<(Option<S
     Ok((reason, last.and_then(|attempt| attempt.failure_category)))
 }
 
-async fn cause(target: &dyn Target, id: ExecutionId) -> String {
+pub(super) async fn cause(target: &dyn Target, id: ExecutionId) -> String {
     let explained = tokio::select! {
         biased;
         explained = target.engine().explain_execution(ExplainExecution::new(id)) => explained,

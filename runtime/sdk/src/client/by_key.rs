@@ -10,7 +10,7 @@ use std::time::Duration;
 /// The most lanes of one worker.
 const LANES_MAX: u8 = 64;
 
-impl Submission {
+impl<T> Submission<T> {
     /// Applies the limits of its [quota policy](Self::quota) to this key alone, such as a customer.
     ///
     /// A key has 1 to 256 bytes, and is not created.

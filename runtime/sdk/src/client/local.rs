@@ -29,7 +29,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
-/// Submits executions to an engine in this process and reads them. Clones are cheap and mean the same engine.
+/// Submits tasks, messages actors and reads results on an embedded node.
+///
+/// Get one from `node.client()`. It is cheap to clone, so you can use it as the state of an axum router.
+///
+/// ```
+/// # use leasehold_sdk::{Client, TaskDef};
+/// # use std::time::Duration;
+/// const DOUBLE: TaskDef<u64, u64> = TaskDef::new("double");
+///
+/// # async fn example(client: Client) -> anyhow::Result<()> {
+/// let task = client.submit_task(DOUBLE, &21).await?;
+/// assert_eq!(task.result(Duration::from_secs(30)).await?, 42);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Client {
     pub(super) target: Arc<Local>,
@@ -146,7 +160,7 @@ impl Client {
     }
 }
 
-impl Submission {
+impl<T> Submission<T> {
     /// The arguments it would be sent with, under an id of its own, for a
     /// transactional create: the application leaves them in the store's inbox
     /// inside its own transaction.

@@ -44,6 +44,7 @@ mod signal;
 mod steps;
 mod submission;
 mod target;
+mod tasks;
 mod warnings;
 
 pub use crate::DEFAULT_LANE;
@@ -60,6 +61,7 @@ pub use sending::Sending;
 pub use signal::Signal;
 pub use steps::Message;
 pub use submission::Submission;
+pub use tasks::{TaskError, TaskHandle};
 pub(crate) use warnings::log_warnings;
 #[cfg(feature = "engine")]
 pub use {events::forward_events, local::Client};

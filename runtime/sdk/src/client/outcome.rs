@@ -4,7 +4,7 @@ use bytes::Bytes;
 use leasehold_contract::CreateOutcome;
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::state::PublicState;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error as _};
 use std::collections::BTreeMap;
 
 /// The result of a submission.
@@ -60,12 +60,18 @@ impl Outcome {
         self.public_state == PublicState::Completed
     }
 
-    /// The result, read as JSON.
+    /// Reads the result as JSON. A missing result is read as `null`, and text that is not JSON as a string.
     ///
     /// # Errors
     ///
-    /// Returns the error from serde. A missing result is read as `null`.
+    /// Fails if the execution did not complete, or if its result has another type.
+    /// [`TaskHandle::result`](crate::TaskHandle::result) also returns the reason for a failure.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        serde_json::from_slice(self.result.as_deref().unwrap_or(b"null"))
+        if !self.is_success() {
+            let state = self.public_state;
+            let message = format!("the execution ended as {state}, so it has no result; `explain` shows the reason");
+            return Err(serde_json::Error::custom(message));
+        }
+        crate::results::decode(self.result.as_deref())
     }
 }

@@ -2,6 +2,8 @@
 
 use crate::hook::Hook;
 use crate::queueing::Queueing;
+use crate::task_def::TaskDef;
+use crate::task_defaults::Definition;
 use leasehold_contract::{
     CatchUp, DeclareSchedules, EngineError, EngineResult, Overlap, PutSchedule, ScheduledExecution, ScheduledFlow,
 };
@@ -27,6 +29,9 @@ pub struct Schedule {
     args: PutSchedule,
     budgets: Vec<BudgetId>,
     quota: Option<QuotaPolicyId>,
+    quota_key: Option<String>,
+    priority: Option<i32>,
+    task: Option<Definition>,
     queueing: Option<Queueing>,
     /// The cause of the first refused argument.
     refused: Option<String>,
@@ -38,7 +43,16 @@ fn ms(time: Duration) -> u64 {
 
 impl Schedule {
     fn new(name: String) -> Self {
-        Self { args: PutSchedule::new(name), budgets: Vec::new(), quota: None, queueing: None, refused: None }
+        Self {
+            args: PutSchedule::new(name),
+            budgets: Vec::new(),
+            quota: None,
+            quota_key: None,
+            priority: None,
+            task: None,
+            queueing: None,
+            refused: None,
+        }
     }
 
     /// Runs at the times of a cron text: five fields, or six with seconds first.
@@ -124,7 +138,13 @@ impl Schedule {
         let json = crate::json::check(payload).and_then(|()| to_raw_value(&serde_json::to_value(payload)?));
         self.work().payload = self.checked("payload", json);
         self.work().execution_kind = kind.into();
+        self.task = None;
         self
+    }
+
+    /// Makes each run an execution of this task. The options of the schedule override the task's defaults.
+    pub fn submit_task<I: Serialize, O>(self, task: TaskDef<I, O>, input: &I) -> Self {
+        Self { task: Some(task.definition), ..self.submit(task.kind(), input) }
     }
 
     /// Makes each run a flow, in place of [`Self::submit`]. Its members have their own lanes and policies.
@@ -141,7 +161,7 @@ impl Schedule {
 
     /// Sets the priority of each execution, 0 to 9000.
     pub fn priority(mut self, priority: i32) -> Self {
-        self.work().priority = priority;
+        self.priority = Some(priority);
         self
     }
 
@@ -169,6 +189,12 @@ impl Schedule {
         self
     }
 
+    /// Applies the limits of its [quota policy](Self::quota) to this key alone, such as a customer.
+    pub fn quota_key(mut self, key: impl Into<String>) -> Self {
+        self.quota_key = Some(key.into());
+        self
+    }
+
     /// Sets the key under which each execution takes [fair turns](super::Submission::fair_key).
     pub fn fair_key(mut self, key: impl Into<String>) -> Self {
         self.queueing.get_or_insert_default().fair_key = Some(key.into());
@@ -193,10 +219,35 @@ impl Schedule {
         self
     }
 
+    /// Fills in the options that the schedule has not set.
+    fn apply_defaults(&mut self, task: &Definition) {
+        self.priority = self.priority.or(task.priority);
+        self.quota = self.quota.or(task.quota);
+        if let Some(lane) = task.lane.filter(|_| self.work().lane_id.is_none()) {
+            self.work().lane_id = self.checked("lane", LaneId::try_new(lane));
+        }
+        if let Some(policy) = task.base_policy().filter(|_| self.work().policy.is_none()) {
+            self.work().policy = self.checked("policy", to_raw_value(&policy));
+        }
+        if let Some(hook) = task.failure_hook() {
+            self.queueing.get_or_insert_default().hook.get_or_insert(hook);
+        }
+    }
+
     pub(super) fn finish(mut self) -> EngineResult<PutSchedule> {
-        if !self.budgets.is_empty() || self.quota.is_some() || self.queueing.is_some() {
+        if let Some(task) = self.task {
+            self.apply_defaults(&task);
+        }
+        if let Some(priority) = self.priority {
+            self.work().priority = priority;
+        }
+
+        if !self.budgets.is_empty() || self.quota.is_some() || self.quota_key.is_some() || self.queueing.is_some() {
             let policy = serde_json::to_value(&self.work().policy).and_then(|mut policy| {
                 leasehold_input::attach_limits(&mut policy, &self.budgets, self.quota);
+                if let Some(key) = &self.quota_key {
+                    policy["quota_key"] = key.as_str().into();
+                }
                 if let Some(queueing) = &self.queueing {
                     queueing.attach(&mut policy).map_err(<serde_json::Error as serde::ser::Error>::custom)?;
                 }

@@ -5,6 +5,7 @@ use super::outbox::held_back;
 use super::outcome::Submitted;
 use super::target::Target;
 use super::warnings::{Review, compare};
+use crate::task_defaults::Definition;
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::EngineResult;
@@ -19,16 +20,57 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A new execution that is not sent yet; await it, or [`Self::send`] it.
+///
+/// Awaiting it returns `T`: a [`TaskHandle`](crate::TaskHandle) after `submit_task`, and otherwise [`Submitted`].
+///
+/// ```
+/// # use leasehold_sdk::{Client, TaskDef};
+/// # use std::time::Duration;
+/// const REMIND: TaskDef<u64> = TaskDef::new("remind");
+///
+/// # async fn example(client: Client) -> anyhow::Result<()> {
+/// let task = client
+///     .submit_task(REMIND, &7)
+///     .idempotency_key("remind:7") // submitting again returns the same task
+///     .delay(Duration::from_hours(1))
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
 #[must_use = "a submission does nothing until it is awaited"]
 #[derive(Clone, Debug)]
-pub struct Submission {
+pub struct Submission<T = Submitted> {
     pub(super) target: Arc<dyn Target>,
     pub(super) draft: Draft,
+    respond: fn(Arc<dyn Target>, Submitted) -> T,
 }
 
 impl Submission {
     pub(super) fn new(target: Arc<dyn Target>, execution_kind: Arc<str>, input_payload: Bytes) -> Self {
-        Self { target, draft: Draft::new(execution_kind, input_payload) }
+        Self { target, draft: Draft::new(execution_kind, input_payload), respond: |_, submitted| submitted }
+    }
+
+    pub(super) fn with_defaults(mut self, task: &Definition) -> Self {
+        self.draft.args.policy_json = task.base_policy().map(|policy| policy.to_string().into());
+        self.draft.quota = task.quota;
+        if let Some(hook) = task.failure_hook() {
+            self = self.after_failure(hook);
+        }
+        if let Some(lane) = task.lane {
+            self = self.lane(lane);
+        }
+        self.priority(task.priority.unwrap_or(0))
+    }
+}
+
+impl<T> Submission<T> {
+    pub(super) fn returning<R>(self, respond: fn(Arc<dyn Target>, Submitted) -> R) -> Submission<R> {
+        Submission { target: self.target, draft: self.draft, respond }
+    }
+
+    /// Drops the output type of a task, so that `submit_many` or a flow can take it beside other kinds.
+    pub fn untyped(self) -> Submission {
+        self.returning(|_, submitted| submitted)
     }
 
     pub(super) fn refuse(mut self, error: EngineError) -> Self {
@@ -36,7 +78,7 @@ impl Submission {
         self
     }
 
-    fn check<T>(self, argument: &str, checked: Result<T, InputError>) -> Self {
+    fn check<V>(self, argument: &str, checked: Result<V, InputError>) -> Self {
         match checked {
             Ok(_) => self,
             Err(error) => self.refuse(EngineError::invalid_input(format!("{argument}: {error}"))),
@@ -193,20 +235,9 @@ impl Submission {
     ///
     /// `invalid_input` and its kin for what it was filled with, and the
     /// retryable errors of the machinery.
-    pub async fn send(self) -> EngineResult<Submitted> {
-        let (review, Self { target, draft }) = (Review::of(&self.draft), self);
-        let created = match draft.destination() {
-            None => target.create(draft).await,
-            Some(to) => {
-                let (sender, bytes) = (target.clone(), draft.args.input_payload.len());
-                let send = move |drafts| {
-                    let sender = sender.clone();
-                    async move { sender.create_batch(drafts).await }.boxed()
-                };
-                target.outboxes().tasks.push(to, (draft, bytes), send).await
-            }
-        };
-        review.judge(&*target, created).await
+    pub async fn send(self) -> EngineResult<T> {
+        let submitted = submit(&self.target, self.draft).await?;
+        Ok((self.respond)(self.target, submitted))
     }
 
     /// Sends it, and names the parts in which a duplicate differs from the existing execution:
@@ -215,23 +246,38 @@ impl Submission {
     /// # Errors
     ///
     /// As [`Self::send`].
-    pub async fn send_compared(self) -> EngineResult<(Submitted, Vec<&'static str>)> {
-        let (target, draft) = (self.target.clone(), self.draft.clone());
-        let submitted = self.send().await?;
-        if !submitted.duplicate {
-            return Ok((submitted, Vec::new()));
-        }
-        Ok((submitted, compare(&*target, submitted.execution_id, draft).await?))
+    pub async fn send_compared(self) -> EngineResult<(T, Vec<&'static str>)> {
+        let Self { target, draft, respond } = self;
+        let submitted = submit(&target, draft.clone()).await?;
+        let differs =
+            if submitted.duplicate { compare(&*target, submitted.execution_id, draft).await? } else { Vec::new() };
+        Ok((respond(target, submitted), differs))
     }
 }
 
-impl IntoFuture for Submission {
-    type Output = EngineResult<Submitted>;
+impl<T: 'static> IntoFuture for Submission<T> {
+    type Output = EngineResult<T>;
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
         self.send().boxed()
     }
+}
+
+async fn submit(target: &Arc<dyn Target>, draft: Draft) -> EngineResult<Submitted> {
+    let review = Review::of(&draft);
+    let created = match draft.destination() {
+        None => target.create(draft).await,
+        Some(to) => {
+            let (sender, bytes) = (target.clone(), draft.args.input_payload.len());
+            let send = move |drafts| {
+                let sender = sender.clone();
+                async move { sender.create_batch(drafts).await }.boxed()
+            };
+            target.outboxes().tasks.push(to, (draft, bytes), send).await
+        }
+    };
+    review.judge(&**target, created).await
 }
 
 /// The most executions in one batch.

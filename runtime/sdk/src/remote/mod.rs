@@ -26,6 +26,7 @@
 
 mod addresses;
 mod error;
+mod outage;
 mod polls;
 mod server;
 
@@ -46,6 +47,21 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// A worker that reaches its engine by HTTP.
+///
+/// ```
+/// # use leasehold_sdk::{RemoteWorker, TaskDef};
+/// const DOUBLE: TaskDef<u64, u64> = TaskDef::new("double");
+///
+/// async fn double(number: u64) -> u64 {
+///     number * 2
+/// }
+///
+/// # async fn example(token: &str) -> anyhow::Result<()> {
+/// let stop = tokio_util::sync::CancellationToken::new(); // cancel it for a graceful shutdown
+/// RemoteWorker::new("http://127.0.0.1:7420", Some(token))?.slots(8).task(DOUBLE, double).run(stop).await?;
+/// # Ok(())
+/// # }
+/// ```
 pub struct RemoteWorker {
     addresses: Addresses,
     worker_id: String,
@@ -125,9 +141,10 @@ impl RemoteWorker {
         self
     }
 
-    /// Sets the lanes from which it claims, in place of `default`.
+    /// Sets the lanes from which it claims, in place of the lanes of its tasks.
     #[must_use]
     pub fn lanes<L: Into<String>>(mut self, lanes: impl IntoIterator<Item = L>) -> Self {
+        self.handlers.has_explicit_lanes = true;
         self.lanes = lanes.into_iter().map(Into::into).collect();
         self
     }

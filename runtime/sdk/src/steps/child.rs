@@ -3,6 +3,7 @@
 use super::handle::check_size;
 use crate::codec::Codec;
 use crate::queueing::{Queueing, ceil_ms, queueing_options};
+use crate::task_defaults::{Definition, inheriting_budgets};
 use bytes::Bytes;
 use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
 use leasehold_core::policy::ExecutionPolicy;
@@ -15,6 +16,18 @@ use std::time::Duration;
 /// An execution that a step creates. It has its parent's lane, priority, limits and group unless it names its own.
 ///
 /// An argument that is refused becomes the final error of the step.
+///
+/// ```
+/// # use leasehold_sdk::{Steps, TaskDef};
+/// # use std::time::Duration;
+/// const SURVEY: TaskDef<u64> = TaskDef::new("survey");
+///
+/// # async fn example(steps: Steps) -> anyhow::Result<()> {
+/// // A detached child continues after its parent has ended.
+/// steps.spawn("survey", SURVEY.child(&7).detached().delay(Duration::from_hours(24))).await?;
+/// # Ok(())
+/// # }
+/// ```
 #[must_use = "a child does nothing until it is given to Steps"]
 #[derive(Clone, Debug)]
 pub struct Child {
@@ -69,13 +82,7 @@ impl Child {
 
     /// Sets the policy for retries, timeouts and routing.
     pub fn policy(self, policy: &ExecutionPolicy) -> Self {
-        self.with_policy(serde_json::to_value(policy).map(|mut json| {
-            // The engine reads an empty list as "none", and would not pass the parent's budgets on.
-            if let Some(members) = json.as_object_mut().filter(|_| policy.budget_ids.is_empty()) {
-                members.remove("budget_ids");
-            }
-            json
-        }))
+        Self { policy: Some(inheriting_budgets(policy)), ..self }
     }
 
     /// Sets the policy as JSON. An unknown member is refused with the nearest known name.
@@ -153,6 +160,17 @@ impl Child {
     pub const fn detached(mut self) -> Self {
         self.request.detached = true;
         self
+    }
+
+    pub(crate) fn with_defaults(mut self, task: &Definition) -> Self {
+        self.request.priority = task.priority;
+        self.policy = task.base_policy();
+        self.quota = task.quota;
+        self.queueing.hook = task.failure_hook();
+        match task.lane {
+            Some(lane) => self.lane(lane),
+            None => self,
+        }
     }
 
     /// Takes out its delay in milliseconds. Only a spawn can turn that into a date.

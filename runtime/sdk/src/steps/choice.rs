@@ -122,7 +122,7 @@ pub struct Won {
 impl Won {
     /// Reads the value as JSON. No value is read as `null`.
     pub fn json<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
-        serde_json::from_slice(self.value.as_deref().unwrap_or(b"null"))
+        crate::results::decode(self.value.as_deref())
     }
 }
 

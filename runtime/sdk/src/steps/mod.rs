@@ -1,7 +1,7 @@
 //! Durable steps: a handler as straight-line code that survives crashes and deployments.
 //!
 //! ```no_run
-//! use leasehold_sdk::{Child, HandlerError, Json, Payload, Steps, Wait};
+//! use leasehold_sdk::{Steps, TaskDef, Wait};
 //! use std::time::Duration;
 //! # #[derive(serde::Serialize, serde::Deserialize)] struct Item { id: u64 }
 //! # #[derive(serde::Deserialize)] struct Order { items: Vec<Item> }
@@ -9,15 +9,20 @@
 //! # type Label = String;
 //! # async fn pay(_: &Order, _key: String) -> std::io::Result<u64> { Ok(7) }
 //!
-//! async fn order(Payload(order): Payload<Order>, steps: Steps) -> Result<Json<Label>, HandlerError> {
-//!     steps.run("charge", |step| pay(&order, step.key())).undo(|paid| Child::json("refund", paid)).await?;
-//!     let packs = order.items.iter().map(|item| steps.spawn(("pack", item.id), Child::json("pack", item)));
-//!     let parcels: Vec<Parcel> = steps.all(packs).await?;
+//! const ORDER: TaskDef<Order, Label> = TaskDef::new("order");
+//! const PACK: TaskDef<Item, Parcel> = TaskDef::new("pack");
+//! const SHIP: TaskDef<Vec<Parcel>, Label> = TaskDef::new("ship");
+//! const REFUND: TaskDef<u64> = TaskDef::new("refund");
+//!
+//! async fn order(order: Order, steps: Steps) -> anyhow::Result<Label> {
+//!     steps.run("charge", |step| pay(&order, step.key())).undo(|paid| REFUND.child(paid)).await?;
+//!     let packs = order.items.iter().map(|item| steps.spawn_task(("pack", item.id), PACK, item));
+//!     let parcels = steps.all_tasks(packs).await?;
 //!     steps.sleep("cool-off", Duration::from_hours(24)).await?;
 //!     steps.wait("release", Wait::approval()).await?;
-//!     Ok(Json(steps.call("ship", Child::json("ship", &parcels)).await?))
+//!     Ok(steps.call_task("ship", SHIP, &parcels).await?)
 //! }
-//! # fn register(worker: leasehold_sdk::WorkerBuilder) -> leasehold_sdk::WorkerBuilder { worker.on("order", order) }
+//! # fn register(worker: leasehold_sdk::WorkerBuilder) -> leasehold_sdk::WorkerBuilder { worker.task(ORDER, order) }
 //! ```
 //!
 //! Each *run* of the handler starts at its first line. A step whose name is in the execution's journal returns the
@@ -53,6 +58,7 @@ mod bodies;
 mod bugs;
 mod cache;
 mod child;
+mod child_tasks;
 mod children;
 mod choice;
 mod close;
@@ -73,6 +79,7 @@ mod options;
 mod order;
 mod plan;
 mod reaction;
+mod rerun;
 mod retry_mark;
 mod run;
 mod running;
@@ -86,6 +93,7 @@ mod unreadable;
 
 pub use asks::Ask;
 pub use child::Child;
+pub use child_tasks::SpawnedTask;
 pub use children::Spawned;
 pub use choice::{Branch, When, Won};
 pub use failed::StepFailed;

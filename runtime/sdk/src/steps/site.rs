@@ -233,7 +233,7 @@ impl Site {
 
     /// Decodes a stored value, where none counts as `null`. A value that does not fit is misuse.
     pub async fn decode<T: DeserializeOwned>(&self, value: Option<Bytes>, remedy: &str) -> Result<T, StepFailed> {
-        let error = match serde_json::from_slice(value.as_deref().unwrap_or(b"null")) {
+        let error = match crate::results::decode(value.as_deref()) {
             Ok(value) => return Ok(value),
             Err(error) => error,
         };

@@ -53,6 +53,22 @@ macro_rules! builder_methods {
             self
         }
 
+        /// Registers the [handler](crate::TaskHandler) of a [task](crate::TaskDef). It replaces an earlier handler of
+        /// the same kind.
+        ///
+        /// The worker polls the task's lane, unless you set [`Self::lanes`]. It does not start if the handler takes a
+        /// `Data<T>` that [`Self::data`] has not supplied.
+        #[must_use]
+        pub fn task<I, O, Args>(
+            self,
+            task: $crate::TaskDef<I, O>,
+            handler: impl $crate::TaskHandler<I, O, Args>,
+        ) -> Self {
+            let mut options = (task.task_options)();
+            options.definition = Some(task.definition);
+            self.on_with(task.kind(), options, handler.into_task_handler())
+        }
+
         /// Registers the handler of a kind; a later one takes the place of an earlier.
         #[must_use]
         pub fn on<Marker>(
@@ -72,6 +88,30 @@ macro_rules! builder_methods {
             handler: impl $crate::worker::IntoHandler<Marker>,
         ) -> Self {
             self.handlers.by_kind.insert(kind.into(), (handler.into_handler(), options));
+            self
+        }
+
+        /// Wraps each run of every handler and durable actor method. [`Next`](crate::Next) has an example.
+        ///
+        /// The middleware that you add first is the outermost. It sees every message, so pure methods are not batched.
+        #[must_use]
+        pub fn middleware<Fut>(
+            mut self,
+            middleware: impl Fn($crate::Call, $crate::Next) -> Fut + Send + Sync + 'static,
+        ) -> Self
+        where
+            Fut: Future<Output = $crate::HandlerOutcome> + Send + 'static,
+        {
+            self.handlers.middleware.push(middleware);
+            self
+        }
+
+        /// For tests: starts a handler again from its first line after each step, and runs each pure method twice.
+        ///
+        /// An effect outside a step then repeats, as it would after a crash. Concurrent steps share one rerun.
+        #[must_use]
+        pub fn rerun(mut self) -> Self {
+            self.handlers.middleware.reruns = true;
             self
         }
 

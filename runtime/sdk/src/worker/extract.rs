@@ -27,9 +27,20 @@ impl DataMap {
         self.0.insert(TypeId::of::<T>(), Arc::new(value));
     }
 
+    pub(crate) fn contains(&self, data: DataType) -> bool {
+        self.0.contains_key(&data.id)
+    }
+
     fn get<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
         self.0.get(&TypeId::of::<T>()).cloned()?.downcast().ok()
     }
+}
+
+/// The `T` of a [`Data<T>`] argument.
+#[derive(Clone, Copy, Debug)]
+pub struct DataType {
+    id: TypeId,
+    pub(crate) name: &'static str,
 }
 
 /// The origin of a call.
@@ -58,6 +69,15 @@ pub struct Call {
 impl Call {
     pub(crate) fn new(task: Task, origin: Origin, data: Arc<DataMap>, codec: Codec) -> Self {
         Self { task, origin, data, codec, waits_taken: AtomicBool::new(false), steps: None }
+    }
+
+    /// Returns a copy of this call, which shares its run.
+    pub(crate) fn duplicate(&self) -> Self {
+        Self {
+            steps: self.steps.clone(),
+            waits_taken: self.waits_taken.load(Ordering::Relaxed).into(),
+            ..Self::new(self.task.clone(), self.origin.clone(), self.data.clone(), self.codec.clone())
+        }
     }
 
     /// Returns the same call in a run with steps.
@@ -155,6 +175,11 @@ impl From<Rejection> for HandlerOutcome {
 }
 
 /// An argument of a handler. Implement it to extract a type of your own from the [`Call`].
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an extractor, so a handler cannot take it here",
+    note = "for a shared value, take `Data<{Self}>` and give the value to the worker with `.data(value)`",
+    note = "a task has one input, its first argument; put several values into a struct"
+)]
 pub trait FromCall: Sized + Send {
     /// True if the argument is or holds [`Steps`](crate::Steps). The handler then starts once its journal is known.
     const TAKES_STEPS: bool = false;
@@ -165,6 +190,12 @@ pub trait FromCall: Sized + Send {
     ///
     /// A [`Rejection`]; the handler is not called and the attempt fails.
     fn from_call(call: &Call) -> Result<Self, Rejection>;
+
+    /// Returns the shared value that the argument needs, which the worker checks when it starts.
+    #[doc(hidden)]
+    fn required_data() -> Option<DataType> {
+        None
+    }
 }
 
 /// The payload, read as JSON. A payload that does not decode fails the attempt
@@ -174,13 +205,17 @@ pub struct Payload<P>(pub P);
 
 impl<P: DeserializeOwned + Send> FromCall for Payload<P> {
     fn from_call(call: &Call) -> Result<Self, Rejection> {
-        serde_json::from_slice(&call.task.payload).map(Self).map_err(|error| Rejection {
-            reason: format!("the payload is not a {}: {error}", type_name::<P>()),
-            category: category::EXTRACTOR_PAYLOAD_DECODE,
-            // During a deploy, the retry may reach a worker with newer code.
-            class: FailureClass::Transient,
-        })
+        decode_payload(&call.task.payload).map(Self)
     }
+}
+
+pub(super) fn decode_payload<P: DeserializeOwned>(payload: &[u8]) -> Result<P, Rejection> {
+    serde_json::from_slice(payload).map_err(|error| Rejection {
+        reason: format!("the payload is not a {}: {error}", type_name::<P>()),
+        category: category::EXTRACTOR_PAYLOAD_DECODE,
+        // During a deploy, the retry may reach a worker with newer code.
+        class: FailureClass::Transient,
+    })
 }
 
 /// The payload as it is.
@@ -193,8 +228,28 @@ impl FromCall for PayloadBytes {
     }
 }
 
-/// A value the worker was given with `data`. A missing one fails the attempt
-/// with `extractor_missing_state`.
+/// A value the worker was given with `data`.
+///
+/// If a handler of `task` needs a value that is missing, the worker does not start. For a handler of `on`, the worker
+/// logs a warning, and each attempt fails with `extractor_missing_state`.
+///
+/// ```
+/// # use leasehold_sdk::{Data, TaskDef, WorkerBuilder};
+/// const QUOTE: TaskDef<u64, u64> = TaskDef::new("quote");
+///
+/// struct Prices {
+///     cents_each: u64,
+/// }
+///
+/// async fn quote(count: u64, prices: Data<Prices>) -> u64 {
+///     count * prices.cents_each
+/// }
+///
+/// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+/// worker.data(Prices { cents_each: 250 }).task(QUOTE, quote).start().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Data<T>(pub Arc<T>);
 
@@ -221,9 +276,20 @@ impl<T: Send + Sync + 'static> FromCall for Data<T> {
             class: FailureClass::Transient,
         })
     }
+
+    fn required_data() -> Option<DataType> {
+        Some(DataType { id: TypeId::of::<T>(), name: type_name::<T>() })
+    }
 }
 
 /// The task: ids, lane, kind, tags, counts.
+///
+/// ```
+/// # use leasehold_sdk::TaskInfo;
+/// async fn mail(address: String, task: TaskInfo) {
+///     println!("task {} mails {address} after {} retries", task.claimed.execution_id, task.retry_count);
+/// }
+/// ```
 #[derive(Clone, Debug)]
 pub struct TaskInfo(pub Task);
 
@@ -242,6 +308,17 @@ impl FromCall for TaskInfo {
 }
 
 /// The token that is cancelled when the lease is lost or the worker drains.
+///
+/// ```
+/// # use leasehold_sdk::Cancel;
+/// # async fn download(_: &str) -> anyhow::Result<u64> { Ok(0) }
+/// async fn import(url: String, cancel: Cancel) -> anyhow::Result<u64> {
+///     tokio::select! {
+///         size = download(&url) => size,
+///         () = cancel.cancelled() => anyhow::bail!("interrupted"), // after a shutdown, the task runs again
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Cancel(pub CancellationToken);
 

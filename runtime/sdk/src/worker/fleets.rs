@@ -2,6 +2,7 @@
 
 use super::handler::Handlers;
 use super::options::TaskOptions;
+use crate::DEFAULT_LANE;
 use leasehold_contract::{EngineResult, MailboxAddress, TaskDeclaration};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
@@ -19,6 +20,8 @@ impl Handlers {
         version: Option<&str>,
         prefetch: Option<u32>,
     ) -> EngineResult<Vec<Fleet>> {
+        self.check_data()?;
+
         let mut fleets = Vec::new();
         if self.methods.is_empty() || !self.by_kind.is_empty() {
             fleets.push(self.of_tasks(options.clone(), version, prefetch)?);
@@ -33,12 +36,20 @@ impl Handlers {
         if self.by_kind.values().any(|(handler, _)| handler.takes_steps()) {
             options.offer_steps()?;
         }
+        if !self.has_explicit_lanes && !self.by_kind.is_empty() {
+            let lanes: BTreeSet<_> =
+                self.by_kind.values().map(|(_, task)| own_lane(task).unwrap_or(DEFAULT_LANE)).collect();
+            options.lanes = lanes.into_iter().map(LaneId::try_new).collect::<Result<_, _>>()?;
+            options.validate()?;
+        }
+
         let mut profile = FleetProfile::new(self.by_kind.keys(), version);
         profile.prefetch = prefetch.unwrap_or(0);
         profile.earns_prefetch = prefetch.is_none();
         for kind in &profile.kinds {
             let (_, task) = &self.by_kind[kind.as_str()];
-            profile.tasks.extend(options.lanes.iter().map(|lane| declaration(kind, lane.clone(), task)));
+            let lanes = served_lanes(kind, task, &options.lanes);
+            profile.tasks.extend(lanes.into_iter().map(|lane| declaration(kind, lane, task)));
         }
         Ok((options, profile))
     }
@@ -66,10 +77,33 @@ impl Handlers {
     }
 }
 
+fn own_lane(options: &TaskOptions) -> Option<&'static str> {
+    options.definition.as_ref()?.lane
+}
+
+/// Returns the polled lanes in which a task is expected: its own lane or that lane's `fair_lanes`, or else all.
+fn served_lanes(kind: &str, options: &TaskOptions, polled: &[LaneId]) -> Vec<LaneId> {
+    let Some(lane) = own_lane(options) else { return polled.to_vec() };
+    let is_fair_lane =
+        |name: &str| name.rsplit_once('.').is_some_and(|(base, number)| base == lane && number.parse::<u8>().is_ok());
+
+    let own: Vec<_> = polled.iter().filter(|one| one.as_str() == lane || is_fair_lane(one.as_str())).cloned().collect();
+    if own.is_empty() {
+        let remedy = "add the lane to `lanes`, or remove that call";
+        tracing::warn!(kind, lane, remedy, "the worker has a handler for a task, but does not poll the task's lane");
+        return polled.to_vec();
+    }
+    own
+}
+
 /// Describes a handler for the catalogue of tasks.
 fn declaration(kind: &str, lane: LaneId, options: &TaskOptions) -> TaskDeclaration {
     let mut declared = TaskDeclaration::new(kind, lane);
     declared.description.clone_from(&options.description);
     declared.payload_schema = options.payload_schema.as_ref().and_then(|schema| JsonText::new(schema.to_string()));
+    if let Some(task) = &options.definition {
+        declared.priority = task.priority;
+        declared.policy = JsonText::new(task.full_policy().to_string());
+    }
     declared
 }

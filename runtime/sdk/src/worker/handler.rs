@@ -1,14 +1,15 @@
 //! Async functions as handlers.
 
 use super::category;
-use super::extract::{Call, DataMap, FromCall, Origin};
+use super::extract::{Call, DataMap, DataType, FromCall, Origin};
+use super::middleware::{Middleware, Next};
 use super::options::TaskOptions;
 use super::outcome::{IntoOutcome, in_mailbox};
 use crate::codec::Codec;
 use crate::durable::{Registered, Serving};
 use crate::steps::{self, Cache, OnBug, StepDefaults};
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{OnFailure, Task};
+use leasehold_contract::{EngineError, EngineResult, OnFailure, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::steps::UNDO_TAG;
 use leasehold_fleet::{HandlerOutcome, panic_message};
@@ -30,15 +31,33 @@ pub trait KindHandler: Send + Sync + 'static {
     fn takes_steps(&self) -> bool {
         false
     }
+
+    /// Returns the shared values that its arguments need.
+    #[doc(hidden)]
+    fn required_data(&self) -> Vec<DataType> {
+        Vec::new()
+    }
 }
 
 /// A value that can be registered for a kind: an async function of up to four extractors, an actor or a handler.
 /// `Marker` only distinguishes these forms.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a valid handler",
+    label = "this does not meet one of the requirements below",
+    note = "it must be an async function with at most 4 arguments",
+    note = "each argument must be an extractor, taken by value: `Payload<T>` where `T` is `Deserialize`, `Data<T>`, `Steps`, `TaskInfo` or another `FromCall`",
+    note = "it must return `()`, `Json<T>` where `T` is `Serialize`, `String`, bytes, or a `Result` of one of these",
+    note = "its error must convert into `HandlerError`; `anyhow::Error` and `String` need the Cargo feature `anyhow`",
+    note = "its future must be `Send`: do not hold an `Rc` or a `std::sync::MutexGuard` across an `.await`",
+    note = "a closure must be `Fn + Send + Sync + 'static`: pass shared values as `Data<T>` instead of capturing them",
+    note = "with a `TaskDef` and `.task(TASK, handler)`, the compiler names the exact mistake"
+)]
 pub trait IntoHandler<Marker> {
     /// As a handler.
     fn into_handler(self) -> Arc<dyn KindHandler>;
 }
 
+#[diagnostic::do_not_recommend]
 impl IntoHandler<()> for Arc<dyn KindHandler> {
     fn into_handler(self) -> Arc<dyn KindHandler> {
         self
@@ -53,16 +72,42 @@ pub(crate) struct Handlers {
     pub methods: BTreeMap<Arc<str>, Registered>,
     pub step_defaults: StepDefaults,
     pub on_bug: OnBug,
+    pub middleware: Middleware,
     pub codec: Codec,
     pub journals: Arc<Cache>,
     /// The time for which a task of an unknown kind is given back, if it is not the default.
     pub patience: Option<Duration>,
+    /// True if the worker names its lanes. Otherwise it polls the lanes of its tasks.
+    pub has_explicit_lanes: bool,
     data: Arc<DataMap>,
 }
 
 impl Handlers {
     pub fn share<T: Send + Sync + 'static>(&mut self, value: T) {
         Arc::make_mut(&mut self.data).insert(value);
+    }
+
+    /// Fails if a typed task lacks a shared value. A handler of `on` only causes a warning, for compatibility.
+    pub fn check_data(&self) -> EngineResult<()> {
+        const REMEDY: &str = "call `.data(value)` on the worker with exactly that type";
+
+        let mut problems = Vec::new();
+        for (kind, (handler, options)) in &self.by_kind {
+            for missing in handler.required_data().into_iter().filter(|data| !self.data.contains(*data)) {
+                let problem = format!("the handler of {kind:?} takes Data<{}>, which is missing", missing.name);
+                if options.definition.is_some() {
+                    problems.push(problem);
+                } else {
+                    tracing::warn!(remedy = REMEDY, "{problem}");
+                }
+            }
+        }
+
+        if problems.is_empty() {
+            return Ok(());
+        }
+        problems.sort();
+        Err(EngineError::invalid_input(format!("{}; {REMEDY}", problems.join("; "))))
     }
 
     pub fn add_method(&mut self, method: Registered) {
@@ -114,7 +159,7 @@ impl Handlers {
     }
 
     async fn run_method(self: Arc<Self>, call: Call) -> HandlerOutcome {
-        let (context, Self { methods, journals, .. }) = (&call.erased(), &*self);
+        let (context, Self { methods, middleware, journals, .. }) = (&call.erased(), &*self);
         let Some((actor, method)) = context.actor().zip(methods.get(&call.task.execution_kind)) else {
             return without_handler(call, self.patience.unwrap_or(PATIENCE)).await;
         };
@@ -124,19 +169,21 @@ impl Handlers {
         };
         context.leave_if_lost().await;
         let step_options = self.step_options(&method.options, &call);
-        Serving { context, actor: &actor, is_stale, call: Arc::new(call), method, methods, journals, step_options }
+        let call = Arc::new(call);
+        Serving { context, actor: &actor, is_stale, call, method, methods, middleware, journals, step_options }
             .run()
             .await
     }
 
     fn run_task(&self, mut call: Call) -> BoxFuture<'static, HandlerOutcome> {
+        let middleware = self.middleware.clone();
         let known = self.by_kind.get(&call.task.execution_kind);
         if let Some((handler, options)) = known.filter(|(handler, _)| handler.takes_steps()) {
             let (context, task, handler) = (call.erased(), call.task.clone(), handler.clone());
             let (defaults, on_bug) = self.step_options(options, &call);
             let start = move |run| {
                 call.steps = Some(run);
-                handler.call(call)
+                call_handler(&middleware, &handler, call)
             };
             return steps::drive(context, task, self.journals.clone(), defaults, on_bug, Box::new(start)).boxed();
         }
@@ -147,17 +194,30 @@ impl Handlers {
             return without_handler(call, if is_guest { patience.max(PATIENCE) } else { patience }).boxed();
         };
         if !call.has_entries() {
-            return handler.call(call);
+            return call_handler(&middleware, handler, call);
         }
         let (handler, journals) = (handler.clone(), self.journals.clone());
         async move {
             match steps::give_back_if_begun(&call.erased(), &call.task, &journals).await {
                 Some(outcome) => outcome,
-                None => handler.call(call).await,
+                None => call_handler(&middleware, &handler, call).await,
             }
         }
         .boxed()
     }
+}
+
+/// Runs the handler of a task inside the worker's middleware.
+fn call_handler(
+    middleware: &Middleware,
+    handler: &Arc<dyn KindHandler>,
+    call: Call,
+) -> BoxFuture<'static, HandlerOutcome> {
+    if middleware.is_empty() {
+        return handler.call(call);
+    }
+    let handler = handler.clone();
+    middleware.around(call, Next::new(move |call| handler.call(call)))
 }
 
 /// Leaves a task of an unknown kind to other workers, or fails it. An undo, an actor's message or a task with a
@@ -204,6 +264,10 @@ macro_rules! function_handler {
 
             fn takes_steps(&self) -> bool {
                 [$($argument::TAKES_STEPS),*].contains(&true)
+            }
+
+            fn required_data(&self) -> Vec<DataType> {
+                [None, $($argument::required_data()),*].into_iter().flatten().collect()
             }
         }
 

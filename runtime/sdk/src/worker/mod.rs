@@ -10,15 +10,18 @@ pub mod category;
 mod coded;
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub(crate) mod declarations;
+mod error_chain;
 mod extract;
 mod fleets;
 mod frames;
 mod handler;
+mod middleware;
 mod options;
 mod outcome;
 #[cfg(feature = "engine")]
 mod runtime;
 mod spend;
+mod task_handler;
 mod trace;
 mod upstreams;
 
@@ -27,15 +30,20 @@ pub use actor_handler::{ActorHandler, ActorTask};
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub(crate) use builder_methods::builder_methods;
 pub(crate) use coded::Coded;
+#[cfg(feature = "anyhow")]
+pub use error_chain::ErrorContext;
 pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
 pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};
+pub(crate) use middleware::Middleware;
+pub use middleware::Next;
 pub use options::TaskOptions;
 pub(crate) use outcome::with_raised;
 pub use outcome::{HandlerError, IntoOutcome, Json};
 #[cfg(feature = "engine")]
 pub use runtime::{Context, Worker, WorkerBuilder, WorkerRuntime};
 pub use spend::{Reserved, Spend, SpendError};
+pub use task_handler::TaskHandler;
 pub use trace::Trace;
 pub use upstreams::Upstreams;
 #[cfg(feature = "remote")]

@@ -1,6 +1,7 @@
 //! Defines the options of one kind of task.
 
 use crate::steps::{OnBug, StepDefaults};
+use crate::task_defaults::Definition;
 
 /// The options of one handler, for `on_with`. They override those of its worker.
 #[derive(Clone, Debug, Default)]
@@ -10,6 +11,8 @@ pub struct TaskOptions {
     pub(crate) on_bug: Option<OnBug>,
     pub(crate) description: Option<String>,
     pub(crate) payload_schema: Option<serde_json::Value>,
+    /// Set if the handler was registered with a `TaskDef`.
+    pub(crate) definition: Option<Definition>,
 }
 
 impl TaskOptions {

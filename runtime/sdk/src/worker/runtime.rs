@@ -41,7 +41,21 @@ impl WorkerRuntime {
     }
 }
 
-/// A worker that is not started yet.
+/// Configures a worker on an embedded node. Get one from `node.worker(name)`, register handlers, and start it.
+///
+/// ```
+/// # use leasehold_sdk::{TaskDef, WorkerBuilder};
+/// const DOUBLE: TaskDef<u64, u64> = TaskDef::new("double");
+///
+/// async fn double(number: u64) -> u64 {
+///     number * 2
+/// }
+///
+/// # async fn example(builder: WorkerBuilder) -> anyhow::Result<()> {
+/// let worker = builder.slots(8).task(DOUBLE, double).start().await?;
+/// # Ok(())
+/// # }
+/// ```
 pub struct WorkerBuilder {
     engine: EngineHandle,
     options: FleetOptions,
@@ -79,9 +93,10 @@ impl WorkerBuilder {
         self.set(WorkerInstanceId::try_new(id), |options, id| options.worker_instance_id = id)
     }
 
-    /// Sets the 1 to 64 lanes from which it claims, in place of `default`.
+    /// Sets the 1 to 64 lanes from which it claims, in place of the lanes of its tasks.
     #[must_use]
-    pub fn lanes<L: AsRef<str>>(self, lanes: impl IntoIterator<Item = L>) -> Self {
+    pub fn lanes<L: AsRef<str>>(mut self, lanes: impl IntoIterator<Item = L>) -> Self {
+        self.handlers.has_explicit_lanes = true;
         let lanes: Result<Vec<_>, _> = lanes.into_iter().map(LaneId::try_new).collect();
         self.set(lanes, |options, lanes| options.lanes = lanes)
     }
@@ -165,7 +180,21 @@ impl std::fmt::Debug for WorkerBuilder {
     }
 }
 
-/// A running worker. Clones mean the same one; dropping them does not end it.
+/// A running worker, also called a fleet. Clones share one worker, and dropping them does not stop it.
+///
+/// ```
+/// # use leasehold_sdk::Worker;
+/// # use std::time::Duration;
+/// # async fn example(worker: Worker) -> anyhow::Result<()> {
+/// worker.pause(); // running handlers continue, but no new task starts
+/// worker.resize(32)?;
+/// worker.resume();
+///
+/// let report = worker.drain(Duration::from_secs(15)).await;
+/// println!("{} unfinished tasks returned to the queue", report.given_back);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Worker {
     fleets: Vec<FleetHandle>,

@@ -48,7 +48,7 @@ impl Upstreams {
 
     /// Reads an upstream's result as JSON.
     pub fn result<T: DeserializeOwned>(&self, name: &str) -> Result<T, HandlerError> {
-        serde_json::from_slice(&self.result_bytes(name)?).map_err(|error| undecodable(name, &error))
+        crate::results::decode(Some(&self.result_bytes(name)?)).map_err(|error| undecodable(name, &error))
     }
 
     /// Returns an upstream's result; `null` if it completed without one.

@@ -1,5 +1,6 @@
 //! Workers and clients, in the process of an engine and over HTTP.
 
+mod diagnostics;
 mod engine;
 mod nodes;
 #[cfg(feature = "remote")]

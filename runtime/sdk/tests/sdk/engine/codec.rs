@@ -29,7 +29,7 @@ fn vectors() -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-fn codec(current: &str) -> Codec {
+pub fn codec(current: &str) -> Codec {
     let vectors = vectors();
     let keys = ["old", "new"].map(|name| (name, vectors["keys"][name].as_str().unwrap()));
     Codec::new().layer(Encryption::new(keys, current).unwrap()).reasons()

@@ -6,6 +6,8 @@ mod durable;
 mod exchange;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod isolation;
+mod middleware;
+mod outage_log;
 mod overload;
 mod proxy;
 mod requests;
@@ -15,6 +17,7 @@ mod subject;
 mod traces;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod transact;
+mod typed;
 
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{SystemClock, SystemEntropy};
