@@ -169,6 +169,8 @@ pub fn schedule(members: &Value) -> Schedule {
     let bare = schedule.submit(KIND, &members["payload"]);
     members.as_object().into_iter().flatten().fold(bare, |schedule, (name, value)| match name.as_str() {
         "policy" => schedule.policy(&typed_policy(value)),
+        "quota" => schedule.quota(member(members, name)),
+        "quota_key" => schedule.quota_key(member::<String>(members, name)),
         "group" => schedule.group(member::<String>(members, name)),
         "start_within_ms" => schedule.start_within(Duration::from_millis(member(members, name))),
         "after_failure" => schedule.after_failure(member::<String>(members, name).as_str()),

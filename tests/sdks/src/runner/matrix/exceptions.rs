@@ -1,13 +1,11 @@
 //! The one table of cells that are omitted, or that need more than default settings.
 
 use super::cell::{Cell, Event, TaskOption, Work, name};
-use crate::runner::process::Language;
 use clap::ValueEnum;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
     Omit,
-    OmitIn(Language),
     AddRetries,
     ParkOnBug,
 }
@@ -35,13 +33,6 @@ const EXCEPTIONS: &[Exception] = &[
         options: &[TaskOption::Ordered],
         treatment: Treatment::Omit,
         reason: "The API rejects an ordered key in a schedule.",
-    },
-    Exception {
-        events: &[],
-        works: &[Work::Scheduled],
-        options: &[TaskOption::Quota],
-        treatment: Treatment::OmitIn(Language::Rust),
-        reason: "The Rust schedule builder does not accept a quota key.",
     },
     Exception {
         events: &[Event::RolloutNewMessage],
@@ -96,8 +87,8 @@ pub fn applies(treatment: Treatment, cell: Cell) -> bool {
     EXCEPTIONS.iter().any(|exception| exception.treatment == treatment && exception.covers(cell))
 }
 
-pub fn omits(cell: Cell, language: Language) -> bool {
-    applies(Treatment::Omit, cell) || applies(Treatment::OmitIn(language), cell)
+pub fn omits(cell: Cell) -> bool {
+    applies(Treatment::Omit, cell)
 }
 
 pub fn print() {

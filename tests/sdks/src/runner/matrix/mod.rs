@@ -49,7 +49,7 @@ pub async fn matrix(options: Options, selection: Selection) -> Verdict {
         let mut drivers = vec![language.into()];
         drivers.extend(is_mixed.then_some(Driver::older(language)));
         for (cell, scenario) in &scenarios {
-            if !exceptions::omits(*cell, language) && (!selection.sample || cell.is_in_sample(language)) {
+            if !exceptions::omits(*cell) && (!selection.sample || cell.is_in_sample(language)) {
                 cells.push(Case { scenario, drivers: drivers.clone() });
             }
         }
