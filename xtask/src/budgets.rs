@@ -82,7 +82,8 @@ fn count_packages(workspace: &Workspace, server: &Packages) -> Outcome<Counts> {
     Ok(counts)
 }
 
-fn packages(workspace: &Workspace, selection: &str) -> Outcome<Packages> {
+/// Returns the packages that `cargo tree` lists for these arguments.
+pub fn packages(workspace: &Workspace, selection: &str) -> Outcome<Packages> {
     // One platform gives the same counts on every machine.
     let mut tree = workspace.cargo(&["tree", "--target=x86_64-unknown-linux-gnu", "--prefix=none", "--format={f} {p}"]);
     let mut packages = Packages::new();
@@ -96,7 +97,7 @@ fn packages(workspace: &Workspace, selection: &str) -> Outcome<Packages> {
 }
 
 /// Returns cargo's message about each unit of a build.
-fn artifacts(workspace: &Workspace, targets: &str) -> Outcome<Vec<Value>> {
+pub fn artifacts(workspace: &Workspace, targets: &str) -> Outcome<Vec<Value>> {
     let messages = output(workspace.build("debug", targets).arg("--message-format=json-render-diagnostics"))?;
     let messages: Result<Vec<Value>, _> = messages.lines().map(serde_json::from_str).collect();
     let messages = messages.during("the messages of cargo")?;

@@ -3,6 +3,7 @@
 //! Each command of cargo selects the whole workspace. All get the same features that way, so nothing is built twice.
 
 mod schedule;
+mod without_anyhow;
 
 use std::process::Command;
 
@@ -77,7 +78,16 @@ const ALL: [Phase; 3] = [
     },
     Phase {
         foreground: &["rust-sdk", "binary", "further-tests", "differential", "conformance", "rules"],
-        background: &["doc-tests", "budgets", "sim", "further-sim", "sim-handlers", "sim-actors", "sim-capacity"],
+        background: &[
+            "doc-tests",
+            "budgets",
+            "without-anyhow",
+            "sim",
+            "further-sim",
+            "sim-handlers",
+            "sim-actors",
+            "sim-capacity",
+        ],
         niceness: 15,
     },
 ];
@@ -120,6 +130,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "install" => install(workspace),
         "sources" => ci::check_sources(workspace),
         "budgets" => budgets::run(workspace, &[]),
+        "without-anyhow" => without_anyhow::check(workspace),
         "further-tests" => further_tests(workspace),
         "conformance" => conformance::prove(workspace),
         "differential" => {

@@ -19,12 +19,24 @@ use serde::de::DeserializeOwned;
 use std::sync::{Arc, Once};
 
 /// An `async fn(&mut Me<A>, I) -> Result<O, HandlerError>`.
+///
+/// With the feature `anyhow`, the error can be any type that converts into a [`HandlerError`].
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be registered as this actor method",
+    note = "write `async fn(me: &mut Me<{A}>, argument: {I}) -> Result<{O}, HandlerError>`",
+    note = "to return `anyhow::Result` or another error type, enable the feature `anyhow`"
+)]
 pub trait MethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
     /// Calls the function.
     fn begin(&self, me: &'a mut Me<A>, argument: I) -> Running<'a, O>;
 }
 
-/// An `async fn(&mut Me<A>, I, Steps) -> Result<O, HandlerError>`.
+/// An `async fn(&mut Me<A>, I, Steps) -> Result<O, HandlerError>`, with the same errors as a [`MethodFn`].
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be registered as this actor method",
+    note = "write `async fn(me: &mut Me<{A}>, argument: {I}, steps: Steps) -> Result<{O}, HandlerError>`",
+    note = "to return `anyhow::Result` or another error type, enable the feature `anyhow`"
+)]
 pub trait StepsMethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
     /// Calls the function.
     fn begin(&self, me: &'a mut Me<A>, argument: I, steps: Steps) -> Running<'a, O>;
@@ -32,23 +44,45 @@ pub trait StepsMethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
 
 type Running<'a, O> = BoxFuture<'a, Result<O, HandlerError>>;
 
-impl<'a, A: 'a, I, O, F, Fut> MethodFn<'a, A, I, O> for F
-where
-    F: Fn(&'a mut Me<A>, I) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<O, HandlerError>> + Send + 'a,
-{
-    fn begin(&self, me: &'a mut Me<A>, argument: I) -> Running<'a, O> {
-        self(me, argument).boxed()
+/// The errors that an async method may return. A single one lets the compiler infer it in `|_, ()| async { Ok(()) }`,
+/// so further ones are opt-in.
+pub trait FromMethodError<E> {
+    fn from_method_error(error: E) -> Self;
+}
+
+#[cfg(not(feature = "anyhow"))]
+impl FromMethodError<Self> for HandlerError {
+    fn from_method_error(error: Self) -> Self {
+        error
     }
 }
 
-impl<'a, A: 'a, I, O, F, Fut> StepsMethodFn<'a, A, I, O> for F
+#[cfg(feature = "anyhow")]
+impl<E: Into<Self>> FromMethodError<E> for HandlerError {
+    fn from_method_error(error: E) -> Self {
+        error.into()
+    }
+}
+
+impl<'a, A: 'a, I, O, E, F, Fut> MethodFn<'a, A, I, O> for F
+where
+    F: Fn(&'a mut Me<A>, I) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = Result<O, E>> + Send + 'a,
+    HandlerError: FromMethodError<E>,
+{
+    fn begin(&self, me: &'a mut Me<A>, argument: I) -> Running<'a, O> {
+        self(me, argument).map(|result| result.map_err(HandlerError::from_method_error)).boxed()
+    }
+}
+
+impl<'a, A: 'a, I, O, E, F, Fut> StepsMethodFn<'a, A, I, O> for F
 where
     F: Fn(&'a mut Me<A>, I, Steps) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<O, HandlerError>> + Send + 'a,
+    Fut: Future<Output = Result<O, E>> + Send + 'a,
+    HandlerError: FromMethodError<E>,
 {
     fn begin(&self, me: &'a mut Me<A>, argument: I, steps: Steps) -> Running<'a, O> {
-        self(me, argument, steps).boxed()
+        self(me, argument, steps).map(|result| result.map_err(HandlerError::from_method_error)).boxed()
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::worker::{HandlerError, category};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
+use std::fmt::{self, Display};
 
 /// Why a wait came to nothing. It is not an error of the handler's own: `?`
 /// turns it into a [`HandlerError`] of the category that fits.
@@ -42,6 +43,12 @@ impl Halt {
             }
             _ => Self::Refused { message, retryable },
         }
+    }
+}
+
+impl Display for Halt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        HandlerError::from(self.clone()).fmt(f)
     }
 }
 

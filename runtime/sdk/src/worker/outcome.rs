@@ -9,8 +9,6 @@ use leasehold_fleet::HandlerOutcome;
 use serde::Serialize;
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::error::Error;
-use std::fmt::Write;
 use std::time::Duration;
 
 tokio::task_local! {
@@ -146,8 +144,26 @@ impl<T: IntoOutcome, E: Into<HandlerError>> IntoOutcome for Result<T, E> {
     }
 }
 
-/// A handler's failure. Every error converts into one that is transient, of
-/// the category `handler_error`, with the messages of all its sources.
+/// A handler's failure: its message, its category, and whether it is retried.
+///
+/// `?` converts any [`std::error::Error`] into a transient failure of the category `handler_error`, with the messages
+/// of all its sources. For a `Box<dyn Error + Send + Sync>`, use [`Self::from_boxed`].
+///
+/// The Cargo feature `anyhow` also converts `anyhow::Error`, `String` and `Box<dyn Error>`, so handlers, steps and
+/// async actor methods can return `anyhow::Result`. A `HandlerError` keeps its class and category inside `anyhow`,
+/// as in `bail!(HandlerError::permanent("card declined"))`.
+///
+/// ```
+/// use leasehold_sdk::{HandlerError, Payload};
+///
+/// async fn import(Payload(path): Payload<String>) -> Result<(), HandlerError> {
+///     let text = std::fs::read_to_string(path)?; // retried, if the task has retries
+///     if text.is_empty() {
+///         return Err(HandlerError::permanent("the file is empty").with_category("empty"));
+///     }
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandlerError {
     message: String,
@@ -174,6 +190,17 @@ impl HandlerError {
     /// A failure that will happen again: never retried. In a mailbox it rejects the message, and the next one runs.
     pub fn permanent(message: impl Into<String>) -> Self {
         Self::new(message, FailureClass::Permanent)
+    }
+
+    /// Returns the failure for an error that `?` has converted.
+    pub(super) fn converted(message: String) -> Self {
+        let mut error = Self::transient(message);
+        error.raises.cause = Cause::Converted;
+        error
+    }
+
+    pub(crate) fn with_message(self, message: String) -> Self {
+        Self { message, ..self }
     }
 
     /// Returns the failure of a step whose body has panicked.
@@ -260,8 +287,9 @@ impl HandlerError {
         self.raises.is_conflict && self.class == FailureClass::Transient
     }
 
-    pub(crate) fn with_message(self, message: String) -> Self {
-        Self { message, ..self }
+    pub(super) const fn with_conflict(mut self, is_conflict: bool) -> Self {
+        self.raises.is_conflict = is_conflict;
+        self
     }
 }
 
@@ -274,26 +302,6 @@ impl IntoOutcome for HandlerError {
         // A handler without steps has no such variable, and raises none.
         RAISED.try_with(|raised| raised.set(self.raises)).unwrap_or_default();
         HandlerOutcome::Fail { reason: self.message, category, class: self.class }
-    }
-}
-
-impl<E: Error> From<E> for HandlerError {
-    fn from(error: E) -> Self {
-        let mut message = error.to_string();
-        let mut source = error.source();
-        while let Some(error) = source {
-            // Writing into a text does not fail.
-            write!(message, ": {error}").unwrap_or_default();
-            source = error.source();
-        }
-        let raises = Raised {
-            steps: Vec::new(),
-            cause: Cause::Converted,
-            #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
-            is_conflict: std::iter::successors(error.source(), |error| (*error).source())
-                .any(crate::transact::is_conflict),
-        };
-        Self { raises, ..Self::transient(message) }
     }
 }
 

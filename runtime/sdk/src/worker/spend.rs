@@ -10,12 +10,25 @@ use leasehold_contract::{
 use leasehold_core::ids::BudgetId;
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Display};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Draws on budgets for the running execution, in a local or a remote worker.
 ///
 /// Each call outlasts an outage while the lease does, and counts once. A soft breach is an outcome, a hard one an error.
+///
+/// ```
+/// # use leasehold_sdk::{Spend, ids::BudgetId};
+/// # use std::time::Duration;
+/// # async fn ask_model(_: &str) -> (String, u64) { (String::new(), 0) }
+/// async fn answer(question: String, spend: Spend) -> anyhow::Result<String> {
+///     let reserved = spend.reserve(BudgetId::named("models"), &[("tokens", 4000)], Duration::from_mins(10)).await?;
+///     let (text, tokens) = ask_model(&question).await;
+///     spend.settle(reserved, &[("tokens", tokens)]).await?;
+///     Ok(text)
+/// }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Spend(Coded);
 
@@ -41,6 +54,12 @@ pub enum SpendError {
     },
     /// The engine refused the call or could not be reached.
     Engine(EngineError),
+}
+
+impl Display for SpendError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        HandlerError::from(self.clone()).fmt(f)
+    }
 }
 
 impl From<SpendError> for HandlerError {

@@ -64,7 +64,13 @@ async fn meet(
             if calls == 1 {
                 all.wait().await;
             }
-            sqlx::query(sqlx::AssertSqlSafe(text)).execute(&mut *tx).await.map(|_| calls.to_string())
+            let result = sqlx::query(sqlx::AssertSqlSafe(text)).execute(&mut *tx).await;
+            #[cfg(feature = "anyhow")]
+            if text.ends_with("-- with context") {
+                anyhow::Context::context(result, "booking")?;
+                return Ok(calls.to_string());
+            }
+            result.map(|_| calls.to_string()).map_err(HandlerError::from)
         }
     });
     Ok(step.retries(0).await?)
@@ -79,14 +85,16 @@ async fn on_postgres_the_same_holds_and_conflicts_of_serialization_use_no_retry(
     no_body_commits_twice(&pool, "SET LOCAL search_path = pg_catalog").await;
 
     tokio::spawn(rig.worker().data(pool.clone()).data(Barrier::new(4)).on("meet", meet).run(CancellationToken::new()));
-    for (text, first_calls) in
-        [("INSERT INTO bookings VALUES ('all', '')", 4), ("UPDATE bookings SET agent = agent || 'x'", 1)]
-    {
+    for (text, first_calls) in [
+        ("INSERT INTO bookings VALUES ('all', '')", 4),
+        ("UPDATE bookings SET agent = agent || 'x'", 1),
+        ("UPDATE bookings SET agent = agent || 'y' -- with context", 1),
+    ] {
         let mut calls = Vec::new();
         for one in rig.client.submit_many(vec![rig.client.submit_json("meet", &text); 4]).await {
             calls.push(rig.client.wait(one.unwrap().execution_id, PATIENCE).await.unwrap().result.unwrap());
         }
         assert_eq!(calls.iter().filter(|calls| **calls == "1").count(), first_calls, "{text}");
     }
-    assert_eq!(booked(&pool, "all").await, ["xxxx"; 4]);
+    assert_eq!(booked(&pool, "all").await, ["xxxxyyyy"; 4]);
 }

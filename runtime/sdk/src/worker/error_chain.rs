@@ -1,0 +1,176 @@
+//! Converts between [`HandlerError`] and the error types of an application.
+//!
+//! The SDK's errors cannot implement [`Error`]: the blanket conversion would then cover them, and lose their class.
+//! So they enter `anyhow` or a box with an [`Original`] as their source, which the conversion back looks for.
+//! It has to be a source, because only the sources of an arbitrary error can be downcast.
+
+use super::{HandlerError, SpendError};
+use crate::{Halt, StepFailed};
+use std::cell::OnceCell;
+use std::error::Error;
+use std::fmt::{self, Display, Formatter};
+
+tokio::task_local! {
+    /// Set during a conversion, and holds the first `HandlerError` that the chain displays. That is the only way to
+    /// find one that is no source, as in `.context(HandlerError::permanent(..))` or a field of an application's error.
+    static DISPLAYED: OnceCell<HandlerError>;
+}
+
+impl Display for HandlerError {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let record = |first: &OnceCell<Self>| {
+            first.get_or_init(|| self.clone());
+        };
+        // Outside a conversion there is nothing to record.
+        DISPLAYED.try_with(record).unwrap_or_default();
+
+        f.write_str(self.message())
+    }
+}
+
+/// An error of the SDK at the end of a chain. The error before it displays the message.
+#[derive(Debug)]
+struct Original(HandlerError);
+
+impl Display for Original {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "category {}", self.0.category())
+    }
+}
+
+impl Error for Original {}
+
+/// An error of the SDK in a box.
+#[derive(Debug)]
+struct Boxed(Original);
+
+impl Display for Boxed {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        self.0.0.fmt(f)
+    }
+}
+
+impl Error for Boxed {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&self.0)
+    }
+}
+
+impl HandlerError {
+    /// Converts a `Box<dyn Error + Send + Sync>`, for which Rust's coherence rules allow no `From`.
+    ///
+    /// The failure is transient, unless the box holds a `HandlerError` or the failure of a step.
+    ///
+    /// ```
+    /// use leasehold_sdk::HandlerError;
+    ///
+    /// fn connect() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    ///     Err("connection refused".into())
+    /// }
+    ///
+    /// let error = connect().map_err(HandlerError::from_boxed).unwrap_err();
+    /// assert_eq!(error.message(), "connection refused");
+    /// ```
+    pub fn from_boxed(error: Box<dyn Error + Send + Sync + '_>) -> Self {
+        Self::from_chain(&*error)
+    }
+
+    /// Joins the messages of a chain. Everything else comes from its outermost error of the SDK, if there is one.
+    fn from_chain(error: &dyn Error) -> Self {
+        DISPLAYED.sync_scope(OnceCell::new(), || {
+            let converted = Self::from_sources(error);
+            match DISPLAYED.with(|first| first.get().cloned()) {
+                Some(outermost) => outermost.with_message(converted.message().to_owned()),
+                None => converted,
+            }
+        })
+    }
+
+    fn from_sources(error: &dyn Error) -> Self {
+        let sources = std::iter::successors(error.source(), |source| (*source).source());
+        let mut messages = vec![error.to_string()];
+
+        for source in sources.clone() {
+            let Some(Original(original)) = source.downcast_ref() else {
+                messages.push(source.to_string());
+                continue;
+            };
+            // The error before the original repeats its message, though a failed step omits its number of tries.
+            messages.pop_if(|last| original.message().starts_with(last.as_str()));
+            messages.push(original.message().to_owned());
+            return original.clone().with_message(messages.join(": "));
+        }
+
+        let converted = Self::converted(messages.join(": "));
+        #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
+        let converted = converted.with_conflict(sources.clone().any(crate::transact::is_conflict));
+        converted
+    }
+}
+
+#[cfg(not(feature = "anyhow"))]
+impl<E: Error> From<E> for HandlerError {
+    fn from(error: E) -> Self {
+        Self::from_chain(&error)
+    }
+}
+
+// This is opt-in because it conflicts with an application's own `From` for a type that converts into a box.
+#[cfg(feature = "anyhow")]
+impl<'a, E: Into<Box<dyn Error + 'a>>> From<E> for HandlerError {
+    fn from(error: E) -> Self {
+        Self::from_chain(&*error.into())
+    }
+}
+
+/// Adds `anyhow` context to the result of a step, a wait or a budget call. Needs the feature `anyhow`.
+///
+/// `anyhow::Context` does not apply to these results, because their errors do not implement [`Error`].
+/// You can import both traits. If the compiler then finds two `context` methods, name the type, as in `parse::<u32>()`.
+///
+/// ```
+/// use anyhow::Context;
+/// use leasehold_sdk::{ErrorContext, Json, Steps};
+///
+/// async fn order(steps: Steps) -> anyhow::Result<Json<u32>> {
+///     let price = steps.run("price", |_| async { "42".parse::<u32>().context("reading the price") });
+///     Ok(Json(price.await.context("order 7")?))
+/// }
+/// ```
+#[cfg(feature = "anyhow")]
+pub trait ErrorContext<T>: Sized {
+    /// Puts `context` before the error's message.
+    fn context<C: Display + Send + Sync + 'static>(self, context: C) -> anyhow::Result<T> {
+        self.with_context(|| context)
+    }
+
+    /// Like [`Self::context`], but builds the context only if there is an error.
+    fn with_context<C: Display + Send + Sync + 'static>(self, context: impl FnOnce() -> C) -> anyhow::Result<T>;
+}
+
+macro_rules! into_application_errors {
+    ($($error:ty),*) => {$(
+        impl From<$error> for Box<dyn Error + Send + Sync> {
+            fn from(error: $error) -> Self {
+                Box::new(Boxed(Original(error.into())))
+            }
+        }
+
+        #[cfg(feature = "anyhow")]
+        impl From<$error> for anyhow::Error {
+            fn from(error: $error) -> Self {
+                // As a context, the error stays available to `downcast_ref`.
+                Self::new(Original(error.clone().into())).context(error)
+            }
+        }
+
+        #[cfg(feature = "anyhow")]
+        impl<T> ErrorContext<T> for Result<T, $error> {
+            fn with_context<C: Display + Send + Sync + 'static>(self, context: impl FnOnce() -> C) -> anyhow::Result<T> {
+                self.map_err(|error| anyhow::Error::from(error).context(context()))
+            }
+        }
+    )*};
+}
+
+into_application_errors!(HandlerError, StepFailed, Halt, SpendError);
