@@ -92,6 +92,7 @@ mod function;
 mod guard;
 mod me;
 mod members;
+mod middleware;
 mod serve;
 
 pub use definition::{Address, AnyActor, DurableActor, Method};

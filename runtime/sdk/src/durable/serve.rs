@@ -6,8 +6,7 @@ use super::function::{Opened, Registered};
 use super::guard::{Guard, METHOD};
 use super::me::{Changes, Turn, unstorable};
 use crate::steps::{self, Cache, OnBug, Shared, StepDefaults};
-use crate::worker::Call;
-use crate::worker::Coded;
+use crate::worker::{Call, Coded, Middleware};
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use leasehold_contract::EngineError;
@@ -31,6 +30,7 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 type Ended = Result<Changes, HandlerOutcome>;
 
 /// The parts in which a front and its followers differ.
+#[derive(Clone)]
 struct Letter {
     execution_id: ExecutionId,
     payload: Bytes,
@@ -46,6 +46,7 @@ pub(crate) struct Serving<'a> {
     pub call: Arc<Call>,
     pub method: &'a Registered,
     pub methods: &'a BTreeMap<Arc<str>, Registered>,
+    pub middleware: &'a Middleware,
     pub journals: &'a Arc<Cache>,
     pub step_options: (StepDefaults, OnBug),
 }
@@ -76,11 +77,12 @@ impl Serving<'_> {
         let (end, front) = (clock.monotonic() + BATCH_TIME, self.front(&stored).await?);
         let mut alone =
             Batch::new(FinishMessages::new(context.execution_id(), context.fence(), stored.version), stored);
-        alone.finish.pure = self.method.is_pure;
+        // A follower has no call of its own, so it would bypass the middleware.
+        alone.finish.pure = self.method.is_pure && self.middleware.is_empty();
         alone.add(front, &context.codec).map_err(unstorable)?;
         let mut batch = alone.clone();
         for follower in followers {
-            let has_room = self.method.is_pure && !batch.is_closed && clock.monotonic() < end;
+            let has_room = alone.finish.pure && !batch.is_closed && clock.monotonic() < end;
             if !has_room || self.follow(follower, &mut batch).is_none() {
                 break;
             }
@@ -119,14 +121,22 @@ impl Serving<'_> {
     async fn front(&self, stored: &ActorSnapshot) -> Ended {
         let id = self.context.execution_id();
         let letter = Letter { execution_id: id, payload: self.call.task.payload.clone(), sent_at: self.actor.sent_at };
+        if self.middleware.reruns
+            && self.method.is_pure
+            && let Ok(opened) = (self.method.open)(stored, None)
+            && let Err(outcome) = self.call_method(opened, letter.clone()).await
+        {
+            return or_rejected(id, Err(outcome));
+        }
         if !self.method.takes_steps
             && let Ok(opened) = (self.method.open)(stored, None)
         {
-            return or_rejected(id, call_method(opened, self.actor, self.call.clone(), letter).await);
+            return or_rejected(id, self.call_method(opened, letter).await);
         }
         let (open, stored) = (self.method.open.clone(), stored.clone());
         let (port, mut changes) = tokio::sync::oneshot::channel();
         let (actor, call, holds_key) = (self.actor.clone(), self.call.clone(), self.method.holds_key);
+        let middleware = self.middleware.clone();
         let start = move |run: Arc<Shared>| {
             run.set_holds_key(holds_key);
             let mut drawn = Drawn::new(run.defaults().as_deref());
@@ -135,7 +145,7 @@ impl Serving<'_> {
                 Ok(opened)
             });
             match opened {
-                Ok(opened) => call_method(opened, &actor, Arc::new(call.with_steps(run)), letter)
+                Ok(opened) => call_method(opened, &actor, Arc::new(call.with_steps(run)), letter, &middleware)
                     .map_ok_or_else(std::convert::identity, |changes| {
                         // The receiver outlives the run.
                         drop(port.send(changes));
@@ -157,27 +167,50 @@ impl Serving<'_> {
         }
     }
 
+    fn call_method(&self, opened: Opened, letter: Letter) -> BoxFuture<'static, Ended> {
+        call_method(opened, self.actor, self.call.clone(), letter, self.middleware)
+    }
+
     /// Adds a follower to a batch. One that is left out runs again as a front, which reports its failure.
     fn follow(&self, follower: &Follower, batch: &mut Batch) -> Option<()> {
         let method = self.methods.get(follower.execution_kind.as_str()).filter(|method| method.is_pure)?;
         let id = follower.execution_id;
         let letter = Letter { execution_id: id, payload: follower.payload.bytes().clone(), sent_at: follower.sent_at };
-        let called = call_method((method.open)(&batch.stored, None).ok()?, self.actor, self.call.clone(), letter);
+        let called = self.call_method((method.open)(&batch.stored, None).ok()?, letter);
         let ended = AssertUnwindSafe(called).catch_unwind().now_or_never()?.ok()?;
         batch.add(or_rejected(id, ended).ok()?, &self.context.codec).ok()
     }
 }
 
 /// Calls a method. A mistake that its guard has noticed overrides its own end.
-fn call_method(opened: Opened, actor: &ActorTask, call: Arc<Call>, letter: Letter) -> BoxFuture<'static, Ended> {
+fn call_method(
+    opened: Opened,
+    actor: &ActorTask,
+    call: Arc<Call>,
+    letter: Letter,
+    middleware: &Middleware,
+) -> BoxFuture<'static, Ended> {
     // A suspension outside steps would block the mailbox unnoticed.
     call.take_waits();
     let (namespace, name, key) = (call.task.namespace.clone(), actor.name.clone(), actor.key.clone());
     let guard = Arc::new(Guard { namespace, name, key, run: call.steps.clone(), failure: OnceLock::new() });
     let Letter { execution_id, payload, sent_at } = letter;
-    let sent_at = sent_at.unwrap_or(actor.now);
-    let running = opened(Turn { execution_id, now: actor.now, sent_at, call, guard: guard.clone() }, payload);
-    METHOD.scope(guard.clone(), running).map(move |ended| guard.failure.get().cloned().map_or(ended, Err)).boxed()
+    let now = actor.now;
+    let sent_at = sent_at.unwrap_or(now);
+    let method = {
+        let guard = guard.clone();
+        move |payload, call| {
+            METHOD.scope(guard.clone(), opened(Turn { execution_id, now, sent_at, call, guard }, payload))
+        }
+    };
+
+    let running = if middleware.is_empty() {
+        method(payload, call).left_future()
+    } else {
+        let method = |call: Arc<Call>| method(call.task.payload.clone(), call).boxed();
+        super::middleware::wrap(middleware.clone(), call.duplicate(), method).boxed().right_future()
+    };
+    running.map(move |ended| guard.failure.get().cloned().map_or(ended, Err)).boxed()
 }
 
 /// Turns a rejection into a part of the finish, so that a batch goes on after it.

@@ -190,6 +190,9 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     loop {
         let step = match site.next_try(queued, *is_shielded).await? {
             Next::Return(value) => {
+                if queued.is_some() {
+                    site.rerun_if_enabled().await?;
+                }
                 site.count_result();
                 return site.decode(value, RENAME).await;
             }

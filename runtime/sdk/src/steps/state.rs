@@ -119,6 +119,8 @@ pub(super) struct State {
     pub meets_mailboxes: bool,
     /// True in a method that may wait for the outside while it blocks its mailbox.
     pub holds_key: bool,
+    /// True if a test wants the handler to start again after each step.
+    pub reruns: bool,
     /// True if no body may start before the next write is answered.
     pub must_write: bool,
     pub order: Order,

@@ -1,0 +1,24 @@
+//! Starts a handler again after each step, so that a test exposes its effects outside steps.
+
+use super::failed::StepFailed;
+use super::site::{Shared, Site};
+use super::state::Stop;
+
+impl Shared {
+    /// Makes this run end once it has stored the result of a body.
+    pub fn enable_rerun(&self) {
+        self.state().reruns = true;
+    }
+}
+
+impl Site {
+    /// Returns the task to the queue if the worker reruns. That uses no retry.
+    pub async fn rerun_if_enabled(&self) -> Result<(), StepFailed> {
+        let reruns = {
+            let state = self.run.state();
+            // Ending beside another body would repeat that body, or let the loser of a race finish.
+            state.reruns && state.bodies.is_empty() && !state.bodies.has_stalled()
+        };
+        if reruns { Box::pin(self.end(Stop::Leave)).await } else { Ok(()) }
+    }
+}
