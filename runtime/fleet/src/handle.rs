@@ -177,6 +177,12 @@ impl FleetHandle {
         self.pool.halt(|halts| halts.is_on_standby = is_on_standby);
     }
 
+    /// Returns true if the fleet claims on only one node at a time.
+    #[doc(hidden)]
+    pub fn is_single(&self) -> bool {
+        self.pool.profile.is_single
+    }
+
     /// Returns true while a single fleet leaves the claims to another node.
     pub fn is_on_standby(&self) -> bool {
         self.pool.halts().is_on_standby

@@ -64,6 +64,7 @@ mod lease;
 mod linger;
 mod long_polls;
 mod messages;
+mod missing_actor;
 mod options;
 mod outcome;
 mod pausing;
@@ -153,6 +154,10 @@ pub trait Host: Send + Sync + 'static {
     fn logs_outage(&self) -> bool {
         false
     }
+
+    /// Reports a renewal: `None` for a success, or the error of an outage.
+    #[doc(hidden)]
+    fn note_renewal(&self, _outage: Option<&EngineError>) {}
 
     /// Accepts a fleet that is about to start, or refuses it.
     async fn attach(&self, _fleet: &FleetHandle) -> EngineResult<()> {

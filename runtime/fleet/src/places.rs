@@ -21,7 +21,8 @@ pub enum FleetHealth {
     /// It claims, unless it is paused or on standby.
     Claiming,
     /// Its handlers, or its own loops, have failed too often; it claims
-    /// nothing until it is told to resume.
+    /// nothing until it is told to resume. It is also unhealthy while the actor
+    /// of an `ActorHandler` is not running, and then resumes by itself.
     Unhealthy,
     /// It claims nothing any more and waits for its handlers.
     Draining,
@@ -35,12 +36,16 @@ pub(crate) struct Halts {
     pub is_paused: bool,
     pub is_on_standby: bool,
     pub has_no_handler: bool,
+    /// The number of task kinds whose actor is not running.
+    pub missing_actors: usize,
 }
 
 /// The state of a fleet that lies behind its lock.
 pub(crate) struct State {
     pub health: FleetHealth,
     pub halts: Halts,
+    /// The task kinds whose actor is being waited for.
+    pub awaited_actors: BTreeSet<String>,
     pub slots: u32,
     /// The prefetch that is in force.
     pub prefetch: u32,
@@ -82,6 +87,13 @@ pub(crate) struct State {
 impl State {
     pub fn claims(&self) -> bool {
         self.health == FleetHealth::Claiming && self.halts == Halts::default()
+    }
+
+    pub const fn reported_health(&self) -> FleetHealth {
+        match self.health {
+            FleetHealth::Claiming if self.halts.missing_actors > 0 => FleetHealth::Unhealthy,
+            health => health,
+        }
     }
 
     pub fn is_quiet(&self) -> bool {

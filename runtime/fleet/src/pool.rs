@@ -93,7 +93,12 @@ impl Pool {
     pub(crate) fn new(host: Arc<dyn Host>, options: FleetOptions, profile: FleetProfile, handler: Start) -> Self {
         let state = State {
             health: FleetHealth::Claiming,
-            halts: Halts { is_paused: false, is_on_standby: profile.is_single, has_no_handler: profile.has_no_handler },
+            halts: Halts {
+                is_on_standby: profile.is_single,
+                has_no_handler: profile.has_no_handler,
+                ..Halts::default()
+            },
+            awaited_actors: BTreeSet::new(),
             slots: options.slots,
             // Only the first task shows whether its lane is fair.
             prefetch: profile.prefetch.min(options.slots),
@@ -162,7 +167,7 @@ impl Pool {
     pub(crate) fn status(&self) -> FleetStatus {
         let state = self.lock();
         FleetStatus {
-            health: if self.is_over() { FleetHealth::Stopped } else { state.health },
+            health: if self.is_over() { FleetHealth::Stopped } else { state.reported_health() },
             slots: state.slots,
             running: count(state.leases.len() - state.waiting.len()),
             panics: self.panics.load(Ordering::Relaxed),

@@ -43,7 +43,7 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
             Err(EngineError::Timeout { op: "renew_lease", elapsed_ms })
         }
     };
-    let Err(error) = answer else { return };
+    let Err(error) = answer else { return pool.host.note_renewal(None) };
     if is_lingering {
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "an ended lease was not prolonged");
         let may_pass = pool.host.fault(&error) == Fault::Outage && sent < lease.lapses_at();
@@ -51,7 +51,10 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     }
     lease.renewal_failed();
     lease.learn(&error);
-    // A failing store is logged once, not for each lease.
+    if pool.host.fault(&error) == Fault::Outage {
+        pool.host.note_renewal(Some(&error));
+    }
+    // An outage is logged once, not for each lease.
     if !lease.is_lost() && !pool.host.logs_outage() {
         tracing::warn!(execution = %lease.claimed.execution_id, %error, "a lease was not renewed");
     }

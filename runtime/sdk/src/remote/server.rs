@@ -9,6 +9,7 @@
 //! A poll that fails is repeated with its credits under its [`PollId`], which recovers the tasks of a lost answer.
 
 use super::error::RemoteError;
+use super::outage::OutageLog;
 use super::polls::{Asked, Expected, Polls};
 use futures::future::BoxFuture;
 use leasehold_backend::background::Background;
@@ -68,6 +69,7 @@ pub(super) struct Shared {
     fills_prefetch: AtomicBool,
     /// The cause of the current poll's failure, in the terms of HTTP.
     poll_failure: Mutex<Option<RemoteError>>,
+    outage: OutageLog,
     /// Set when polls are refused for good.
     pub refused: SetOnce<RemoteError>,
     /// Cancelled when the worker's future is dropped.
@@ -143,10 +145,14 @@ impl Server {
             poll.request_id = (!self.shared.is_older.load(Ordering::Relaxed)).then_some(request_id);
             let pause = match self.poll(poll.clone(), prefetch).await {
                 Err((error, pause)) if error.is_retryable() => {
-                    tracing::warn!(%error, "a claim was not answered");
+                    self.shared.outage.failed(self.clock().monotonic(), &error);
                     pause
                 }
-                answer => return answer.map_err(|(error, _)| error),
+                Err((error, _)) => return Err(error),
+                Ok(tasks) => {
+                    self.shared.outage.succeeded(self.clock().monotonic());
+                    return Ok(tasks);
+                }
             };
             if polls.closed.run_until_cancelled(self.clock().sleep(pause)).await.is_none() {
                 return Ok(Vec::new());
@@ -314,6 +320,19 @@ impl Host for Server {
 
     fn background(&self) -> Background {
         self.shared.background.clone()
+    }
+
+    fn logs_outage(&self) -> bool {
+        self.shared.outage.is_open()
+    }
+
+    /// A worker whose slots are all busy does not poll, so only its renewals notice an outage.
+    fn note_renewal(&self, outage: Option<&EngineError>) {
+        let now = self.clock().monotonic();
+        match outage {
+            Some(error) => self.shared.outage.failed(now, error),
+            None => self.shared.outage.succeeded(now),
+        }
     }
 
     fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {

@@ -1,5 +1,7 @@
 //! An application's own actor as a handler.
 
+mod mailbox;
+
 use super::category;
 use super::extract::Call;
 use super::handler::{IntoHandler, KindHandler};
@@ -7,8 +9,15 @@ use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::fleet::{HandlerContext, HandlerOutcome};
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
-use ractor::{ActorRef, Message, RpcReplyPort};
+use mailbox::Ended;
+use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval at which a fleet checks whether its actor is back.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+type Resolve<M> = Arc<dyn Fn() -> Option<ActorRef<M>> + Send + Sync>;
 
 /// The message that the actor receives for every execution.
 #[derive(Debug)]
@@ -21,14 +30,23 @@ pub struct ActorTask {
     pub reply: RpcReplyPort<HandlerOutcome>,
 }
 
-/// Sends executions to an actor and waits for its reply. When the actor dies,
-/// the attempts it was working on fail at once with `actor_died`.
+/// Sends tasks to your own ractor actor, and waits for its replies.
+///
+/// When the actor dies, the attempts that it was working on fail with `actor_died`. The tasks behind them return to
+/// their queue and use no retry. The fleet is then unhealthy and claims nothing, until [`Self::resolving`] finds a
+/// running actor again.
+///
+/// ```
+/// # use leasehold_sdk::{ActorHandler, ActorTask};
+/// // A supervisor restarts the actor under the same name.
+/// let handler = ActorHandler::<ActorTask>::resolving(|| ractor::ActorRef::where_is("greeter".to_owned()));
+/// ```
 pub struct ActorHandler<M> {
-    resolve: Arc<dyn Fn() -> Option<ActorRef<M>> + Send + Sync>,
+    resolve: Resolve<M>,
 }
 
 impl<M: Message + From<ActorTask>> ActorHandler<M> {
-    /// A handler that is this very actor.
+    /// Uses this one actor. If the actor can be restarted, use [`Self::resolving`] instead.
     pub fn new(actor: ActorRef<M>) -> Self {
         Self::resolving(move || Some(actor.clone()))
     }
@@ -52,26 +70,41 @@ impl<M: Message + From<ActorTask>> IntoHandler<ViaActor> for ActorHandler<M> {
 
 impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
     fn call(&self, call: Call) -> BoxFuture<'static, HandlerOutcome> {
-        let actor = (self.resolve)();
+        let resolve = self.resolve.clone();
         async move {
             let context = match call.context() {
                 Ok(context) => context.clone(),
                 Err(rejection) => return rejection.into(),
             };
-            let Some(actor) = actor else { return died("there is no actor for it") };
-            let (port, reply) = ractor::concurrency::oneshot();
-            let task = ActorTask { task: call.task, context, reply: port.into() };
-            if actor.cast(M::from(task)).is_err() {
-                return died("its actor has ended");
-            }
-            tokio::select! {
-                biased;
-                reply = reply => reply.unwrap_or_else(|_| died("its actor died or let go of it")),
-                // The port may have been handed on and outlive the actor.
-                _ = actor.wait(None) => died("its actor has ended"),
+
+            let ended = match resolve() {
+                Some(actor) => {
+                    let task = |reply| M::from(ActorTask { task: call.task, context: context.clone(), reply });
+                    mailbox::deliver(
+                        actor.get_cell(),
+                        Box::new(|reply| actor.cast(task(reply)).err().map(|error| Box::new(error) as _)),
+                    )
+                    .await
+                }
+                None => Ended::Undelivered,
+            };
+            match ended {
+                Ended::Replied(outcome) => outcome,
+                Ended::Dropped => died("its actor died or let go of it"),
+                Ended::Undelivered => match context.requeue_until(restarted(resolve).boxed()).await {},
             }
         }
         .boxed()
+    }
+}
+
+/// Waits until there is a running actor. A supervisor restarts it in real time, whatever the engine's clock says.
+async fn restarted<M: Message>(resolve: Resolve<M>) {
+    loop {
+        tokio::time::sleep_until(tokio::time::Instant::now() + CHECK_EVERY).await;
+        if resolve().is_some_and(|actor| actor.get_status() < ActorStatus::Draining) {
+            return;
+        }
     }
 }
 

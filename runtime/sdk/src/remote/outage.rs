@@ -1,0 +1,63 @@
+//! Logs an outage of the server once when it begins and once when it ends.
+
+use std::fmt::Display;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The time without a failure after which an outage is over. It is longer than the pause between retries, so a
+/// server that fails only some calls has one outage.
+const QUIET: Duration = Duration::from_secs(3);
+
+/// The monotonic times of the first and the last failure.
+struct Outage {
+    first: Duration,
+    last: Duration,
+}
+
+#[derive(Default)]
+pub(super) struct OutageLog(Mutex<Option<Outage>>);
+
+impl OutageLog {
+    fn lock(&self) -> MutexGuard<'_, Option<Outage>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.lock().is_some()
+    }
+
+    pub fn failed(&self, now: Duration, error: &dyn Display) {
+        let mut current = self.lock();
+        if let Some(outage) = &mut *current {
+            outage.last = now;
+            tracing::debug!(%error, "the server is still unavailable");
+        } else {
+            *current = Some(Outage { first: now, last: now });
+            tracing::warn!(%error, "the server is unavailable; the worker keeps retrying");
+        }
+    }
+
+    pub fn succeeded(&self, now: Duration) {
+        if let Some(outage) = self.lock().take_if(|outage| now >= outage.last + QUIET) {
+            let outage_ms = outage.last.saturating_sub(outage.first).as_millis() as u64;
+            tracing::info!(outage_ms, "the server is available again");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn successes_between_failures_do_not_end_an_outage() {
+        let log = OutageLog::default();
+        for second in [0, 2, 4] {
+            log.failed(Duration::from_secs(second), &"refused");
+            log.succeeded(Duration::from_secs(second + 1));
+            assert!(log.is_open());
+        }
+        log.succeeded(Duration::from_secs(7));
+        assert!(!log.is_open());
+    }
+}
