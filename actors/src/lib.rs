@@ -52,6 +52,7 @@ mod supervision;
 mod tests;
 mod write;
 
+pub use apps::shutdown::ShutdownReport;
 pub use engine::EngineHandle;
 #[cfg(any(test, feature = "chaos"))]
 pub use env::Auditor;

@@ -5,4 +5,5 @@
 pub mod fleet;
 pub mod fleet_control;
 pub mod keyed;
+pub(crate) mod shutdown;
 pub(crate) mod tenure;

@@ -3,6 +3,7 @@
 //! Keyed actors and single fleets live inside such a *tenure*. The partition's actor issues it and ends it.
 
 use crate::node::lease::NodeLease;
+use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,9 +20,15 @@ pub struct Tenure {
     pub(crate) epoch: u64,
     pub(crate) ended: CancellationToken,
     pub(crate) lease: Arc<NodeLease>,
+    predecessors: Arc<Mutex<Option<Vec<NodeId>>>>,
 }
 
 impl Tenure {
+    /// Returns the other nodes that may still run keyed actors of an earlier epoch. `None` means all of them.
+    pub(crate) fn predecessors(&self) -> MutexGuard<'_, Option<Vec<NodeId>>> {
+        self.predecessors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns true if no other node can own the partition now.
     pub(crate) fn holds(&self) -> bool {
         !self.ended.is_cancelled() && self.lease.holds()
@@ -37,7 +44,10 @@ pub(crate) struct Issued {
 impl Issued {
     pub fn new(partition: Partition, epoch: u64, lease: Arc<NodeLease>) -> Self {
         let ended = CancellationToken::new();
-        Self { tenure: Tenure { partition, epoch, ended: ended.clone(), lease }, _ends: ended.drop_guard() }
+        Self {
+            tenure: Tenure { partition, epoch, ended: ended.clone(), lease, predecessors: Arc::default() },
+            _ends: ended.drop_guard(),
+        }
     }
 }
 

@@ -24,6 +24,9 @@ impl EngineHandle {
             (meters.forwarded_total(), meters.moved_total())
         };
         let lost = cluster.lost_nodes(self.env.clock.monotonic());
+        let actor_kinds = Some(self.node.kinds.names());
+        let singles = self.fleets().into_iter().filter(leasehold_fleet::FleetHandle::is_single);
+        let single_fleets = Some(singles.map(|fleet| fleet.options().worker_id.to_string()).collect());
         let directory = cluster.directory();
         let table = directory.table(config);
         let moving_out = directory.moving.values().filter(|stage| **stage == Moving::Out).count();
@@ -53,6 +56,8 @@ impl EngineHandle {
             moved,
             commit_p99_us,
             lost,
+            actor_kinds,
+            single_fleets,
         })
     }
 

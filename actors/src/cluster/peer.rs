@@ -111,6 +111,17 @@ impl Peer {
         answer.and_then(|answer| wire::decode_answer(&answer).ok()).unwrap_or(Err(unknown))
     }
 
+    /// Sends a short request that must not run twice. Returns `None` if the peer's release cannot read it.
+    pub async fn ask_if_known<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<Option<R::Answer>> {
+        let unknown = EngineError::OutcomeUnknown { op };
+        match self.link.call(R::LANE, R::ROUTE, wire::encode(request)?).await {
+            Ok(answer) => wire::decode_answer(&answer).unwrap_or(Err(unknown)).map(Some),
+            Err(Failure::Refused(_)) => Ok(None),
+            Err(Failure::Broken(_)) => Err(unknown),
+            Err(failure) => Err(unanswered(failure)),
+        }
+    }
+
     /// Opens a standing request.
     pub async fn open<R: Request>(&self, request: &R) -> EngineResult<Standing<R::Answer>> {
         let answers = self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await.map_err(unanswered)?;

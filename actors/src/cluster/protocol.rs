@@ -91,7 +91,27 @@ requests! {
     /// The same for an operation that waits, or yields items over time.
     Data OpenFeed("feed") { name: String, arguments: Bytes } -> Bytes;
     /// Delivers a message to a keyed actor. The answer to an ask holds the reply.
-    Data ToActor("actor") { kind: String, key: String, message: Bytes, is_ask: bool } -> Option<Bytes>;
+    ///
+    /// `forwarded_from` is the epoch that first accepted a tell. A node before 0.5.0 rejects the field, and the sender
+    /// then retries without it.
+    Data ToActor("actor") {
+        kind: String,
+        key: String,
+        message: Bytes,
+        is_ask: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        forwarded_from: Option<u64>
+    } -> Option<Bytes>;
+    /// Waits until the receiver's keyed actors between two epochs have forwarded their messages, or have stopped.
+    ///
+    /// `actor` selects one kind and key. The response is true while any earlier actor of the partition is left.
+    Data AwaitActors("await-actors") {
+        partition: Partition,
+        after_epoch: u64,
+        before_epoch: u64,
+        actor: Option<(String, String)>,
+        until_stopped: bool
+    } -> bool;
     /// Lists or changes the receiver's fleets of one name, or all.
     Control OrderFleets("fleets") { worker_id: Option<WorkerId>, order: FleetOrder } -> Vec<FleetView>;
     /// Reads the receiver's view of the cluster.

@@ -67,6 +67,7 @@ impl EngineHandle {
     /// Ends the node at once: partitions stop, the node is buried, the store
     /// is closed. Call `shutdown_prepare` first to let work end.
     pub async fn shutdown(&self) {
+        self.node.kinds.warn_of_pending();
         self.node.stopped.cancel();
         self.node.kinds.clear();
         if let Some(actor) = &self.node.actor {

@@ -12,9 +12,7 @@
 //!     .open()
 //!     .await?;
 //! // At the end of the program:
-//! node.engine().leave_cluster(Duration::from_secs(10)).await?;
-//! node.drain(Duration::from_secs(15)).await?;
-//! node.shutdown().await;
+//! node.shutdown_gracefully(Duration::from_secs(15)).await;
 //! # Ok(())
 //! # }
 //! ```

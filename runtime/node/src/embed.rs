@@ -3,10 +3,10 @@
 use crate::heartbeat::HeartbeatThread;
 use crate::runtime::engine_threads;
 use leasehold_actors::cluster::ClusterOptions;
-use leasehold_actors::{EngineHandle, EngineOptions, Env};
+use leasehold_actors::{EngineHandle, EngineOptions, Env, ShutdownReport};
 use leasehold_backend::background::BackgroundRuntime;
 use leasehold_backend::{Backend, Clock, Entropy, StoreError, SystemClock, SystemEntropy};
-use leasehold_contract::{EngineResult, Maintenance};
+use leasehold_contract::EngineResult;
 use leasehold_core::error::{BackendErrorKind, EngineError};
 use leasehold_sdk::{Client, DrainReport, WorkerBuilder, WorkerRuntime};
 use std::sync::Arc;
@@ -54,7 +54,16 @@ impl Store {
     }
 }
 
-/// A node that is not open yet.
+/// Configures a [`Node`]. Choose one store, and add [`Self::cluster`] if several processes share that store.
+///
+/// ```
+/// # use leasehold::{Node, PostgresOptions};
+/// # async fn example() -> anyhow::Result<()> {
+/// let on_a_file = Node::builder().sqlite("work.db").open().await?;
+/// let on_a_server = Node::builder().postgres(PostgresOptions::new("postgres://shop@db/shop")).open().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Default)]
 pub struct NodeBuilder {
     store: Option<Store>,
@@ -292,7 +301,27 @@ fn refused(backend: &'static str, error: StoreError) -> EngineError {
     EngineError::Transport { backend, kind, message }
 }
 
-/// A running node. Clones mean the same one; dropping them does not end it.
+/// The engine, running in your process. Clones share one node, and dropping them does not stop it.
+///
+/// ```
+/// # use leasehold::{Node, TaskDef};
+/// # use std::time::Duration;
+/// const DOUBLE: TaskDef<u64, u64> = TaskDef::new("double");
+///
+/// async fn double(number: u64) -> u64 {
+///     number * 2
+/// }
+///
+/// # async fn example() -> anyhow::Result<()> {
+/// let node = Node::builder().sqlite("work.db").open().await?;
+/// node.worker("math").task(DOUBLE, double).start().await?;
+/// node.client().submit_task(DOUBLE, &21).await?;
+///
+/// tokio::signal::ctrl_c().await?;
+/// node.shutdown_gracefully(Duration::from_secs(15)).await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Node {
     engine: EngineHandle,
@@ -373,26 +402,38 @@ impl Node {
         })
     }
 
-    /// Ends all workers, as [`Worker::drain`](leasehold_sdk::Worker::drain)
-    /// does; then takes nothing new and waits for what is under way. Both
-    /// wait at most `grace`.
+    /// Shuts the node down without losing accepted work. Call it once, at the end of your program.
+    ///
+    /// The node drains its fleets, hands its partitions to the rest of the cluster, finishes or forwards the messages
+    /// of its keyed actors, runs their stop hooks, and closes the store.
+    ///
+    /// When `grace` is over, handlers get their `cancel_grace`, and their tasks return to the queue. Messages that are
+    /// still queued are dropped and counted in the log. The stop hooks still run, which takes up to 7 more seconds.
+    ///
+    /// ```
+    /// # async fn example(node: leasehold::Node) {
+    /// let report = node.shutdown_gracefully(std::time::Duration::from_secs(15)).await;
+    /// assert_eq!(report.dropped_messages, 0);
+    /// # }
+    /// ```
+    pub async fn shutdown_gracefully(&self, grace: Duration) -> ShutdownReport {
+        Box::pin(self.engine.shutdown_gracefully(grace)).await
+    }
+
+    /// Drains all workers, as [`Worker::drain`](leasehold_sdk::Worker::drain) does, and waits for the messages of
+    /// keyed actors. It then rejects new work and waits for calls in progress. Each of the two phases has `grace`.
+    ///
+    /// It neither stops keyed actors nor leaves the cluster. Most programs want [`Self::shutdown_gracefully`].
     ///
     /// # Errors
     ///
-    /// `timeout` when operations are still under way after `grace`.
+    /// `timeout` if calls are still in progress after `grace`.
     pub async fn drain(&self, grace: Duration) -> EngineResult<DrainReport> {
-        let fleets = self.engine.fleets();
-        let reports = futures::future::join_all(fleets.iter().map(|fleet| fleet.drain(grace))).await;
-        self.engine.shutdown_prepare(grace).await?;
-        Ok(reports.into_iter().fold(DrainReport::default(), |sum, report| DrainReport {
-            given_back: sum.given_back + report.given_back,
-            stuck: sum.stuck + report.stuck,
-        }))
+        self.engine.drain_node(grace).await
     }
 
-    /// Ends the node at once and closes its store. Call [`Self::drain`]
-    /// first to let work end; what still runs is given up and goes on when
-    /// the store is opened again.
+    /// Stops the node immediately and closes its store. Running tasks run again later, but keyed actors lose their
+    /// queued messages, and their stop hooks do not run. Most programs want [`Self::shutdown_gracefully`].
     pub async fn shutdown(&self) {
         self.engine.shutdown().await;
     }

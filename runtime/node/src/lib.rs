@@ -1,31 +1,150 @@
-//! Leasehold embedded: a node of the durable execution engine in a Rust
-//! program.
+//! Durable tasks, workflows and actors inside your Rust program, stored in SQLite, PostgreSQL, Valkey or Redis.
+//!
+//! You open a [`Node`], which runs the engine in your process. It gives you [supervised fleets](#supervised-fleets)
+//! of task handlers and [actor messaging](#actor-messaging). Several copies of your program can form a
+//! [sharded cluster](#sharded-clusters).
+//!
+//! ```toml
+//! [dependencies]
+//! leasehold = { path = "../leasehold/runtime/node", default-features = false, features = ["anyhow", "sqlite"] }
+//! anyhow = "1"
+//! serde = { version = "1", features = ["derive"] }
+//! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
+//! ```
+//!
+//! # Supervised fleets
+//!
+//! Declare a task once as a [`TaskDef`], and use that constant to register its handler and to submit it. A running
+//! worker is called a *fleet*. It limits how many handlers run at once, and survives their panics.
+//!
+//! A handler that takes [`Steps`] is a workflow. After a crash or a deploy, it skips the steps that have finished.
 //!
 //! ```no_run
-//! use leasehold::{Json, Node, Payload};
+//! use leasehold::{Node, Steps, TaskDef};
 //! use std::time::Duration;
 //!
-//! async fn double(Payload(number): Payload<u64>) -> Json<u64> {
-//!     Json(number * 2)
+//! const ORDER: TaskDef<u64, String> = TaskDef::new("order").retries(3);
+//!
+//! async fn order(cents: u64, steps: Steps) -> anyhow::Result<String> {
+//!     let receipt = steps.run("charge", |step| charge(cents, step.key())).await?;
+//!     steps.sleep("cool-off", Duration::from_secs(1)).await?; // frees its slot, and could last a month
+//!     Ok(format!("shipped with {receipt}"))
 //! }
 //!
-//! # async fn example() -> Result<(), leasehold::EngineError> {
-//! let node = Node::builder().sqlite("work.db").open().await?;
-//! node.worker("doubler").on("double", double).start().await?;
-//! let client = node.client();
-//! let id = client.submit_json("double", &21).await?.execution_id;
-//! let outcome = client.wait(id, Duration::from_secs(5)).await?;
-//! assert_eq!(outcome.result.as_deref(), Some(&b"42"[..]));
-//! node.drain(Duration::from_secs(5)).await?;
-//! node.shutdown().await;
+//! async fn charge(cents: u64, idempotency_key: String) -> anyhow::Result<String> {
+//!     Ok(format!("receipt {idempotency_key} for {cents} cents")) // call your payment provider here
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> anyhow::Result<()> {
+//!     let node = Node::builder().sqlite("work.db").open().await?;
+//!     node.worker("shop").slots(8).task(ORDER, order).start().await?;
+//!
+//!     let task = node.client().submit_task(ORDER, &4200).await?; // the task is now stored
+//!     println!("{}", task.result(Duration::from_secs(30)).await?);
+//!
+//!     node.shutdown_gracefully(Duration::from_secs(15)).await;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! # Actor messaging
+//!
+//! A [`KeyedActor`] keeps the state of one key in memory, and handles one message at a time. Its first message starts
+//! it, and its start and stop hooks can load and save the state. If the state and the messages must survive a crash,
+//! use a [`DurableActor`] instead.
+//!
+//! ```
+//! use leasehold::{ActorMessage, KeyedActor};
+//! use std::time::Duration;
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Add(u64);
+//!
+//! impl ActorMessage for Add {
+//!     type Reply = u64;
+//! }
+//!
+//! struct Counter(u64);
+//!
+//! impl KeyedActor for Counter {
+//!     type Message = Add;
+//!
+//!     async fn handle(&mut self, Add(amount): Add) -> u64 {
+//!         self.0 += amount;
+//!         self.0
+//!     }
+//! }
+//!
+//! # #[tokio::main]
+//! # async fn main() -> anyhow::Result<()> {
+//! # let node = leasehold::Node::builder().memory().open().await?;
+//! node.actors().on("views", |_context| Counter(0))?;
+//!
+//! let views = node.client().actor::<Add>("views", "home-page");
+//! views.tell(Add(1)).await?;
+//! assert_eq!(views.ask(Add(2), Duration::from_secs(30)).await?, 3);
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! Handlers and keyed actors run on the caller's tokio runtime, and the engine
-//! on [threads of its own](NodeBuilder::open). A node installs no subscriber,
-//! panic hook or signal handler and registers nothing under a global name, so
-//! that several nodes fit in one process.
+//! # Sharded clusters
+//!
+//! Open each copy of your program on the same PostgreSQL, Valkey or Redis, with a port for the other copies. The nodes
+//! find each other through the store, divide the tasks and actor keys, and take over when one stops. The code above
+//! stays the same, and any node accepts any call. See [`cluster`].
+//!
+//! ```no_run
+//! use leasehold::{Node, PostgresOptions, cluster};
+//!
+//! # async fn example() -> anyhow::Result<()> {
+//! let node = Node::builder()
+//!     .postgres(PostgresOptions::new("postgres://shop@db/shop"))
+//!     .cluster(cluster::listen("0.0.0.0:7421".parse()?, None).await?)
+//!     .open()
+//!     .await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Where to look next
+//!
+//! | To | See |
+//! |---|---|
+//! | Give handlers a database pool or other shared state | [`Data`] |
+//! | Choose which errors are retried | [`HandlerError`] |
+//! | Delay, deduplicate or order tasks | [`Submission`] |
+//! | Run a task on a cron schedule | [`Schedule`] |
+//! | Run child tasks, undo steps, or wait for an approval | [`steps`], [`Wait`] |
+//! | Commit a step in your own sqlx transaction | [`Steps::transact`] |
+//! | Wrap all handlers in middleware | [`Next`] |
+//! | Serve the API, dashboard, health checks and metrics from your axum router | [`HttpApi`] |
+//! | Use a separate server instead of an embedded node | [`RemoteClient`], [`RemoteWorker`] |
+//! | Test a workflow without waiting for its sleeps | [`testing`] |
+//!
+//! The repository has a complete axum service in `examples/service`.
+//!
+//! # Cargo features
+//!
+//! The default features build the whole `leasehold` command. Turn them off and list what you need, to compile less.
+//!
+//! | Feature | Default | Adds |
+//! |---|---|---|
+//! | `anyhow` | no | `anyhow::Result` in handlers, steps and actor methods. The examples use it |
+//! | `sqlite`, `postgres` | yes | That store, and [`Steps::transact`] for that database with sqlx 0.9 |
+//! | `redis` | yes | The Valkey or Redis store |
+//! | `memory` | yes | An in-memory store, and [`testing`] |
+//! | `http` | yes | [`HttpApi`], for axum 0.8 |
+//! | `dashboard` | yes | `http`, and the web dashboard |
+//! | `remote` | yes | [`RemoteClient`] and [`RemoteWorker`] |
+//! | `codecs`, `s3` | no | [Codecs](codec) that encrypt values, and store large ones in a folder or in S3 |
+//! | `cli` | yes | The dependencies of the `leasehold` command |
+//!
+//! # Threads and logging
+//!
+//! Handlers and keyed actors run on your tokio runtime, and the engine on [its own threads](NodeBuilder::open). A node
+//! logs through `tracing`. It installs no subscriber, panic hook or signal handler, and registers no global name, so
+//! you can run several nodes in one process.
 
 pub mod cluster;
 #[cfg(feature = "dashboard")]
@@ -34,6 +153,8 @@ pub mod embed;
 #[cfg(feature = "http")]
 mod health;
 mod heartbeat;
+#[cfg(feature = "http")]
+mod http_api;
 #[cfg(all(doctest, feature = "cli", feature = "memory", feature = "postgres"))]
 mod manual;
 #[cfg(feature = "http")]
@@ -45,7 +166,9 @@ pub mod testing;
 pub use embed::{Node, NodeBuilder};
 #[cfg(feature = "http")]
 pub use health::{health_check, http_extras, readiness_check};
-pub use leasehold_actors::{EngineHandle, EngineOptions, WaitpointKey};
+#[cfg(feature = "http")]
+pub use http_api::{HttpApi, http_defaults};
+pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, WaitpointKey};
 #[doc(inline)]
 pub use leasehold_contract as contract;
 pub use leasehold_contract::EngineError;

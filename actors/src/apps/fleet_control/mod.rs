@@ -5,6 +5,7 @@ mod report;
 pub(crate) use report::FleetOrder;
 pub use report::{FleetReport, FleetState, FleetView, SilentNode};
 
+use crate::apps::shutdown::GRACE_MAX;
 use crate::apps::tenure::LOOK_EVERY;
 use crate::cluster::protocol::OrderFleets;
 use crate::engine::EngineHandle;
@@ -14,9 +15,6 @@ use leasehold_core::ids::WorkerId;
 use leasehold_core::partition::PartitionFamily;
 use leasehold_fleet::{FleetHandle, FleetHealth, SLOTS_MAX};
 use std::time::Duration;
-
-/// A longer grace counts as this one.
-const GRACE_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// Controls the fleets of all nodes by their worker's name. Every call may be repeated.
 ///

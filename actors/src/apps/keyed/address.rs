@@ -1,9 +1,10 @@
 //! Gives the application a typed address of a keyed actor.
 
 use super::ActorMessage;
-use super::delivery::{ASK, Target};
+use super::delivery::{ASK, Mode, Target};
 use super::parcel::unpack;
 use crate::engine::EngineHandle;
+use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::wire;
 use std::marker::PhantomData;
@@ -27,9 +28,10 @@ impl<M: ActorMessage> ActorAddress<M> {
     /// # Errors
     ///
     /// The message has not started after `invalid_input`, `resource_exhausted` and `partition_unavailable`.
+    /// A failed start hook is a `transport` error, and the message has not started either.
     /// It may have run after `timeout` and `outcome_unknown`. A panic of the actor is an [`EngineError::Bug`].
     pub async fn ask(&self, message: M, timeout: Duration) -> EngineResult<M::Reply> {
-        let reply = self.target.send(&self.engine, Box::new(message), true, timeout).await?;
+        let reply = self.target.send(&self.engine, Box::new(message), Mode::Ask, timeout).await?;
         unpack(reply.ok_or(EngineError::OutcomeUnknown { op: ASK })?, wire::decode_answer).map(|reply| *reply)
     }
 
@@ -39,7 +41,8 @@ impl<M: ActorMessage> ActorAddress<M> {
     ///
     /// Those of [`Self::ask`], without the panic. The timeout is the engine's `command_deadline`.
     pub async fn tell(&self, message: M) -> EngineResult<()> {
-        self.target.tell(&self.engine, Box::new(message)).await
+        let timeout = self.engine.env.options.command_deadline;
+        self.target.send(&self.engine, Box::new(message), Mode::Tell, timeout).boxed().await.map(drop)
     }
 }
 

@@ -1,14 +1,17 @@
 //! Holds the registered kinds and the mailboxes of their keys, and bounds both actors and messages.
 
+use super::activity::Activity;
+use super::letter::Letter;
 use super::parcel::{Parcel, unpack};
-use super::shell::{Spawn, spawner};
+use super::shell::Constructor;
 use super::{ActorContext, ActorOptions, KeyedActor};
 use crate::apps::tenure::Tenure;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::wire;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -16,11 +19,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The kinds of one node.
 #[derive(Default)]
-pub(crate) struct Kinds(Mutex<BTreeMap<Arc<str>, Arc<Kind>>>);
+pub(crate) struct Kinds {
+    by_name: Mutex<BTreeMap<Arc<str>, Arc<Kind>>>,
+    pub(super) activity: Arc<Activity>,
+    pub(super) always_encodes: AtomicBool,
+}
 
 impl Kinds {
     pub(super) fn add(&self, kind: Kind) -> EngineResult<()> {
-        let mut kinds = lock(&self.0);
+        let mut kinds = lock(&self.by_name);
         if kinds.contains_key(&kind.name) {
             return Err(EngineError::invalid_input(format!("kind: {:?} is registered already", kind.name)));
         }
@@ -28,35 +35,30 @@ impl Kinds {
         Ok(())
     }
 
-    pub(super) fn get(&self, name: &str) -> EngineResult<Arc<Kind>> {
-        lock(&self.0).get(name).cloned().ok_or_else(|| {
-            EngineError::invalid_input(format!(
-                "kind: the node that owns this key has not registered {name:?}; call actors().on on every node"
-            ))
-        })
+    pub(super) fn get(&self, name: &str) -> Option<Arc<Kind>> {
+        lock(&self.by_name).get(name).cloned()
+    }
+
+    pub(crate) fn names(&self) -> Vec<String> {
+        lock(&self.by_name).keys().map(ToString::to_string).collect()
+    }
+
+    /// Logs the messages that an immediate shutdown is about to drop. A graceful one has logged its own.
+    pub(crate) fn warn_of_pending(&self) {
+        let dropped = self.activity.lock().pending;
+        if dropped > 0 && !self.activity.phases.aborted.is_cancelled() {
+            tracing::warn!(
+                dropped,
+                "messages to keyed actors were dropped during the shutdown; use shutdown_gracefully"
+            );
+        }
     }
 
     /// Drops the constructors at the node's end. They may hold a client, and so the node itself.
     pub(crate) fn clear(&self) {
-        let kinds = std::mem::take(&mut *lock(&self.0));
+        let kinds = std::mem::take(&mut *lock(&self.by_name));
         drop(kinds);
     }
-}
-
-/// The fate of a message on this node.
-pub(super) enum Delivery {
-    /// An ask has its reply, or a tell lies in the mailbox.
-    Done(Option<Parcel>),
-    /// The tenure ended before the message started.
-    Returned(Parcel),
-}
-
-/// A message in a mailbox.
-pub(super) struct Letter {
-    pub message: Parcel,
-    /// A tell has none.
-    pub port: Option<oneshot::Sender<EngineResult<Delivery>>>,
-    pub permit: OwnedSemaphorePermit,
 }
 
 struct Mailbox {
@@ -69,7 +71,7 @@ struct Mailbox {
 pub(super) struct Kind {
     pub name: Arc<str>,
     pub options: ActorOptions,
-    pub spawn: Spawn,
+    pub construct: Constructor,
     /// Converts a parcel to the kind's type of messages.
     open: fn(Parcel) -> EngineResult<Parcel>,
     mailboxes: Mutex<BTreeMap<Arc<str>, Mailbox>>,
@@ -90,7 +92,7 @@ impl Kind {
         Self {
             name: name.into(),
             options,
-            spawn: spawner(start),
+            construct: Box::new(move |context| Box::new(start(context))),
             open: |parcel| unpack::<A::Message>(parcel, wire::decode_request).map(|message| message as Parcel),
             mailboxes: Mutex::default(),
             actors: Arc::new(Semaphore::new(options.actors_max)),
@@ -98,20 +100,24 @@ impl Kind {
         }
     }
 
-    /// Converts a message to the kind's type, and takes its permit.
-    pub fn admit(&self, message: Parcel) -> EngineResult<(Parcel, OwnedSemaphorePermit)> {
-        let message = (self.open)(message).map_err(|error| {
+    /// Converts a message to the kind's type.
+    pub fn convert(&self, message: Parcel) -> EngineResult<Parcel> {
+        (self.open)(message).map_err(|error| {
             EngineError::invalid_input(format!("message: the actors of {:?} cannot read it ({error})", self.name))
-        })?;
-        let permit = self.messages.clone().try_acquire_owned();
-        Ok((message, permit.map_err(|_| full("actor_messages", self.options.messages_max))?))
+        })
     }
 
-    /// Finds the mailbox of a key, or opens one and passes it to `supervise`. Returns `None` if a later epoch has one.
+    /// Takes the permit for one message.
+    pub fn admit(&self) -> EngineResult<OwnedSemaphorePermit> {
+        self.messages.clone().try_acquire_owned().map_err(|_| full("actor_messages", self.options.messages_max))
+    }
+
+    /// Finds the mailbox of a key, or opens one and passes it to `supervise`.
+    /// Returns `None` if a later epoch has one, or if `supervise` returns false.
     pub fn mailbox(
         &self,
         context: ActorContext,
-        supervise: impl FnOnce(ActorContext, OwnedSemaphorePermit, mpsc::Receiver<Letter>),
+        supervise: impl FnOnce(ActorContext, OwnedSemaphorePermit, mpsc::Receiver<Letter>) -> bool,
     ) -> EngineResult<Option<mpsc::Sender<Letter>>> {
         let (mut mailboxes, epoch) = (lock(&self.mailboxes), context.fence());
         if let Some(mailbox) = mailboxes.get(&context.key).filter(|mailbox| mailbox.epoch >= epoch) {
@@ -125,8 +131,11 @@ impl Kind {
         }
         let seat = self.actors.clone().try_acquire_owned().map_err(|_| full("actors", self.options.actors_max))?;
         let (letters, queue) = mpsc::channel(self.options.mailbox);
-        mailboxes.insert(context.key.clone(), Mailbox { epoch, letters: letters.clone() });
-        supervise(context, seat, queue);
+        let key = context.key.clone();
+        if !supervise(context, seat, queue) {
+            return Ok(None);
+        }
+        mailboxes.insert(key, Mailbox { epoch, letters: letters.clone() });
         Ok(Some(letters))
     }
 

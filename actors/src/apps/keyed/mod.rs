@@ -16,16 +16,23 @@
 //! # Failures
 //!
 //! Messages that have not started follow their partition. One that may have arrived is never sent again.
+//! The next owner waits for those messages and for the stop hook (`handover.rs`).
 
+mod activity;
 mod address;
 mod delivery;
+mod handover;
 mod kind;
+mod letter;
 mod parcel;
 mod shell;
+mod shutdown;
 
 pub use address::ActorAddress;
 pub(crate) use delivery::answer;
+pub(crate) use handover::await_actors;
 pub(crate) use kind::Kinds;
+pub(crate) use shutdown::{Shutdown, finish_messages};
 
 use crate::apps::tenure::Tenure;
 use crate::engine::EngineHandle;
@@ -34,6 +41,7 @@ use leasehold_contract::{EngineError, EngineResult};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The longest kind or key.
@@ -43,13 +51,57 @@ const BOUND_MAX: usize = 1 << 24;
 /// The longest idle time.
 const IDLE_MAX: Duration = Duration::from_hours(24 * 365);
 
-/// A message to a keyed actor. It is encoded only on its way to another node.
+/// A message to a keyed actor. It is encoded only on its way to another node, and always in a `TestNode`.
 pub trait ActorMessage: Serialize + DeserializeOwned + Send + 'static {
     /// The answer to it.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 }
 
-/// The state and the code of one key. The value is dropped when the actor stops.
+/// The error of a start or stop hook. The `?` operator converts other errors to it, including `anyhow::Error`.
+pub type HookError = Box<dyn std::error::Error + Send + Sync>;
+
+/// An in-memory actor that exists once per key in the whole cluster. Register it with [`Actors::on`].
+///
+/// ```
+/// # use leasehold_actors::keyed::{ActorContext, ActorMessage, Actors, HookError, KeyedActor};
+/// # async fn load(_: &str) -> std::io::Result<u64> { Ok(0) }
+/// # async fn save(_: &str, _: u64) -> std::io::Result<()> { Ok(()) }
+/// #[derive(serde::Serialize, serde::Deserialize)]
+/// struct Add(u64);
+///
+/// impl ActorMessage for Add {
+///     type Reply = u64;
+/// }
+///
+/// struct Counter {
+///     context: ActorContext,
+///     total: u64,
+/// }
+///
+/// impl KeyedActor for Counter {
+///     type Message = Add;
+///
+///     async fn on_start(&mut self) -> Result<(), HookError> {
+///         self.total = load(self.context.key()).await?;
+///         Ok(())
+///     }
+///
+///     async fn handle(&mut self, Add(amount): Add) -> u64 {
+///         self.total += amount;
+///         self.total
+///     }
+///
+///     async fn on_stop(&mut self) -> Result<(), HookError> {
+///         Ok(save(self.context.key(), self.total).await?)
+///     }
+/// }
+///
+/// # fn register(actors: Actors) -> Result<(), HookError> {
+/// // `actors` is `node.actors()`. Send with `node.client().actor::<Add>("counter", key)`.
+/// actors.on("counter", |context| Counter { context, total: 0 })?;
+/// # Ok(())
+/// # }
+/// ```
 pub trait KeyedActor: Send + 'static {
     /// The messages that it takes.
     type Message: ActorMessage;
@@ -57,6 +109,32 @@ pub trait KeyedActor: Send + 'static {
     /// Handles one message. The next starts when this one has ended.
     fn handle(&mut self, message: Self::Message)
     -> impl Future<Output = <Self::Message as ActorMessage>::Reply> + Send;
+
+    /// Runs before the first message. Load the actor's state here.
+    ///
+    /// It starts after [`Self::on_stop`] of the key's previous actor has finished, even on another node.
+    ///
+    /// # Errors
+    ///
+    /// An error drops the actor and fails the waiting `ask`. For a `tell`, the start is retried for up to
+    /// [`ActorOptions::idle`].
+    fn on_start(&mut self) -> impl Future<Output = Result<(), HookError>> + Send {
+        async { Ok(()) }
+    }
+
+    /// Runs when the actor is idle, when its key moves, and in `Node::shutdown_gracefully`. Save the state here.
+    ///
+    /// It has 30 seconds, or the grace period during a shutdown. It does not run after a panic, a crash or
+    /// `Node::shutdown`. After a move, [`ActorContext::is_current`] is already false, but the next actor is waiting
+    /// for this hook, so save anyway. Nobody waits for a node that was frozen or cut off, so in a cluster, guard the
+    /// write with [`ActorContext::fence`].
+    ///
+    /// # Errors
+    ///
+    /// An error is logged, and the actor is dropped.
+    fn on_stop(&mut self) -> impl Future<Output = Result<(), HookError>> + Send {
+        async { Ok(()) }
+    }
 }
 
 /// The key of an actor and its right to act for it.
@@ -137,6 +215,12 @@ impl Actors {
     /// Returns the registry of an engine.
     pub const fn new(engine: EngineHandle) -> Self {
         Self { engine }
+    }
+
+    /// Encodes local messages and replies too, so that a test on one node behaves like a cluster.
+    #[doc(hidden)]
+    pub fn always_encode(&self) {
+        self.engine.node.kinds.always_encodes.store(true, Ordering::Relaxed);
     }
 
     /// Registers a kind with the default bounds. `start` makes the actor of a key for its first message.

@@ -1,47 +1,103 @@
-//! Runs an application's value as a ractor actor, one message at a time.
+//! Runs an application's value as a ractor actor: its start hook, one message at a time, and its stop hook.
 
+use super::letter::{Head, Letter, Receipt};
 use super::parcel::Parcel;
-use super::{ActorContext, KeyedActor};
+use super::{ActorContext, HookError, KeyedActor};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::any::Any;
-use std::sync::Arc;
+use std::panic::AssertUnwindSafe;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tracing::{Instrument, Span};
 
-/// Starts an actor. Returns `None` if its constructor panics.
-pub(super) type Spawn = Box<dyn Fn(ActorContext) -> BoxFuture<'static, Option<Running>> + Send + Sync>;
-
-/// The end of a turn without a panic.
-pub(super) enum Turned {
-    Replied(Parcel),
-    /// The tenure did not hold, so the message has not started.
-    Unstarted(Parcel),
+tokio::task_local! {
+    static INSIDE_ACTOR: ();
 }
 
-struct Turn {
-    message: Parcel,
-    port: oneshot::Sender<Turned>,
+/// Returns true in the handler and the hooks of a keyed actor.
+pub(super) fn is_inside_actor() -> bool {
+    INSIDE_ACTOR.try_with(|()| ()).is_ok()
+}
+
+/// Runs the application's code. Returns `None` if it panics.
+async fn guarded<T>(span: Span, work: impl Future<Output = T>) -> Option<T> {
+    AssertUnwindSafe(INSIDE_ACTOR.scope((), work)).catch_unwind().instrument(span).await.ok()
+}
+
+/// A [`KeyedActor`] without its type, so that ractor is compiled only once for all kinds.
+pub(super) trait AnyActor: Send {
+    fn start(&mut self) -> BoxFuture<'_, Result<(), HookError>>;
+    fn receive(&mut self, message: Parcel) -> BoxFuture<'_, Parcel>;
+    fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>>;
+}
+
+impl<A: KeyedActor> AnyActor for A {
+    fn start(&mut self) -> BoxFuture<'_, Result<(), HookError>> {
+        self.on_start().boxed()
+    }
+
+    fn receive(&mut self, message: Parcel) -> BoxFuture<'_, Parcel> {
+        let message = (message as Box<dyn Any + Send>).downcast().expect("the kind has converted the message");
+        self.handle(*message).map(|reply| Box::new(reply) as Parcel).boxed()
+    }
+
+    fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {
+        self.on_stop().boxed()
+    }
+}
+
+pub(super) type Constructor = Box<dyn Fn(ActorContext) -> Box<dyn AnyActor> + Send + Sync>;
+
+/// The outcome of a turn.
+pub(super) enum Turned {
+    Replied(Receipt, Parcel),
+    Panicked(Option<Receipt>),
+    /// The tenure did not hold, or the message has been forwarded.
+    Unstarted,
+}
+
+enum Order {
+    Turn(Head, oneshot::Sender<Turned>),
+    StopHook(Span, oneshot::Sender<Option<Result<(), HookError>>>),
 }
 
 /// An actor. Dropping this kills it.
 pub(super) struct Running {
-    actor: ActorRef<Turn>,
+    actor: ActorRef<Order>,
     task: JoinHandle<()>,
 }
 
 impl Running {
-    /// Runs a message of the actor's own type. Returns `None` after a panic.
-    pub async fn turn(&self, message: Parcel) -> Option<Turned> {
+    /// Runs the constructor and the start hook. Returns `None` if either panics.
+    pub async fn start(construct: &Constructor, context: &ActorContext, span: Span) -> Option<Result<Self, HookError>> {
+        let start = async {
+            let mut value = construct(context.clone());
+            value.start().await?;
+            let (actor, task) = Actor::spawn(None, Shell(context.clone()), value).await?;
+            Ok(Self { actor, task })
+        };
+        guarded(span, start).await
+    }
+
+    /// Runs the first message of the mailbox. Dropping the future cancels the message, and keeps the actor.
+    pub async fn turn(&self, head: &Head) -> Turned {
         let (port, turned) = oneshot::channel();
-        self.actor.cast(Turn { message, port }).ok()?;
-        turned.await.ok()
+        // A dead actor drops the port.
+        drop(self.actor.cast(Order::Turn(head.clone(), port)));
+        turned.await.unwrap_or(Turned::Panicked(None))
+    }
+
+    pub async fn run_stop_hook(&self, span: Span) -> Result<(), HookError> {
+        let (port, result) = oneshot::channel();
+        drop(self.actor.cast(Order::StopHook(span, port)));
+        result.await.ok().flatten().unwrap_or_else(|| Err("it panicked".into()))
     }
 
     /// Waits until the application's value is dropped.
-    pub async fn stop(mut self) {
-        self.actor.stop(None);
+    pub async fn kill(mut self) {
+        self.actor.kill();
         drop((&mut self.task).await);
     }
 }
@@ -52,38 +108,42 @@ impl Drop for Running {
     }
 }
 
-pub(super) fn spawner<A: KeyedActor>(start: impl Fn(ActorContext) -> A + Send + Sync + 'static) -> Spawn {
-    let start: Arc<dyn Fn(ActorContext) -> A + Send + Sync> = Arc::new(start);
-    Box::new(move |context| {
-        let shell = Shell { start: start.clone(), context };
-        async move { Actor::spawn(None, shell, ()).await.ok().map(|(actor, task)| Running { actor, task }) }.boxed()
-    })
+struct Shell(ActorContext);
+
+impl Shell {
+    async fn turn(&self, head: Head, value: &mut dyn AnyActor) -> Turned {
+        let letter = head.lock().take_if(|_| self.0.is_current());
+        let Some(Letter { message, span, receipt }) = letter else { return Turned::Unstarted };
+        match guarded(span, async { value.receive(message).await }).await {
+            Some(reply) => Turned::Replied(receipt, reply),
+            None => Turned::Panicked(Some(receipt)),
+        }
+    }
 }
 
-struct Shell<A> {
-    start: Arc<dyn Fn(ActorContext) -> A + Send + Sync>,
-    context: ActorContext,
-}
+impl Actor for Shell {
+    type Msg = Order;
+    type State = Box<dyn AnyActor>;
+    type Arguments = Box<dyn AnyActor>;
 
-impl<A: KeyedActor> Actor for Shell<A> {
-    type Msg = Turn;
-    type State = A;
-    type Arguments = ();
-
-    // The call stands inside the future, where ractor catches its panic.
-    async fn pre_start(&self, _: ActorRef<Turn>, (): ()) -> Result<A, ActorProcessingErr> {
-        Ok((self.start)(self.context.clone()))
+    async fn pre_start(&self, _: ActorRef<Order>, value: Self::Arguments) -> Result<Self::State, ActorProcessingErr> {
+        Ok(value)
     }
 
-    async fn handle(&self, _: ActorRef<Turn>, turn: Turn, state: &mut A) -> Result<(), ActorProcessingErr> {
-        let turned = if self.context.is_current() {
-            let message: Box<dyn Any + Send> = turn.message;
-            let message = message.downcast::<A::Message>().map_err(|_| "a message of another type")?;
-            Turned::Replied(Box::new(state.handle(*message).await))
-        } else {
-            Turned::Unstarted(turn.message)
-        };
-        drop(turn.port.send(turned));
+    async fn handle(
+        &self,
+        _: ActorRef<Order>,
+        order: Order,
+        value: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        match order {
+            Order::Turn(head, mut port) => tokio::select! {
+                biased;
+                turned = self.turn(head, &mut **value) => drop(port.send(turned)),
+                () = port.closed() => {}
+            },
+            Order::StopHook(span, port) => drop(port.send(guarded(span, async { value.stop().await }).await)),
+        }
         Ok(())
     }
 }

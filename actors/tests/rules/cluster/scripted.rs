@@ -7,16 +7,17 @@ use futures::future::{pending, ready};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
 use leasehold_actors::cluster::{Card, shared_secret};
+use leasehold_actors::keyed::{ActorAddress, ActorMessage, Actors, KeyedActor};
 use leasehold_backend::{Clock, Lifecycle, Membership, Ownership};
 use leasehold_contract::{EngineError, EngineResult, Executions, PollTasks, Reads, Work};
 use leasehold_core::command::Operation;
 use leasehold_core::ids::{ExecutionId, NodeId};
-use leasehold_core::partition::Partition;
+use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::wire::{self, Commands, Outcome};
 use leasehold_link::{Answer, Endpoint, Handler, Lane, Link};
 use leasehold_memory::CommitFault;
-use serde::Serialize;
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -32,6 +33,16 @@ struct Peer {
     requests: Arc<Mutex<Vec<(String, Duration)>>>,
     /// True if offers get no answer at all.
     ignores_offers: Arc<AtomicBool>,
+    /// The messages for keyed actors. It reads them as 0.4.0 does.
+    told: Arc<Mutex<Vec<u32>>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct OlderToActor {
+    kind: String,
+    key: String,
+    message: Bytes,
+    is_ask: bool,
 }
 
 fn answer(value: impl Serialize) -> Bytes {
@@ -64,7 +75,9 @@ impl Peer {
         let requests = Arc::new(Mutex::new(Vec::new()));
         let ignores_offers = Arc::new(AtomicBool::new(false));
         let (noted, ignores, clock) = (requests.clone(), ignores_offers.clone(), cluster.clock.clone());
-        let handler: Handler = Arc::new(move |_, route: &str, _| {
+        let told = Arc::new(Mutex::new(Vec::new()));
+        let mailbox = told.clone();
+        let handler: Handler = Arc::new(move |_, route: &str, request: Bytes| {
             noted.lock().unwrap().push((route.to_owned(), clock.monotonic()));
             let body = match route {
                 "news" => return news(clock.clone(), groups.clone()),
@@ -73,6 +86,14 @@ impl Peer {
                 "claim" => wire::encode(&EngineResult::<()>::Err(MISSED)).unwrap(),
                 "claimed-before" => answer(json!({"executions": [], "partitions": []})),
                 "commands" => Bytes::from_static(b"garbled"),
+                "await-actors" => return Answer::One(ready(Err("unknown route".to_owned())).boxed()),
+                "actor" => match wire::decode_request::<OlderToActor>(&request) {
+                    Ok(tell) => {
+                        mailbox.lock().unwrap().push(wire::decode_request(&tell.message).unwrap());
+                        answer(())
+                    }
+                    Err(error) => return Answer::One(ready(Err(error.to_string())).boxed()),
+                },
                 _ => answer(()),
             };
             Answer::One(ready(Ok(body)).boxed())
@@ -81,7 +102,7 @@ impl Peer {
         let link = Link::new(endpoint, cluster.engine(0).identity().unwrap(), "0".to_owned(), Duration::ZERO);
         cluster.pass(2000).await;
         assert!(cluster.report(0).links.iter().all(|link| link.is_up), "{:?}", cluster.report(0));
-        Self { node, link, requests, ignores_offers }
+        Self { node, link, requests, ignores_offers, told }
     }
 
     /// Takes a partition behind the back of node 0, and returns its index.
@@ -284,4 +305,43 @@ async fn a_relay_sends_at_most_256_entries_in_one_message() {
         sizes.push(cluster.time(next()).await.0);
     }
     assert_eq!(sizes.iter().max(), Some(&256), "{sizes:?}");
+}
+
+#[derive(Serialize, Deserialize)]
+struct Item(u32);
+
+impl ActorMessage for Item {
+    type Reply = ();
+}
+
+/// Never finishes its first message.
+struct Stuck;
+
+impl KeyedActor for Stuck {
+    type Message = Item;
+
+    async fn handle(&mut self, _: Item) {
+        pending::<()>().await;
+    }
+}
+
+#[tokio::test]
+async fn keyed_actors_start_beside_an_older_node_and_forward_their_messages_to_it() {
+    let cluster = Cluster::of(1).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    Actors::new(cluster.engine(0)).on("stuck", |_| Stuck).unwrap();
+    for partition in cluster.partitions.flows() {
+        let is_in_it =
+            |key: &String| cluster.partitions.partition_of(PartitionFamily::Flow, key.as_bytes()) == partition;
+        let key = (0..1000).map(|key| key.to_string()).find(is_in_it).unwrap();
+        let address = ActorAddress::new(cluster.engine(0), "stuck", &key);
+        for item in 0..4 {
+            cluster.time(address.tell(Item(item))).await.0.unwrap();
+        }
+    }
+    settle().await;
+    assert_eq!(peer.times_of("await-actors").len(), cluster.partitions.flows().count());
+
+    peer.take_one(&cluster).await;
+    assert_eq!(*peer.told.lock().unwrap(), [1, 2, 3]);
 }

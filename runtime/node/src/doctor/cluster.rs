@@ -3,7 +3,9 @@
 use crate::cluster_command::{Access, Asking, View, troubles};
 use crate::config::{Cluster, Config};
 use crate::options::cluster_tls;
+use leasehold::cluster::ClusterReport;
 use leasehold_cli::doctor::Finding;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 /// Judges the protection of the traffic between nodes.
@@ -34,5 +36,60 @@ pub async fn members(config: &Config) -> Vec<Finding> {
     if findings.is_empty() {
         findings.push(Finding::ok(CHECK, format!("members: {}; all answer and no link is down", view.members.len())));
     }
+
+    let reports = view.members.iter().filter_map(|member| Some((member.name(), member.report.as_ref()?)));
+    findings.extend(missing_code(&reports.collect::<Vec<_>>()));
     findings
+}
+
+/// Finds the nodes that own partitions, but lack a kind of keyed actor or a `single` fleet that another node has.
+fn missing_code(nodes: &[(String, &ClusterReport)]) -> Vec<Finding> {
+    const REMEDY: &str = "unless a rollout is in progress, run the same application on that node, or set `weight = 0` \
+                          in its cluster settings";
+    let code = |report: &ClusterReport| -> Option<BTreeSet<String>> {
+        let kinds = report.actor_kinds.as_ref()?.iter().map(|kind| format!("the keyed actor {kind:?}"));
+        let fleets = report.single_fleets.as_ref()?.iter().map(|name| format!("the single fleet {name:?}"));
+        Some(kinds.chain(fleets).collect())
+    };
+    let all: BTreeSet<_> = nodes.iter().filter_map(|(_, report)| code(report)).flatten().collect();
+
+    let mut findings = Vec::new();
+    for (name, report) in nodes.iter().filter(|(_, report)| report.share > 0) {
+        let Some(own) = code(report) else { continue };
+        let missing: Vec<_> = all.difference(&own).map(String::as_str).collect();
+        if !missing.is_empty() {
+            let detail = format!("{name} owns partitions, but cannot run {}", missing.join(" or "));
+            findings.push(Finding::warning("actors and fleets", detail, REMEDY));
+        }
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn report(share: usize, names: Option<&[&str]>) -> ClusterReport {
+        let mut report = ClusterReport::default();
+        report.share = share;
+        report.actor_kinds = names.map(|names| names.iter().map(ToString::to_string).collect());
+        report.single_fleets.clone_from(&report.actor_kinds);
+        report
+    }
+
+    #[test]
+    fn only_an_owner_that_is_known_to_lack_code_is_reported() {
+        let nodes = [
+            ("app", report(4, Some(&["cart"]))),
+            ("server", report(4, Some(&[]))),
+            ("gateway", report(0, Some(&[]))),
+            ("older", report(4, None)),
+        ];
+        let findings = missing_code(&nodes.each_ref().map(|(name, report)| ((*name).to_owned(), report)));
+        let details: Vec<_> = findings.iter().map(|finding| &finding.detail).collect();
+        assert_eq!(
+            details,
+            [r#"server owns partitions, but cannot run the keyed actor "cart" or the single fleet "cart""#]
+        );
+    }
 }

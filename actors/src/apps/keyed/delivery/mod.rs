@@ -2,9 +2,13 @@
 
 mod supervisor;
 
-use super::kind::{Delivery, Kind, Letter, full};
+use super::handover::{self, Until};
+use super::kind::{Kind, full};
+use super::letter::{Delivery, Letter, Receipt};
 use super::parcel::{Encoded, Parcel};
+use super::shell::is_inside_actor;
 use super::{ActorContext, check_name};
+use crate::apps::tenure::LOOK_EVERY;
 use crate::cluster::Peer;
 use crate::cluster::protocol::ToActor;
 use crate::engine::EngineHandle;
@@ -13,15 +17,50 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::partition::{Partition, PartitionFamily};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
+use tracing::{Instrument, Span};
 
 pub(super) const ASK: &str = "ask_actor";
 const TELL: &str = "tell_actor";
 
 /// A longer timeout counts as this one.
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
+
+/// Identifies the error for a kind that the owner lacks. All releases send these words.
+const NOT_REGISTERED: &str = "kind: the node that owns this key has not registered";
+
+fn not_registered(kind: &str) -> EngineError {
+    EngineError::invalid_input(format!(
+        "{NOT_REGISTERED} {kind:?}; call actors().on on every node, and set `weight = 0` in the cluster settings of \
+         a node that runs no actors, such as `leasehold serve`"
+    ))
+}
+
+fn is_not_registered(error: &EngineError) -> bool {
+    error.code() == "invalid_input" && error.to_string().contains(NOT_REGISTERED)
+}
+
+/// The way in which a message is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Ask,
+    Tell,
+    /// A tell that the actor of this epoch had accepted.
+    Forward(u64),
+}
+
+impl Mode {
+    const fn op(self) -> &'static str {
+        if matches!(self, Self::Ask) { ASK } else { TELL }
+    }
+
+    const fn forwarded_from(self) -> Option<u64> {
+        if let Self::Forward(epoch) = self { Some(epoch) } else { None }
+    }
+}
 
 /// A kind and a key.
 #[derive(Clone, Debug)]
@@ -36,71 +75,164 @@ impl Target {
         engine.env.options.partitions.partition_of(PartitionFamily::Flow, self.key.as_bytes())
     }
 
+    fn span(&self, parent: Option<tracing::Id>) -> Span {
+        tracing::info_span!(parent: parent, "keyed_actor", kind = &*self.kind, key = &*self.key)
+    }
+
+    /// Opens the span of a message, below the span of its sender.
+    fn message_span(&self, mode: Mode) -> Span {
+        let sender = Span::current();
+        if mode == Mode::Ask || !is_inside_actor() {
+            return self.span(sender.id());
+        }
+
+        // Actors that tell each other in a loop would otherwise build an endless chain of open spans.
+        let span = self.span(None);
+        span.follows_from(sender.id());
+        span
+    }
+
+    /// Sends the queued tells of an epoch to the next owner, in their order.
+    ///
     /// The future is boxed because a supervisor both awaits it and is spawned by it.
-    pub fn tell<'a>(&'a self, engine: &'a EngineHandle, message: Parcel) -> BoxFuture<'a, EngineResult<()>> {
-        self.send(engine, message, false, engine.env.options.command_deadline).map(|sent| sent.map(drop)).boxed()
+    fn forward<'a>(&'a self, engine: &'a EngineHandle, tells: Vec<Letter>, epoch: u64) -> BoxFuture<'a, ()> {
+        async move {
+            let mut lost = tells.len();
+            let mut failure = None;
+            for Letter { message, span, receipt } in tells {
+                // The next epoch may be on this node, and takes a permit of its own.
+                drop(receipt.permit);
+                let sent = self.send(engine, message, Mode::Forward(epoch), engine.env.options.command_deadline);
+                let Err(error) = sent.instrument(span).await else {
+                    receipt.accepted.settle();
+                    lost -= 1;
+                    continue;
+                };
+
+                let concerns_all = is_not_registered(&error) || !matches!(error.code(), "invalid_input" | "outcome_unknown");
+                failure = Some(error);
+                if concerns_all {
+                    break;
+                }
+            }
+
+            if let Some(error) = failure {
+                let Self { kind, key } = self;
+                tracing::warn!(kind = &**kind, key = &**key, lost, %error, "messages did not reach an actor's next owner");
+            }
+        }
+        .boxed()
     }
 
     pub async fn send(
         &self,
         engine: &EngineHandle,
         message: Parcel,
-        is_ask: bool,
+        mode: Mode,
         timeout: Duration,
     ) -> EngineResult<Option<Parcel>> {
         check_name("kind", &self.kind)?;
         check_name("key", &self.key)?;
-        let (op, timeout) = (if is_ask { ASK } else { TELL }, timeout.min(TIMEOUT_MAX));
+        let clock = &engine.env.clock;
+        let timeout = timeout.min(TIMEOUT_MAX);
+        let deadline = clock.monotonic() + timeout;
+        let always_encodes = engine.node.kinds.always_encodes.load(Ordering::Relaxed);
+        let message = if always_encodes { Box::new(Encoded(message.encode()?)) } else { message };
+
         // Holds the message while it has certainly not started.
         let unsent = &Mutex::new(Some(message));
         let once = |peer: Option<Arc<Peer>>| async move {
             let put = |message| std::mem::replace(&mut *unsent.lock().unwrap_or_else(PoisonError::into_inner), message);
             let mut message = put(None);
             let answer = match peer {
-                Some(peer) => self.deliver_at(&peer, &mut message, is_ask, op).await,
-                None => self.deliver_here(engine, &mut message, is_ask).await,
+                Some(peer) => self.deliver_at(&peer, &mut message, mode).await,
+                None => self.deliver_here(engine, &mut message, mode).await,
             };
             put(message);
             answer
         };
+        let retrying = async {
+            loop {
+                let error = match engine.router.at_owner(self.partition(engine), once).await {
+                    Ok(Some(reply)) if always_encodes => return Ok(Some(Box::new(Encoded(reply.encode()?)) as Parcel)),
+                    Ok(reply) => return Ok(reply),
+                    Err(error) => error,
+                };
+                // Stopping early gives the caller the cause, and not a timeout that leaves the outcome open.
+                if clock.monotonic() + 2 * LOOK_EVERY >= deadline || !self.may_retry(engine, &error, mode) {
+                    return Err(if is_not_registered(&error) { not_registered(&self.kind) } else { error });
+                }
+                clock.sleep(LOOK_EVERY).await;
+            }
+        };
         tokio::select! {
             biased;
-            answer = engine.router.at_owner(self.partition(engine), once) => answer,
-            () = engine.env.clock.sleep(timeout) => {
-                Err(EngineError::Timeout { op, elapsed_ms: timeout.as_millis() as u64 })
+            answer = retrying => answer,
+            () = clock.sleep_until(deadline) => {
+                Err(EngineError::Timeout { op: mode.op(), elapsed_ms: timeout.as_millis() as u64 })
             }
         }
     }
 
-    async fn deliver_at(
-        &self,
-        peer: &Peer,
-        message: &mut Option<Parcel>,
-        is_ask: bool,
-        op: &'static str,
-    ) -> EngineResult<Option<Parcel>> {
-        let message = message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?;
-        let request = ToActor { kind: self.kind.to_string(), key: self.key.to_string(), message, is_ask };
+    fn may_retry(&self, engine: &EngineHandle, error: &EngineError, mode: Mode) -> bool {
+        match error {
+            // A forwarded message has no caller who could retry it.
+            EngineError::ResourceExhausted { .. } | EngineError::PartitionUnavailable { .. } => {
+                matches!(mode, Mode::Forward(_))
+            }
+            // The kind exists, so its owner is probably starting, or about to be replaced in a rollout.
+            _ => is_not_registered(error) && engine.node.kinds.get(&self.kind).is_some(),
+        }
+    }
+
+    async fn deliver_at(&self, peer: &Peer, message: &mut Option<Parcel>, mode: Mode) -> EngineResult<Option<Parcel>> {
+        let op = mode.op();
+        let mut request = ToActor {
+            kind: self.kind.to_string(),
+            key: self.key.to_string(),
+            message: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
+            is_ask: mode == Mode::Ask,
+            forwarded_from: mode.forwarded_from(),
+        };
+        if request.forwarded_from.is_some() {
+            if peer.ask_if_known(op, &request).await?.is_some() {
+                return Ok(None);
+            }
+            // A node before 0.5.0 rejects the field, and gets an ordinary tell.
+            request.forwarded_from = None;
+        }
         Ok(peer.ask_once(op, &request).await?.map(|reply| Box::new(Encoded(reply)) as Parcel))
     }
 
-    /// Leaves the message in its place if it fails with `partition_unavailable`.
+    /// Leaves the message in its place after any error that may be retried.
     async fn deliver_here(
         &self,
         engine: &EngineHandle,
         message: &mut Option<Parcel>,
-        is_ask: bool,
+        mode: Mode,
     ) -> EngineResult<Option<Parcel>> {
         let partition = self.partition(engine);
+        let phases = &engine.node.kinds.activity.phases;
+        // Work that has been accepted may still send messages during a shutdown.
+        let continues_work = matches!(mode, Mode::Forward(_)) || is_inside_actor();
+        let closed = if continues_work { &phases.expired } else { &phases.closed };
+        let until = Until::Forwarded { after_epoch: mode.forwarded_from().unwrap_or(0) };
         loop {
             let tenure = engine.tenure(partition).await?;
             let kind = engine.node.kinds.get(&self.kind);
-            if engine.node.stopped.is_cancelled() {
+            if kind.is_some() {
+                handover::wait(engine, &tenure, Some((&self.kind, &self.key)), until).await;
+            }
+            if engine.node.stopped.is_cancelled() || closed.is_cancelled() {
                 return Err(crate::write::router::unserved(partition));
             }
-            let (kind, context) = (kind?, ActorContext { key: self.key.clone(), tenure });
-            let taken = message.take().ok_or(EngineError::OutcomeUnknown { op: ASK })?;
-            match post(engine, &kind, context, taken, is_ask).await? {
+            if tenure.ended.is_cancelled() {
+                continue;
+            }
+
+            let kind = kind.ok_or_else(|| not_registered(&self.kind))?;
+            let context = ActorContext { key: self.key.clone(), tenure };
+            match post(engine, &kind, context, message, mode, self.message_span(mode)).await? {
                 Delivery::Done(reply) => return Ok(reply),
                 Delivery::Returned(returned) => *message = Some(returned),
             }
@@ -108,18 +240,22 @@ impl Target {
     }
 }
 
-/// Puts a message into its mailbox, and waits for the reply if `is_ask`.
+/// Puts a message into its mailbox, and waits for the reply to an ask. Leaves the message in `unsent` at a limit.
 async fn post(
     engine: &EngineHandle,
     kind: &Arc<Kind>,
     context: ActorContext,
-    message: Parcel,
-    is_ask: bool,
+    unsent: &mut Option<Parcel>,
+    mode: Mode,
+    span: Span,
 ) -> EngineResult<Delivery> {
-    let (message, permit) = kind.admit(message)?;
+    let take = |unsent: &mut Option<Parcel>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
+    *unsent = Some(kind.convert(take(unsent)?)?);
+    let permit = kind.admit()?;
+
     let letters =
         kind.mailbox(context, |context, seat, queue| supervisor::start(engine, kind, context, seat, queue))?;
-    let Some(letters) = letters else { return Ok(Delivery::Returned(message)) };
+    let Some(letters) = letters else { return take(unsent).map(Delivery::Returned) };
     let room = tokio::select! {
         biased;
         room = letters.reserve_owned() => room,
@@ -127,9 +263,11 @@ async fn post(
             return Err(full("actor_mailbox", kind.options.mailbox));
         }
     };
-    let Ok(room) = room else { return Ok(Delivery::Returned(message)) };
-    let (port, reply) = is_ask.then(oneshot::channel).unzip();
-    drop(room.send(Letter { message, port, permit }));
+    let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
+
+    let (port, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
+    let receipt = Receipt { port, permit, accepted: engine.node.kinds.activity.accept() };
+    drop(room.send(Letter { message: take(unsent)?, span, receipt }));
     match reply {
         Some(reply) => reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?,
         None => Ok(Delivery::Done(None)),
@@ -140,7 +278,8 @@ async fn post(
 pub(crate) async fn answer(engine: EngineHandle, request: ToActor) -> EngineResult<Option<Bytes>> {
     let target = Target { kind: request.kind.into(), key: request.key.into() };
     let mut message = Some(Box::new(Encoded(request.message)) as Parcel);
-    let reply = target.deliver_here(&engine, &mut message, request.is_ask).await?;
+    let mode = if request.is_ask { Mode::Ask } else { request.forwarded_from.map_or(Mode::Tell, Mode::Forward) };
+    let reply = target.deliver_here(&engine, &mut message, mode).await?;
     reply.map(|reply| reply.encode()).transpose().map_err(|error| {
         tracing::error!(kind = &*target.kind, %error, "the reply of a keyed actor cannot be encoded");
         EngineError::OutcomeUnknown { op: ASK }

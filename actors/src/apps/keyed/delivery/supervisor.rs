@@ -1,177 +1,301 @@
-//! Feeds the mailbox of one key to its actor, starts that actor, and replaces it after a panic.
+//! Feeds the mailbox of one key to its actor, starts and stops that actor, and replaces it after a panic.
 
 use super::Target;
-use crate::apps::keyed::ActorContext;
-use crate::apps::keyed::kind::{Delivery, Kind, Letter};
+use crate::apps::keyed::activity::{Activity, Registration};
+use crate::apps::keyed::handover::{self, Until};
+use crate::apps::keyed::kind::Kind;
+use crate::apps::keyed::letter::{Delivery, Head, Letter, Receipt};
 use crate::apps::keyed::shell::{Running, Turned};
+use crate::apps::keyed::{ActorContext, HookError};
 use crate::apps::tenure::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
+use leasehold_backend::Clock;
 use leasehold_contract::EngineError;
-use leasehold_core::error::BugKind;
-use std::pin::pin;
+use leasehold_core::error::{BackendErrorKind, BugKind};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc};
 
-/// The time that a running message gets after its epoch has ended.
-const GRACE: Duration = Duration::from_secs(5);
+/// The time that a running message or start hook gets after its epoch has ended.
+const AFTER_MOVE: Duration = Duration::from_secs(5);
+/// The time that it gets after the grace period of a shutdown.
+const AFTER_GRACE: Duration = Duration::from_secs(2);
+/// The time limit of a stop hook, outside a shutdown.
+const STOP_HOOK_MAX: Duration = Duration::from_secs(30);
+/// The longest pause before a failed start hook is retried.
+const START_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The supervisor of one key in one epoch.
 struct Supervisor {
     engine: EngineHandle,
     kind: Arc<Kind>,
+    target: Target,
     context: ActorContext,
+    head: Head,
+    /// The messages behind the head.
+    queue: Mutex<mpsc::Receiver<Letter>>,
+    registration: Registration,
     _seat: OwnedSemaphorePermit,
 }
 
-/// Starts the supervisor of a new mailbox.
+/// Starts the supervisor of a new mailbox. Returns false if the tenure has ended.
 pub(super) fn start(
     engine: &EngineHandle,
     kind: &Arc<Kind>,
     context: ActorContext,
     seat: OwnedSemaphorePermit,
     queue: mpsc::Receiver<Letter>,
-) {
-    let supervisor = Supervisor { engine: engine.clone(), kind: kind.clone(), context, _seat: seat };
-    engine.env.tasks.spawn(Role::KeyedActor, supervisor.run(Letters(queue)));
+) -> bool {
+    let name = (kind.name.clone(), context.key.clone());
+    let Some(registration) = engine.node.kinds.activity.register(&context.tenure, name) else { return false };
+    let supervisor = Supervisor {
+        engine: engine.clone(),
+        kind: kind.clone(),
+        target: Target { kind: kind.name.clone(), key: context.key.clone() },
+        context,
+        head: Head::default(),
+        queue: Mutex::new(queue),
+        registration,
+        _seat: seat,
+    };
+    engine.env.tasks.spawn(Role::KeyedActor, supervisor.run());
+    true
 }
 
-/// The waiting messages of one key.
-struct Letters(mpsc::Receiver<Letter>);
-
-impl Drop for Letters {
+impl Drop for Supervisor {
     /// The caller of an ask may find the next owner. A tell ends with this node.
     fn drop(&mut self) {
-        self.0.close();
-        while let Ok(Letter { message, port, .. }) = self.0.try_recv() {
-            drop(port.map(|port| port.send(Ok(Delivery::Returned(message)))));
+        let first = self.head.lock().take();
+        let queue = self.queue.get_mut();
+        queue.close();
+        for letter in first.into_iter().chain(std::iter::from_fn(|| queue.try_recv().ok())) {
+            drop(letter.return_ask());
         }
     }
 }
 
 impl Supervisor {
+    fn activity(&self) -> &Activity {
+        &self.engine.node.kinds.activity
+    }
+
+    fn clock(&self) -> &dyn Clock {
+        &*self.engine.env.clock
+    }
+
     /// Runs until the key is idle, the epoch ends or the node stops.
-    async fn run(self, mut letters: Letters) {
+    async fn run(self) {
+        let progress = &self.registration.progress;
+        let serve = async {
+            self.serve().await;
+            progress.stopped.cancel();
+        };
+        // Forwarding does not wait for the running message, which may itself be sending to the next owner.
+        let forward = async {
+            self.while_open(progress.stopped.cancelled()).await;
+            Box::pin(self.forward_queue()).await;
+            progress.forwarded.cancel();
+        };
         tokio::select! {
             biased;
             () = self.engine.node.stopped.cancelled() => {}
-            () = self.serve(&mut letters.0) => {}
+            _ = futures::future::join(serve, forward) => {}
         }
     }
 
-    async fn serve(&self, queue: &mut mpsc::Receiver<Letter>) {
-        let (clock, mut actor) = (&self.engine.env.clock, None::<Running>);
-        let unstarted = loop {
-            let letter = tokio::select! {
-                biased;
-                () = self.context.superseded() => break None,
-                Some(letter) = queue.recv() => Some(letter),
-                () = async { clock.sleep(self.kind.options.idle).await } => None,
-            };
-            let Some(letter) = letter else {
-                if let Some(actor) = actor.take() {
-                    actor.stop().await;
-                }
-                // A sender queues its letter before it is dropped, so the count is read first.
-                let is_needed = || queue.sender_strong_count() > 1 || !queue.is_empty();
-                if self.kind.retire(&self.context.key, &self.context.tenure, is_needed) {
-                    return;
-                }
-                continue;
-            };
-            let mut turn = pin!(self.turn(&mut actor, letter));
-            let ended = tokio::select! {
-                biased;
-                unstarted = &mut turn => Some(unstarted),
-                () = self.context.superseded() => None,
-            };
-            match ended {
-                Some(None) => {}
-                Some(unstarted) => break unstarted,
-                None => {
-                    let finish = async {
-                        tokio::select! {
-                            biased;
-                            unstarted = turn => unstarted,
-                            () = clock.sleep(GRACE) => None,
-                        }
-                    };
-                    break futures::future::join(finish, self.empty(None, queue)).await.0;
-                }
-            }
-        };
-        drop(actor);
-        self.empty(unstarted, queue).await;
+    /// Runs `work`, unless the epoch or the grace period of a shutdown ends first.
+    async fn while_open<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.context.superseded() => None,
+            () = self.activity().phases.expired.cancelled() => None,
+            done = work => Some(done),
+        }
     }
 
-    /// Runs one message and answers its caller. Returns it if the epoch ends before its start.
-    async fn turn(&self, actor: &mut Option<Running>, letter: Letter) -> Option<Letter> {
-        let Letter { mut message, port, permit } = letter;
-        let outcome = loop {
-            if port.as_ref().is_some_and(oneshot::Sender::is_closed) {
-                return None;
-            }
-            if !self.context.is_current() {
-                // A late heartbeat may still extend the lease.
+    /// Waits until the running message or start hook must be cancelled.
+    async fn out_of_time(&self) {
+        let phases = &self.activity().phases;
+        let after_move = async {
+            self.context.superseded().await;
+            phases.time_limit(self.clock(), AFTER_MOVE).await;
+        };
+        if phases.expired.run_until_cancelled(after_move).await.is_none() {
+            self.clock().sleep(AFTER_GRACE).await;
+        }
+    }
+
+    async fn serve(&self) {
+        let Target { kind, key } = &self.target;
+        self.while_open(handover::wait(&self.engine, &self.context.tenure, Some((kind, key)), Until::Stopped)).await;
+
+        let mut actor = None;
+        let mut failing_since = None;
+        while let Some(has_message) = self.while_open(self.next_message()).await {
+            if has_message {
                 tokio::select! {
                     biased;
-                    () = self.context.superseded() => return Some(Letter { message, port, permit }),
-                    () = self.engine.env.clock.sleep(LOOK_EVERY) => continue,
+                    () = self.advance(&mut actor, &mut failing_since) => {}
+                    () = self.out_of_time() => {
+                        tracing::warn!(%kind, %key, "a keyed actor had to stop, so its running call was cancelled");
+                    }
+                }
+            } else {
+                // The mailbox stays open meanwhile, so a new message waits for the stop hook.
+                self.stop(actor.take()).await;
+                if self.retire().await {
+                    return;
+                }
+                // A shutdown has no idle time, and the sender needs a turn to queue its message.
+                tokio::task::yield_now().await;
+            }
+        }
+        self.stop(actor).await;
+    }
+
+    /// Waits until the head holds a message that may start. Returns false if the actor is idle.
+    async fn next_message(&self) -> bool {
+        loop {
+            if self.head.lock().is_none() {
+                let mut queue = self.queue.lock().await;
+                tokio::select! {
+                    biased;
+                    Some(letter) = queue.recv() => *self.head.lock() = Some(letter),
+                    () = self.activity().phases.stopping.cancelled() => return false,
+                    () = async { self.clock().sleep(self.kind.options.idle).await } => return false,
                 }
             }
-            if actor.is_none() {
-                *actor = (self.kind.spawn)(self.context.clone()).await;
+
+            let abandoned = self.head.lock().take_if(|letter| letter.receipt.is_abandoned());
+            match abandoned {
+                Some(letter) => letter.receipt.accepted.settle(),
+                None if self.context.is_current() => return true,
+                // A late heartbeat may still extend the lease.
+                None => self.clock().sleep(LOOK_EVERY).await,
             }
-            let turned = match actor {
-                Some(actor) => actor.turn(message).await,
-                None => None,
-            };
-            match turned {
-                Some(Turned::Replied(reply)) => break Ok(Delivery::Done(Some(reply))),
-                Some(Turned::Unstarted(returned)) => message = returned,
-                None => break Err(self.panicked(actor.take()).await),
-            }
+        }
+    }
+
+    /// Removes an idle mailbox. Returns false if a message is on its way.
+    async fn retire(&self) -> bool {
+        let queue = self.queue.lock().await;
+        // A sender queues its letter before it is dropped, so the count is read first.
+        let is_needed = || queue.sender_strong_count() > 1 || !queue.is_empty();
+        self.kind.retire(&self.context.key, &self.context.tenure, is_needed)
+    }
+
+    /// Starts the actor if there is none, and otherwise runs one message.
+    async fn advance(&self, actor: &mut Option<Running>, failing_since: &mut Option<Duration>) {
+        let Some(running) = actor else {
+            *actor = Box::pin(self.start_actor(failing_since)).await;
+            return;
         };
-        drop(permit);
-        drop(port.map(|port| port.send(outcome)));
+        match running.turn(&self.head).await {
+            Turned::Replied(receipt, reply) => receipt.respond(Ok(Delivery::Done(Some(reply)))),
+            Turned::Unstarted => {}
+            Turned::Panicked(receipt) => {
+                self.activity().lock().started -= 1;
+                if let Some(actor) = actor.take() {
+                    actor.kill().await;
+                }
+                self.panicked(receipt);
+            }
+        }
+    }
+
+    async fn start_actor(&self, failing_since: &mut Option<Duration>) -> Option<Running> {
+        match Running::start(&self.kind.construct, &self.context, self.target.span(None)).await {
+            Some(Ok(actor)) => {
+                *failing_since = None;
+                self.activity().lock().started += 1;
+                return Some(actor);
+            }
+            Some(Err(error)) => self.start_failed(&error, failing_since).await,
+            None => {
+                let letter = self.head.lock().take();
+                self.panicked(letter.map(|letter| letter.receipt));
+            }
+        }
         None
     }
 
-    async fn panicked(&self, actor: Option<Running>) -> EngineError {
-        let (kind, key) = (&*self.kind.name, self.context.key());
-        tracing::error!(kind, key, "a keyed actor has panicked; its next message starts a new one");
-        if let Some(actor) = actor {
-            actor.stop().await;
+    /// Fails an ask. A tell has no caller who could retry it, so it waits for another start.
+    async fn start_failed(&self, error: &HookError, failing_since: &mut Option<Duration>) {
+        let Target { kind, key } = &self.target;
+        let message = format!("the start hook of the actor {kind:?} with the key {key:?} failed: {error:#}");
+        if failing_since.is_none() {
+            tracing::error!(%kind, %key, error = &**error, "the start hook of a keyed actor failed");
+            self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.tenure.partition), &message);
         }
+
+        let now = self.clock().monotonic();
+        let failing_for = now.saturating_sub(*failing_since.get_or_insert(now));
+        let gives_up = failing_for >= self.kind.options.idle;
+        let failed = self.head.lock().take_if(|letter| letter.receipt.port.is_some() || gives_up);
+        match failed {
+            Some(Letter { receipt, .. }) if receipt.port.is_some() => {
+                receipt.respond(Err(EngineError::Transport {
+                    backend: "actor",
+                    kind: BackendErrorKind::Other,
+                    message,
+                }));
+            }
+            Some(_) => tracing::warn!(%kind, %key, %error, "a message was dropped because its actor cannot start"),
+            None => {
+                self.while_open(self.clock().sleep(failing_for.clamp(LOOK_EVERY, START_PAUSE_MAX))).await;
+            }
+        }
+    }
+
+    fn panicked(&self, receipt: Option<Receipt>) {
+        let kind = &*self.target.kind;
+        let key = &*self.target.key;
+        tracing::error!(kind, key, "a keyed actor has panicked; its next message starts a new one");
         let cause = format!("the application's actor {kind:?} of the key {key:?} has panicked");
         self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.tenure.partition), &cause);
-        EngineError::bug(BugKind::Panic, cause)
+        if let Some(receipt) = receipt {
+            receipt.respond(Err(EngineError::bug(BugKind::Panic, cause)));
+        }
+    }
+
+    /// Runs the stop hook, and waits until the application's value is dropped.
+    async fn stop(&self, actor: Option<Running>) {
+        let Some(actor) = actor else { return };
+        let result = tokio::select! {
+            biased;
+            result = actor.run_stop_hook(self.target.span(None)) => result,
+            () = self.activity().phases.time_limit(self.clock(), STOP_HOOK_MAX) => Err("it took too long".into()),
+        };
+        actor.kill().await;
+
+        if let Err(error) = &result {
+            let Target { kind, key } = &self.target;
+            tracing::error!(%kind, %key, error = &**error, "the stop hook of a keyed actor failed");
+        }
+        let mut state = self.activity().lock();
+        state.started -= 1;
+        state.failed_stop_hooks += u64::from(result.is_err());
     }
 
     /// Closes the mailbox. Returns asks to their callers, and sends tells to the next epoch in their order.
-    async fn empty(&self, mut first: Option<Letter>, queue: &mut mpsc::Receiver<Letter>) {
-        self.kind.retire(&self.context.key, &self.context.tenure, || false);
-        queue.close();
-        let mut tells = Vec::new();
-        loop {
-            let letter = if first.is_some() { first.take() } else { queue.recv().await };
-            match letter {
-                Some(Letter { message, port: Some(port), .. }) => drop(port.send(Ok(Delivery::Returned(message)))),
-                Some(Letter { message, port: None, permit }) => tells.push((message, permit)),
-                None => break,
-            }
+    async fn forward_queue(&self) {
+        let has_moved = self.context.tenure.ended.is_cancelled();
+        if has_moved {
+            self.kind.retire(&self.context.key, &self.context.tenure, || false);
         }
-        let target = Target { kind: self.kind.name.clone(), key: self.context.key.clone() };
-        let count = tells.len();
-        for (sent, (message, permit)) in tells.into_iter().enumerate() {
-            // The next epoch may be on this node, and takes a permit of its own.
-            drop(permit);
-            if let Err(error) = target.tell(&self.engine, message).await {
-                let (kind, key) = (&*target.kind, &*target.key);
-                tracing::warn!(kind, key, lost = count - sent, %error, "messages did not reach an actor's next owner");
-                return;
-            }
+
+        let mut queue = self.queue.lock().await;
+        queue.close();
+        let mut tells = Vec::from_iter(self.head.lock().take().and_then(Letter::return_ask));
+        while let Some(letter) = queue.recv().await {
+            tells.extend(letter.return_ask());
+        }
+        drop(queue);
+
+        // Without a next owner the tells are dropped, and the shutdown logs their number.
+        if has_moved {
+            self.target.forward(&self.engine, tells, self.context.fence()).await;
         }
     }
 }

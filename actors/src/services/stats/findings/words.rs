@@ -54,9 +54,10 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
         }
         Cause::NoWorkerForKind => (format!("No worker of the lane `{lane}` has a handler for {kind}."), workers),
         Cause::HandlerMissing => (format!("Workers of the lane `{lane}` lack a handler for {kind}."), vec!["tasks"]),
-        Cause::WorkersDraining => {
-            (format!("All workers for {kind} in the lane `{lane}` drain or are unhealthy."), workers)
-        }
+        Cause::WorkersDraining => (
+            format!("All workers for {kind} in the lane `{lane}` are paused, on standby, draining or unhealthy."),
+            workers,
+        ),
         Cause::WorkersBusy => {
             code = "lane_behind";
             (format!("The lane `{lane}` is behind."), workers)

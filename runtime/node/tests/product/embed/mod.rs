@@ -1,6 +1,8 @@
 //! Embedded nodes: several in one process, and one after another on a file.
 
 mod blocking;
+pub mod http_api;
+mod keyed;
 pub mod older_sqlite;
 mod shared_file;
 

@@ -32,6 +32,9 @@ async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_
     let asks = [ask(&rig.nodes[0], &key, Add(4)), ask(&rig.nodes[1], &key, Add(5))];
     pass(Duration::from_millis(10)).await;
     rig.leave(1).await;
+    pass(Duration::from_secs(1)).await;
+    assert!(shop.added().is_empty(), "the next actor waits for the running message");
+    shop.gate.cancel();
     let mut fence = 0;
     for asked in asks {
         let seen = asked.seen().await;
@@ -39,12 +42,11 @@ async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_
         fence = seen.fence;
     }
     until("all have arrived", || shop.added().len() >= 5).await;
-    shop.gate.cancel();
     let old = running.seen().await;
     assert!(old.node == 1 && old.fence < fence && !old.is_current, "{old:?}");
     until("the old actor stops", || shop.living() == 1).await;
     let added = shop.added();
-    assert_eq!((added.len(), added.into_iter().filter(|item| *item <= 3).collect()), (5, vec![1, 2, 3]));
+    assert_eq!((added.len(), added[..3].to_vec()), (5, vec![1, 2, 3]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -61,6 +61,8 @@ pub fn partition_of(name: &str) -> Partition {
 pub struct Rig {
     pub nodes: Vec<Node>,
     pub pipes: Pipes,
+    store: MemoryStore,
+    clock: Arc<PausedClock>,
 }
 
 impl Rig {
@@ -71,24 +73,9 @@ impl Rig {
 
     pub async fn on(store: MemoryStore, count: u64) -> Self {
         let clock = Arc::new(PausedClock(Instant::now()));
-        let mut rig = Self { nodes: Vec::new(), pipes: Pipes::new(clock.clone()) };
-        for number in 0..count {
-            let backend = Arc::new(MemoryBackend::new(store.clone(), clock.clone()));
-            let options = EngineOptions {
-                partitions: PARTITIONS,
-                node_lease: LEASE,
-                heartbeat_every: LEASE / 3,
-                ..EngineOptions::default()
-            };
-            let mut env = Env::new(backend.clone(), clock.clone(), Arc::new(SeededEntropy::new(number + 1)), options);
-            let address = format!("node-{number}");
-            if count > 1 {
-                let mut cluster = ClusterOptions::new(rig.pipes.at(&address), &address);
-                cluster.settle = Duration::from_secs(1);
-                env = env.clustered(cluster);
-            }
-            let engine = EngineHandle::start(env).await.unwrap();
-            rig.nodes.push(Node { client: Client::new(engine.clone()), engine, address, backend });
+        let mut rig = Self { nodes: Vec::new(), pipes: Pipes::new(clock.clone()), store, clock };
+        for _ in 0..count {
+            rig.add_node(count > 1).await;
         }
         let is_settled = |node: &Node| {
             node.engine.cluster_report().is_none_or(|report| {
@@ -98,6 +85,26 @@ impl Rig {
         };
         until("the cluster is balanced", || rig.nodes.iter().all(is_settled)).await;
         rig
+    }
+
+    pub async fn add_node(&mut self, is_clustered: bool) {
+        let number = self.nodes.len() as u64;
+        let backend = Arc::new(MemoryBackend::new(self.store.clone(), self.clock.clone()));
+        let options = EngineOptions {
+            partitions: PARTITIONS,
+            node_lease: LEASE,
+            heartbeat_every: LEASE / 3,
+            ..EngineOptions::default()
+        };
+        let mut env = Env::new(backend.clone(), self.clock.clone(), Arc::new(SeededEntropy::new(number + 1)), options);
+        let address = format!("node-{number}");
+        if is_clustered {
+            let mut cluster = ClusterOptions::new(self.pipes.at(&address), &address);
+            cluster.settle = Duration::from_secs(1);
+            env = env.clustered(cluster);
+        }
+        let engine = EngineHandle::start(env).await.unwrap();
+        self.nodes.push(Node { client: Client::new(engine.clone()), engine, address, backend });
     }
 
     pub fn owner(&self, name: &str) -> usize {

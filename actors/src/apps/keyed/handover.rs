@@ -1,0 +1,123 @@
+//! Makes the new owner of a key wait for the key's earlier actors, on whichever node they still run.
+//!
+//! ```text
+//! old owner                              new owner
+//!   forwards the queued messages ──────▶ then accepts new messages for the key
+//!   ends the running one, on_stop ─────▶ then runs on_start
+//! ```
+//!
+//! The two waits are separate, so an old actor can still send messages, even to itself. The partition moves at once,
+//! and a slow hook delays only its own key.
+//!
+//! If the key moves again while messages are being forwarded, the owner in between holds the oldest of them.
+//! A forwarded message therefore waits for the actors of all epochs after its own.
+
+use super::activity::{Name, Progress};
+use crate::apps::tenure::{LOOK_EVERY, Tenure};
+use crate::cluster::Peer;
+use crate::cluster::protocol::AwaitActors;
+use crate::engine::EngineHandle;
+use futures::future::{join, join_all};
+use leasehold_contract::EngineError;
+use leasehold_core::partition::Partition;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest wait. The old actor's own limits are shorter, but cannot fire while its runtime is blocked.
+const WAIT_MAX: Duration = Duration::from_secs(40);
+
+/// The step that the earlier actors must have finished.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Until {
+    /// Those after this epoch have forwarded their queued messages.
+    Forwarded {
+        after_epoch: u64,
+    },
+    Stopped,
+}
+
+/// Waits for the earlier actors of a kind and key, or for all in the partition. Returns early if the tenure ends.
+pub(super) async fn wait(engine: &EngineHandle, tenure: &Tenure, actor: Option<(&str, &str)>, until: Until) {
+    let peers = peers_to_ask(engine, tenure);
+    if peers.is_empty() && !has_earlier_actors(engine, tenure.partition, tenure.epoch) {
+        return;
+    }
+
+    let request = AwaitActors {
+        partition: tenure.partition,
+        after_epoch: if let Until::Forwarded { after_epoch } = until { after_epoch } else { 0 },
+        before_epoch: tenure.epoch,
+        actor: actor.map(|(kind, key)| (kind.to_owned(), key.to_owned())),
+        until_stopped: until == Until::Stopped,
+    };
+    let elsewhere = join_all(peers.iter().map(|peer| wait_at(engine, tenure, peer, &request)));
+    Box::pin(tenure.ended.run_until_cancelled(join(await_actors(engine, &request), elsewhere))).await;
+}
+
+fn has_earlier_actors(engine: &EngineHandle, partition: Partition, epoch: u64) -> bool {
+    engine.node.kinds.activity.lock().actors(partition, 0..epoch).next().is_some()
+}
+
+/// Returns the reachable peers that may still have earlier actors of the tenure's partition.
+fn peers_to_ask(engine: &EngineHandle, tenure: &Tenure) -> Vec<Arc<Peer>> {
+    let Some(cluster) = &engine.env.cluster else { return Vec::new() };
+    let mut candidates = tenure.predecessors();
+    if candidates.as_ref().is_some_and(Vec::is_empty) {
+        return Vec::new();
+    }
+
+    // A node that does not know the members has lost its lease, and starts no message.
+    let Ok(others) = cluster.others() else { return Vec::new() };
+    let mut peers: Vec<_> = others.into_iter().filter_map(|(_, _, peer)| peer.ok()).collect();
+    peers.retain(|peer| candidates.as_ref().is_none_or(|nodes| nodes.contains(&peer.node)));
+    *candidates = Some(peers.iter().map(|peer| peer.node).collect());
+    peers
+}
+
+async fn wait_at(engine: &EngineHandle, tenure: &Tenure, peer: &Peer, request: &AwaitActors) {
+    loop {
+        match peer.ask_once("await_actors", request).await {
+            Ok(true) => return,
+            Ok(false) => break,
+            Err(EngineError::ResourceExhausted { .. }) => engine.env.clock.sleep(LOOK_EVERY).await,
+            // The node has stopped or is cut off, or it runs a release before 0.5.0, which has no hooks.
+            Err(error) => {
+                tracing::debug!(node = %peer.node, %error, "a node did not report its keyed actors");
+                break;
+            }
+        }
+    }
+
+    if let Some(nodes) = &mut *tenure.predecessors() {
+        nodes.retain(|node| *node != peer.node);
+    }
+}
+
+/// Waits for this node's actors. Returns true if it still has any earlier actor of the partition.
+pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -> bool {
+    let activity = &engine.node.kinds.activity;
+    let name: Option<Name> = request.actor.as_ref().map(|(kind, key)| (kind.as_str().into(), key.as_str().into()));
+    let epochs = request.after_epoch.saturating_add(1)..request.before_epoch;
+    let mut awaited: Vec<Arc<Progress>> = Vec::new();
+    for actors in activity.lock().actors(request.partition, epochs) {
+        match &name {
+            Some(name) => awaited.extend(actors.get(name).cloned()),
+            None => awaited.extend(actors.values().cloned()),
+        }
+    }
+
+    let done = async {
+        for progress in awaited {
+            let step = if request.until_stopped { &progress.stopped } else { &progress.forwarded };
+            step.cancelled().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = done => {}
+        () = activity.phases.time_limit(&*engine.env.clock, WAIT_MAX) => {
+            tracing::warn!(actor = ?request.actor, "a keyed actor's handover took too long; its next owner goes ahead");
+        }
+    }
+    has_earlier_actors(engine, request.partition, request.before_epoch)
+}

@@ -1,0 +1,65 @@
+//! Defines a message in a mailbox, and the ways in which it ends.
+
+use super::activity::Accepted;
+use super::parcel::Parcel;
+use leasehold_contract::EngineResult;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tracing::Span;
+
+/// The outcome of a message on this node.
+pub(super) enum Delivery {
+    /// An ask has its reply, or a tell is in the mailbox.
+    Done(Option<Parcel>),
+    /// The mailbox closed before the message started.
+    Returned(Parcel),
+}
+
+/// A message in a mailbox.
+pub(super) struct Letter {
+    pub message: Parcel,
+    pub span: Span,
+    pub receipt: Receipt,
+}
+
+impl Letter {
+    /// Returns an ask to its caller, who looks for the next owner. A tell has no caller, so it stays.
+    pub fn return_ask(self) -> Option<Self> {
+        if self.receipt.port.is_none() {
+            return Some(self);
+        }
+        self.receipt.respond(Ok(Delivery::Returned(self.message)));
+        None
+    }
+}
+
+/// The reply port and the resources that a message holds until it ends.
+pub(super) struct Receipt {
+    /// A tell has none.
+    pub port: Option<oneshot::Sender<EngineResult<Delivery>>>,
+    pub permit: OwnedSemaphorePermit,
+    pub accepted: Accepted,
+}
+
+impl Receipt {
+    /// Returns true for an ask whose caller no longer waits.
+    pub fn is_abandoned(&self) -> bool {
+        self.port.as_ref().is_some_and(oneshot::Sender::is_closed)
+    }
+
+    pub fn respond(self, outcome: EngineResult<Delivery>) {
+        drop(self.permit);
+        drop(self.port.map(|port| port.send(outcome)));
+        self.accepted.settle();
+    }
+}
+
+/// The first message of a mailbox. It stays here until it starts, so that a handover can still forward it first.
+#[derive(Clone, Default)]
+pub(super) struct Head(Arc<Mutex<Option<Letter>>>);
+
+impl Head {
+    pub fn lock(&self) -> MutexGuard<'_, Option<Letter>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,91 @@
+//! Takes a node's keyed actors through the phases of a graceful shutdown.
+
+use super::activity::{Activity, State};
+use super::handover::{self, Until};
+use crate::apps::tenure::LOOK_EVERY;
+use crate::engine::EngineHandle;
+use futures::future::join_all;
+use leasehold_core::partition::PartitionFamily;
+use std::time::Duration;
+
+/// The time that running messages and stop hooks get together after the grace period.
+const OVERTIME: Duration = Duration::from_secs(5);
+
+/// The work that a shutdown could not finish.
+#[derive(Clone, Copy)]
+pub(crate) struct Losses {
+    pub messages: u64,
+    pub stop_hooks: u64,
+}
+
+/// A shutdown in progress.
+pub(crate) struct Shutdown<'a> {
+    engine: &'a EngineHandle,
+    activity: &'a Activity,
+    before: Losses,
+}
+
+impl<'a> Shutdown<'a> {
+    pub fn begin(engine: &'a EngineHandle) -> Self {
+        let activity = &*engine.node.kinds.activity;
+        activity.phases.begun.cancel();
+        let state = activity.lock();
+        Self { engine, activity, before: Losses { messages: state.dropped, stop_hooks: state.failed_stop_hooks } }
+    }
+
+    /// Finishes the accepted messages within `grace`, and stops all actors.
+    pub async fn finish(self, grace: Duration) -> Losses {
+        let phases = &self.activity.phases;
+        phases.closed.cancel();
+        let in_time = async {
+            self.receive_forwarded().await;
+            // Actors may message each other, so none stops before all are done.
+            self.activity.until(|state| state.pending == 0).await;
+            phases.stopping.cancel();
+            self.activity.until(State::is_empty).await;
+        };
+        within(self.engine, grace, in_time).await;
+
+        phases.expired.cancel();
+        within(self.engine, OVERTIME, self.activity.until(State::is_empty)).await;
+
+        let state = self.activity.lock();
+        phases.aborted.cancel();
+        Losses {
+            messages: state.dropped - self.before.messages + state.pending,
+            stop_hooks: state.failed_stop_hooks - self.before.stop_hooks + state.started,
+        }
+    }
+
+    /// Waits for messages that other nodes are still forwarding here, as they do when a whole cluster stops.
+    async fn receive_forwarded(&self) {
+        let engine = self.engine;
+        if engine.env.cluster.is_none() || engine.node.kinds.names().is_empty() {
+            return;
+        }
+        while engine.cluster_report().is_some_and(|report| report.moving_in > 0) {
+            engine.env.clock.sleep(LOOK_EVERY).await;
+        }
+
+        let partitions = engine.env.options.partitions.all().filter(|one| one.family == PartitionFamily::Flow);
+        let waits = join_all(partitions.map(|partition| async move {
+            if let Ok(tenure) = engine.tenure(partition).await {
+                handover::wait(engine, &tenure, None, Until::Forwarded { after_epoch: 0 }).await;
+            }
+        }));
+        waits.await;
+    }
+}
+
+/// Waits up to `limit` until no accepted message is left on this node.
+pub(crate) async fn finish_messages(engine: &EngineHandle, limit: Duration) {
+    within(engine, limit, engine.node.kinds.activity.until(|state| state.pending == 0)).await;
+}
+
+async fn within(engine: &EngineHandle, limit: Duration, work: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        () = work => {}
+        () = engine.env.clock.sleep(limit) => {}
+    }
+}

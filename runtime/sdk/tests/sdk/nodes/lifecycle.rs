@@ -1,0 +1,365 @@
+//! The hooks of keyed actors, their handover, and the graceful shutdown of a node.
+
+use crate::engine::log::Log;
+use crate::nodes::rig::{Node, PATIENCE, Rig, partition_of, pass, until};
+use futures::future::join_all;
+use leasehold_actors::ShutdownReport;
+use leasehold_actors::partition::PartitionMsg;
+use leasehold_sdk::{ActorAddress, ActorMessage, ActorOptions, Actors, Client, HookError, KeyedActor, WorkerRuntime};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tracing::Instrument;
+use tracing_subscriber::registry::{LookupSpan, Registry};
+
+const SECOND: Duration = Duration::from_secs(1);
+const GRACE: Duration = Duration::from_secs(30);
+
+#[derive(Serialize, Deserialize)]
+enum Message {
+    /// Takes one second.
+    Push(u32),
+    /// Waits some seconds, then tells a key to push that number.
+    Relay(u32, String),
+    Read,
+    /// Panics unless it runs in these spans.
+    ExpectSpans(Vec<String>),
+}
+use Message::{ExpectSpans, Push, Read, Relay};
+
+impl ActorMessage for Message {
+    type Reply = Vec<u32>;
+}
+
+#[derive(Default)]
+struct Database {
+    rows: Mutex<BTreeMap<String, Vec<u32>>>,
+    is_down: AtomicBool,
+    hangs: AtomicBool,
+}
+
+impl Database {
+    fn serve(nodes: &[Node]) -> Arc<Self> {
+        let database = Arc::<Self>::default();
+        for node in nodes {
+            database.register(node);
+        }
+        database
+    }
+
+    fn register(self: &Arc<Self>, node: &Node) {
+        let database = self.clone();
+        let client = node.client.clone();
+        let construct = move |context: leasehold_sdk::ActorContext| List {
+            database: database.clone(),
+            client: client.clone(),
+            key: context.key().to_owned(),
+            items: Vec::new(),
+        };
+        Actors::new(node.engine.clone()).on("list", construct).unwrap();
+    }
+
+    fn row(&self, key: &str) -> Vec<u32> {
+        self.rows.lock().unwrap().get(key).cloned().unwrap_or_default()
+    }
+
+    async fn connect(&self) -> Result<(), HookError> {
+        if self.hangs.load(Ordering::SeqCst) {
+            std::future::pending::<()>().await;
+        }
+        if self.is_down.load(Ordering::SeqCst) { Err("the database is down".into()) } else { Ok(()) }
+    }
+}
+
+/// Loads at once and saves slowly, so a start hook that does not wait for the stop hook loses items.
+struct List {
+    database: Arc<Database>,
+    client: Client,
+    key: String,
+    items: Vec<u32>,
+}
+
+impl KeyedActor for List {
+    type Message = Message;
+
+    async fn on_start(&mut self) -> Result<(), HookError> {
+        self.database.connect().await?;
+        self.items = self.database.row(&self.key);
+        Ok(())
+    }
+
+    async fn handle(&mut self, message: Message) -> Vec<u32> {
+        match message {
+            Push(item) => {
+                pass(SECOND).await;
+                self.items.push(item);
+            }
+            Relay(seconds, key) => {
+                pass(seconds * SECOND).await;
+                self.client.actor("list", &key).tell(Push(seconds)).await.unwrap();
+            }
+            Read => {}
+            ExpectSpans(expected) => {
+                let names = tracing::Span::current().with_subscriber(|(id, dispatch)| {
+                    let span = dispatch.downcast_ref::<Registry>().unwrap().span(id).unwrap();
+                    span.scope().map(|span| format!("{}{}", span.name(), span.fields())).collect::<Vec<_>>()
+                });
+                assert_eq!(names, Some(expected));
+            }
+        }
+        self.items.clone()
+    }
+
+    async fn on_stop(&mut self) -> Result<(), HookError> {
+        self.database.connect().await?;
+        pass(2 * SECOND).await;
+        self.database.rows.lock().unwrap().insert(self.key.clone(), self.items.clone());
+        Ok(())
+    }
+}
+
+fn list(node: &Node, key: &str) -> ActorAddress<Message> {
+    node.client.actor("list", key)
+}
+
+async fn push(node: &Node, key: &str, items: std::ops::Range<u32>) {
+    for item in items {
+        list(node, key).tell(Push(item)).await.unwrap();
+    }
+}
+
+async fn read(node: &Node, key: &str) -> Vec<u32> {
+    list(node, key).ask(Read, 10 * PATIENCE).await.unwrap()
+}
+
+fn keys() -> Vec<String> {
+    (0..12).map(|key| key.to_string()).collect()
+}
+
+fn up_to(end: u32) -> Vec<u32> {
+    (0..end).collect()
+}
+
+async fn shut_down(node: &Node) {
+    assert_eq!(node.engine.shutdown_gracefully(GRACE).await, ShutdownReport::default());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_during_an_idle_stop_or_a_reload_waits_for_the_stop_hook() {
+    let rig = Rig::start(1).await;
+    let node = &rig.nodes[0];
+    let database = Database::serve(&rig.nodes);
+    list(node, "a").ask(Push(0), PATIENCE).await.unwrap();
+    pass(ActorOptions::default().idle + SECOND).await;
+    assert!(database.row("a").is_empty());
+    assert_eq!(read(node, "a").await, [0]);
+    assert_eq!(database.row("a"), [0]);
+
+    push(node, "a", 1..6).await;
+    pass(SECOND / 2).await;
+    node.engine.router().routes().get(partition_of("a")).unwrap().send(PartitionMsg::Reload).unwrap();
+    pass(SECOND).await;
+    assert_eq!(read(node, "a").await, up_to(6));
+    assert_eq!(database.row("a"), [0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rolling_restart_keeps_every_message_and_its_order() {
+    let mut rig = Rig::start(3).await;
+    let database = Database::serve(&rig.nodes);
+    let senders = keys().into_iter().map(|key| {
+        let address = list(&rig.nodes[0], &key);
+        tokio::spawn(async move {
+            for item in 0..40 {
+                address.tell(Push(item)).await.unwrap();
+                pass(SECOND / 2).await;
+            }
+            address.ask(Read, 10 * PATIENCE).await.unwrap()
+        })
+    });
+    let senders: Vec<_> = senders.collect();
+
+    for old in [1, 2] {
+        rig.add_node(true).await;
+        let new = rig.nodes.last().unwrap();
+        database.register(new);
+        until("the new node has keys", || keys().iter().any(|key| new.owns(key))).await;
+        shut_down(&rig.nodes[old]).await;
+    }
+    for sender in senders {
+        assert_eq!(sender.await.unwrap(), up_to(40));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_messages_stay_behind_forwarded_ones_through_two_moves_in_a_row() {
+    let rig = Rig::start(3).await;
+    Database::serve(&rig.nodes);
+    let key = rig.nodes[0].key();
+    push(&rig.nodes[0], &key, 0..30).await;
+    pass(SECOND / 2).await;
+    // Forwarding takes six seconds, so the key moves again in the middle of it.
+    for node in &rig.nodes[1..] {
+        rig.pipes.delay(&rig.nodes[0].address, &node.address, 200);
+    }
+    rig.pipes.delay(&rig.nodes[1].address, &rig.nodes[2].address, 200);
+    rig.pipes.delay(&rig.nodes[2].address, &rig.nodes[1].address, 200);
+
+    rig.leave(0).await;
+    pass(SECOND).await;
+    tokio::join!(rig.leave(rig.owner(&key)), push(&rig.nodes[0], &key, 30..33));
+    assert_eq!(read(&rig.nodes[0], &key).await, up_to(33));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_whole_cluster_stops_without_losing_a_message() {
+    for gap in [Duration::ZERO, SECOND] {
+        let rig = Rig::start(3).await;
+        let database = Database::serve(&rig.nodes);
+        for key in keys() {
+            push(&rig.nodes[0], &key, 0..15).await;
+        }
+        join_all((0..).zip(&rig.nodes).map(|(number, node)| async move {
+            pass(number * gap).await;
+            shut_down(node).await;
+        }))
+        .await;
+        for key in keys() {
+            assert_eq!(database.row(&key), up_to(15), "{key}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_message_gets_the_whole_grace_period_and_can_tell_its_own_key() {
+    let rig = Rig::start(2).await;
+    Database::serve(&rig.nodes);
+    let key = rig.nodes[1].key();
+    push(&rig.nodes[0], &key, 0..1).await;
+    let address = list(&rig.nodes[0], &key);
+    let (reply, ()) = tokio::join!(address.ask(Relay(20, key.clone()), PATIENCE), shut_down(&rig.nodes[1]));
+    assert_eq!(reply.unwrap(), [0]);
+    assert_eq!(read(&rig.nodes[0], &key).await, [0, 20]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_last_node_accepts_messages_from_its_handlers_and_actors_but_no_new_ones() {
+    let rig = Rig::start(1).await;
+    let node = &rig.nodes[0];
+    let database = Database::serve(&rig.nodes);
+    let address = list(node, "a");
+    let handler = move || {
+        let address = address.clone();
+        async move {
+            pass(10 * SECOND).await;
+            address.tell(Relay(7, "b".into())).await.unwrap();
+        }
+    };
+    let worker = WorkerRuntime::builder(node.engine.clone()).on("relay", handler).start().await.unwrap();
+    node.client.submit("relay", "").await.unwrap();
+    until("the handler runs", || worker.status().running == 1).await;
+
+    let late = async {
+        pass(12 * SECOND).await;
+        list(node, "b").tell(Push(1)).await.unwrap_err()
+    };
+    assert_eq!(tokio::join!(late, shut_down(node)).0.code(), "partition_unavailable");
+    assert_eq!(database.row("b"), [7]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_grace_period_logs_the_dropped_messages_and_still_saves() {
+    let log = Log::start();
+    let rig = Rig::start(1).await;
+    let node = &rig.nodes[0];
+    let database = Database::serve(&rig.nodes);
+    push(node, "a", 0..20).await;
+    push(node, "b", 0..1).await;
+    list(node, "b").tell(Relay(1000, "a".into())).await.unwrap();
+
+    let report = node.engine.shutdown_gracefully(Duration::from_millis(3500)).await;
+    assert_eq!((database.row("a"), database.row("b")), (up_to(4), up_to(1)));
+    assert_eq!((report.dropped_messages, report.failed_stop_hooks), (17, 0));
+    log.has(1, &["were dropped", "dropped=17"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_waits_for_messages_and_an_immediate_shutdown_logs_the_rest() {
+    let log = Log::start();
+    let rig = Rig::start(1).await;
+    let node = &rig.nodes[0];
+    Database::serve(&rig.nodes);
+    push(node, "a", 0..20).await;
+    node.engine.drain_node(GRACE).await.unwrap();
+    assert_eq!(list(node, "a").ask(Read, SECOND).await.unwrap(), up_to(20));
+
+    push(node, "a", 0..3).await;
+    node.engine.shutdown().await;
+    log.has(1, &["were dropped", "dropped=3"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_start_fails_an_ask_and_is_retried_for_a_tell() {
+    let log = Log::start();
+    let rig = Rig::start(2).await;
+    let database = Database::serve(&rig.nodes);
+    let key = rig.nodes[1].key();
+    database.is_down.store(true, Ordering::SeqCst);
+    let error = list(&rig.nodes[0], &key).ask(Push(9), PATIENCE).await.unwrap_err();
+    assert!(error.code() == "transport" && error.to_string().contains("the database is down"), "{error}");
+
+    push(&rig.nodes[0], &key, 0..3).await;
+    pass(PATIENCE).await;
+    database.is_down.store(false, Ordering::SeqCst);
+    assert_eq!(read(&rig.nodes[0], &key).await, up_to(3));
+    log.has(1, &["start hook", "the database is down"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_hook_that_fails_or_hangs_is_reported_and_blocks_nothing() {
+    let log = Log::start();
+    let rig = Rig::start(3).await;
+    let database = Database::serve(&rig.nodes);
+    let key = rig.nodes[0].key();
+    read(&rig.nodes[0], &key).await;
+    database.hangs.store(true, Ordering::SeqCst);
+    rig.leave(0).await;
+    pass(SECOND).await;
+    database.hangs.store(false, Ordering::SeqCst);
+    read(&rig.nodes[0], &key).await;
+    log.has(1, &["stop hook", "took too long"]);
+
+    for fault in [&database.is_down, &database.hangs] {
+        read(&rig.nodes[0], &key).await;
+        fault.store(true, Ordering::SeqCst);
+        assert_eq!(rig.nodes[rig.owner(&key)].engine.shutdown_gracefully(GRACE).await.failed_stop_hooks, 1);
+        fault.store(false, Ordering::SeqCst);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kind_that_only_the_owner_lacks_is_retried_until_the_deadline() {
+    let rig = Rig::start(2).await;
+    let database = Database::serve(&rig.nodes[..1]);
+    assert_eq!(rig.nodes[0].engine.cluster_report().unwrap().actor_kinds.unwrap(), ["list"]);
+    let address = list(&rig.nodes[0], &rig.nodes[1].key());
+    let error = address.ask(Push(9), SECOND).await.unwrap_err();
+    assert!(error.code() == "invalid_input" && error.to_string().contains("weight = 0"), "{error}");
+
+    let rollout = async {
+        pass(10 * SECOND).await;
+        database.register(&rig.nodes[1]);
+    };
+    assert_eq!(tokio::join!(address.ask(Push(0), PATIENCE), rollout).0.unwrap(), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_runs_in_a_span_with_its_kind_and_key_below_the_callers() {
+    let _log = Log::start();
+    let rig = Rig::start(1).await;
+    Database::serve(&rig.nodes);
+    let message = ExpectSpans(vec!["keyed_actor{kind, key}".into(), "request{}".into()]);
+    list(&rig.nodes[0], "a").ask(message, PATIENCE).instrument(tracing::info_span!("request")).await.unwrap();
+}
