@@ -4,7 +4,7 @@
 //! A site can also point its own name at this server and read the answers; that name then stands in `Host`.
 //! Such a request carries no cookie of ours, so only a dashboard without a login checks the host.
 
-use crate::cookies;
+use crate::{Options, cookies};
 use axum::extract::ConnectInfo;
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::request::Parts;
@@ -36,13 +36,16 @@ pub(crate) fn peer(request: &Parts) -> Option<IpAddr> {
 }
 
 /// Returns the cause and the remedy if another site may be behind the request.
-pub(crate) fn foreign(request: &Parts, access: &Access, hosts: &[String]) -> Option<String> {
+pub(crate) fn foreign(request: &Parts, access: &Access, options: &Options) -> Option<String> {
     let has_login = access.has_token() || request.extensions.get::<Caller>().is_some();
-    if !has_login && !is_own_host(host(request), hosts) {
+    if !has_login && !is_own_host(host(request), &options.hosts) {
         let host = shown(host(request));
-        return Some(format!(
-            "The host `{host}` is not a name of this server. Add it to http.hosts, or set http.token."
-        ));
+        let remedy = if options.is_mounted_with_api {
+            "Pass it to HttpApi::hosts, or use HttpApi::new with a token."
+        } else {
+            "Add it to http.hosts, or set http.token."
+        };
+        return Some(format!("The host `{host}` is not a name of this server. {remedy}"));
     }
     (request.method == Method::POST && !is_own_form(request))
         .then(|| "This form was not sent from a page of the dashboard, so nothing has changed.".to_owned())

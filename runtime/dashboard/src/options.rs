@@ -15,6 +15,9 @@ pub struct Options {
     pub server: Option<String>,
     /// The names besides `localhost` under which a dashboard without a login answers. `*` stands for all.
     pub hosts: Vec<String>,
+    /// True if an application has mounted the pages together with the API, under the same prefix.
+    #[doc(hidden)]
+    pub is_mounted_with_api: bool,
 }
 
 impl Options {

@@ -31,6 +31,11 @@ const FORM_TIME_MAX: Duration = Duration::from_secs(30);
 /// Keeps a cookie with a message below the 4 KiB that browsers take.
 const SAID_BYTES_MAX: usize = 1000;
 
+/// Returns the path under which the application has nested the router.
+fn nested_prefix(request: &Parts) -> &str {
+    request.extensions.get::<NestedPath>().map_or("", |path| path.as_str().trim_end_matches('/'))
+}
+
 pub(crate) struct Dashboard {
     access: Access,
     options: Options,
@@ -60,12 +65,12 @@ impl Dashboard {
     /// Answers all that needs no caller, and finds the caller for the rest.
     async fn admit(&self, request: &Parts, body: Body) -> Response {
         let path = request.uri.path().strip_prefix(&self.prefix).unwrap_or_default().trim_end_matches('/');
-        let nested = request.extensions.get::<NestedPath>().map_or("", |path| path.as_str().trim_end_matches('/'));
+        let nested = nested_prefix(request);
         let query = Fields::decode(request.uri.query().unwrap_or_default().as_bytes());
         let links = Links::new(format!("{nested}{}", self.prefix), None);
         let theme = cookies::get(&request.headers, cookies::THEME).filter(|theme| theme == "light" || theme == "dark");
         let visit = Visit { jar: Jar::new(&links, gate::is_secure(request)), links, theme };
-        if let Some(cause) = gate::foreign(request, &self.access, &self.options.hosts) {
+        if let Some(cause) = gate::foreign(request, &self.access, &self.options) {
             return layout::refusal(&visit, StatusCode::FORBIDDEN, &cause);
         }
         let back = query.get("back").and_then(|back| visit.links.read(back)).unwrap_or_else(|| visit.links.overview());
@@ -109,6 +114,13 @@ impl Dashboard {
         }
     }
 
+    /// Returns the URL at which the browser's machine reaches the API.
+    fn api_url(&self, request: &Parts) -> String {
+        let scheme = if gate::is_secure(request) { "https" } else { "http" };
+        let prefix = if self.options.is_mounted_with_api { nested_prefix(request) } else { "" };
+        format!("{scheme}://{}{prefix}", gate::host(request))
+    }
+
     async fn context(
         &self,
         request: &Parts,
@@ -126,7 +138,6 @@ impl Dashboard {
         let engine = Arc::new(self.access.guard(caller).for_pages());
         // The guard has added the server's read-only.
         let caller = engine.caller().clone();
-        let scheme = if gate::is_secure(request) { "https" } else { "http" };
         Ok(Cx {
             now: engine.server_time_ms().await?,
             engine: engine.clone(),
@@ -141,7 +152,7 @@ impl Dashboard {
             here,
             headers: request.headers.clone(),
             zones: zones(&request.headers),
-            server: self.options.server.clone().unwrap_or_else(|| format!("{scheme}://{}", gate::host(request))),
+            server: self.options.server.clone().unwrap_or_else(|| self.api_url(request)),
             cache: self.cache.clone(),
         })
     }

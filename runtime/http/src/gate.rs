@@ -7,7 +7,7 @@ use crate::bound::Share;
 use crate::error::Refusal;
 use crate::{auth, cors, query};
 use axum::body::HttpBody;
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{MatchedPath, NestedPath, Request, State};
 use axum::http::Method;
 use axum::http::header::ACCEPT;
 use axum::middleware::Next;
@@ -29,7 +29,7 @@ pub(crate) fn admit(server: Server, rows: &[&Operation], request: &mut Request) 
 
 pub(crate) async fn apply(State(server): State<Server>, request: Request, next: Next) -> Response {
     let metrics = server.extras.metrics.as_ref();
-    let begun = metrics.map(|_| (request.extensions().get::<MatchedPath>().cloned(), tokio::time::Instant::now()));
+    let begun = metrics.map(|_| (RouteLabel::of(&request), tokio::time::Instant::now()));
     let response = if cors::is_for_read_token(&request) {
         let preflight = cors::token_preflight(&request);
         cors::for_any_origin(match preflight {
@@ -42,9 +42,27 @@ pub(crate) async fn apply(State(server): State<Server>, request: Request, next: 
         respond(&server, request, false, next).await
     };
     if let Some((metrics, (route, at))) = metrics.zip(begun) {
-        metrics.observe(route.as_ref().map_or("other", MatchedPath::as_str), response.status().as_u16(), at.elapsed());
+        metrics.observe(route.as_str(), response.status().as_u16(), at.elapsed());
     }
     response
+}
+
+/// The route of a request in the metrics. It omits the application's prefix, so that queries work for every node.
+struct RouteLabel {
+    route: Option<MatchedPath>,
+    prefix: Option<NestedPath>,
+}
+
+impl RouteLabel {
+    fn of(request: &Request) -> Self {
+        Self { route: request.extensions().get().cloned(), prefix: request.extensions().get().cloned() }
+    }
+
+    fn as_str(&self) -> &str {
+        let route = self.route.as_ref().map_or("other", MatchedPath::as_str);
+        let prefix = self.prefix.as_ref().map_or("", |prefix| prefix.as_str().trim_end_matches('/'));
+        route.strip_prefix(prefix).unwrap_or(route)
+    }
 }
 
 /// Returns the first page, if a browser asks for `/`.

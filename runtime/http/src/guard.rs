@@ -43,11 +43,16 @@ impl Hosts {
         names.collect::<Result<_, _>>().map(Self)
     }
 
-    fn allows(&self, host: &[u8], listener: Option<IpAddr>) -> bool {
+    /// Returns the names, without ports.
+    pub fn names(&self) -> &[String] {
+        &self.0
+    }
+
+    fn allows(&self, host: &[u8], listener: Option<Listening>) -> bool {
         let Some(name) = str::from_utf8(host).ok().and_then(host_name) else { return false };
         let is_local = match name.parse::<IpAddr>() {
             // No site can rebind an address, so a listener on the network accepts all of them.
-            Ok(address) => is_loopback(address) || listener.is_some_and(|listener| !is_loopback(listener)),
+            Ok(address) => is_loopback(address) || listener.is_some_and(Listening::may_be_on_network),
             Err(_) => name.rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case("localhost")),
         };
         is_local || self.0.iter().any(|entry| entry == ANY || entry.eq_ignore_ascii_case(name))
@@ -69,9 +74,30 @@ fn host_name(host: &str) -> Option<&str> {
     (!name.is_empty() && name.bytes().all(is_valid)).then_some(name)
 }
 
-/// The address that the server listens on; [`crate::serve()`] adds it to each request.
+/// The server's listener. It is an extension of each request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Listening(pub IpAddr);
+pub(crate) enum Listening {
+    /// The address of [`crate::serve()`].
+    On(IpAddr),
+    /// The application owns the listener, which may be on loopback or on the network.
+    Mounted,
+}
+
+impl Listening {
+    fn may_be_loopback(self) -> bool {
+        match self {
+            Self::On(address) => is_loopback(address),
+            Self::Mounted => true,
+        }
+    }
+
+    fn may_be_on_network(self) -> bool {
+        match self {
+            Self::On(address) => !is_loopback(address),
+            Self::Mounted => true,
+        }
+    }
+}
 
 /// Refuses a request for a foreign host, and a change from a foreign origin.
 pub(crate) fn check(request: &Request, hosts: &Hosts, cors: &Cors) -> Result<(), Refusal> {
@@ -80,11 +106,16 @@ pub(crate) fn check(request: &Request, hosts: &Hosts, cors: &Cors) -> Result<(),
         let in_target = request.uri().authority().map(Authority::as_str).map(str::as_bytes);
         request.headers().get_all(HOST).iter().map(HeaderValue::as_bytes).chain(in_target)
     };
-    let listener = request.extensions().get::<Listening>().map(|listening| listening.0);
-    if (listener.is_some_and(is_loopback) || !hosts.0.is_empty())
+    let listener = request.extensions().get::<Listening>().copied();
+    let is_mounted = matches!(listener, Some(Listening::Mounted));
+    if (listener.is_some_and(Listening::may_be_loopback) || !hosts.0.is_empty())
         && let Some(host) = named().find(|host| !hosts.allows(host, listener))
     {
-        let remedy = "add it to http.hosts, or set http.token";
+        let remedy = if is_mounted {
+            "pass it to HttpApi::hosts, or use HttpApi::new with a token"
+        } else {
+            "add it to http.hosts, or set http.token"
+        };
         let message = format!("the Host `{}` is not a name of this server; {remedy}", quoted(host));
         return Err(Refusal::coded(StatusCode::FORBIDDEN, "host_not_allowed", &message));
     }
@@ -96,7 +127,8 @@ pub(crate) fn check(request: &Request, hosts: &Hosts, cors: &Cors) -> Result<(),
     if !request.method().is_safe()
         && let Some(origin) = request.headers().get_all(ORIGIN).iter().find(is_foreign)
     {
-        let remedy = "add it to http.cors_origins, or set http.token";
+        let remedy =
+            if is_mounted { "use HttpApi::new with a token" } else { "add it to http.cors_origins, or set http.token" };
         let message = format!("the Origin `{}` may not change anything; {remedy}", quoted(origin.as_bytes()));
         return Err(Refusal::coded(StatusCode::FORBIDDEN, "origin_not_allowed", &message));
     }

@@ -12,7 +12,7 @@ use crate::{batch, cors, fallback, gate, health, metrics, probes, read_token, su
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
-use axum::routing::get;
+use axum::routing::{any, get};
 use axum::{Router, middleware};
 use leasehold_contract::Engine;
 use leasehold_operations::{Operation, row};
@@ -32,10 +32,25 @@ pub fn router(engine: Arc<dyn Engine>, options: HttpOptions) -> Router {
 
 /// Builds the routes of [`router`] with further settings and hooks.
 pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras) -> Router {
+    build(engine, options, extras, UnknownPaths::All)
+}
+
+/// The unknown paths that get `route_not_found`. The SDKs recognize an older server by that code.
+#[derive(Clone, Copy)]
+pub(crate) enum UnknownPaths {
+    All,
+    /// Leaves the fallback to the application.
+    UnderV1,
+}
+
+pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras, unknown: UnknownPaths) -> Router {
     let Routes { router, endpoints } = routes_with(&extras);
     let server = Server::new(engine, &options, extras, endpoints);
+    let router = match unknown {
+        UnknownPaths::All => router.fallback(fallback::no_route),
+        UnknownPaths::UnderV1 => router.route("/v1/{*other}", any(fallback::no_route)),
+    };
     let routes = router
-        .fallback(fallback::no_route)
         .method_not_allowed_fallback(fallback::no_method)
         .layer(middleware::from_fn_with_state(server.clone(), gate::apply));
     let policy = Policy { cors: options.cors, token: server.access.has_token() };

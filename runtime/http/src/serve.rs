@@ -5,10 +5,12 @@
 
 mod connection;
 pub(crate) mod feed;
+mod mounted;
 mod socket;
 mod tls;
 mod unread;
 
+pub use mounted::mounted_router;
 pub use tls::{Tls, TlsError};
 
 use crate::guard::Listening;
@@ -175,7 +177,7 @@ pub async fn serve_on(
     let shared = Arc::new(Shared {
         // Builds the routes' services once instead of for each request.
         router: router.with_state(()),
-        listening: Listening(listener.local_addr()?.ip()),
+        listening: Listening::On(listener.local_addr()?.ip()),
         tls,
         closing: Closing(closing, Some(feeds)),
         leaving,

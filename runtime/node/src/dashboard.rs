@@ -1,4 +1,5 @@
 //! The dashboard in a program's own axum application, under any prefix.
+//! To serve the API, health checks and metrics too, use [`HttpApi`](crate::HttpApi).
 //!
 //! ```no_run
 //! use leasehold::Node;

@@ -21,6 +21,9 @@ mod client {}
 #[doc = include_str!("../../../docs/codec.md")]
 mod codec {}
 
+#[doc = include_str!("../../../docs/dashboard.md")]
+mod dashboard {}
+
 #[doc = include_str!("../../../docs/durable-actors.md")]
 mod durable_actors {}
 

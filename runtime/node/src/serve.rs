@@ -7,12 +7,12 @@ pub(crate) mod process;
 
 use crate::config::{Config, ConfigError, StoreKind};
 use crate::options::{self, NoAddress, ms};
-use leasehold::{Node, NodeBuilder, health_check, http_extras, readiness_check};
-use leasehold_backend::{Clock, SystemClock, SystemEntropy};
+use leasehold::{Node, NodeBuilder, http_defaults};
+use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{ServeArgs, output};
 use leasehold_contract::{EngineError, Maintenance};
 use leasehold_core::error::BackendErrorKind;
-use leasehold_http::{HttpOptions, InsecureListener, check_listener, router_with, serve_on};
+use leasehold_http::{InsecureListener, check_listener, router_with, serve_on};
 use process::Stop;
 use std::io;
 use std::net::SocketAddr;
@@ -90,22 +90,18 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let Some((listener, node)) = open(&config, &mut stop).await? else { return Ok(()) };
     keys::review(node.engine(), &config.access, is_restored).await;
     let address = listener.local_addr().map_err(|error| ServeError::Listen(config.http.listen, error))?;
-    let http = HttpOptions {
-        token: edge.token.clone(),
-        cors: edge.cors.clone(),
-        limits: options::limits(&config.http),
-        hmac_grace_ms: config.http.hmac_grace_ms,
-        health: health_check(node.engine().clone()),
-        ..HttpOptions::new(options::partitions(&config), Arc::new(SystemEntropy::default()))
-    };
-    let mut extras = http_extras(&node);
     node.engine().label_namespaces(config.metrics.namespaces.clone());
-    extras.metrics = Some(leasehold::http_metrics(node.engine().clone()));
-    extras.readiness = Some(readiness_check(node.engine().clone()));
+
+    let (mut http, mut extras) = http_defaults(&node);
+    http.token.clone_from(&edge.token);
+    http.cors = edge.cors.clone();
+    http.limits = options::limits(&config.http);
+    http.hmac_grace_ms = config.http.hmac_grace_ms;
     edge.complete(&mut extras);
     extras.body_timeout = ms(config.http.body_timeout_ms);
     extras.in_flight_bytes = options::in_flight_bytes(&config.http);
     let router = router_with(Arc::new(node.engine().clone()), http, extras);
+
     log_start(&config, address, node.cluster_address(), file_handles);
     let url = config.http.url(address);
     tell(args, &url, edge.dashboard(&url), node.cluster_address());

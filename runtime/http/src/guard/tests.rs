@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::http::{Method, StatusCode};
 
 fn listening(mut api: Harness, address: &str) -> Harness {
-    api.router = api.router.layer(Extension(Listening(address.parse().unwrap())));
+    api.router = api.router.layer(Extension(Listening::On(address.parse().unwrap())));
     api
 }
 

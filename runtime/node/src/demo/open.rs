@@ -8,7 +8,7 @@ use crate::config::Config;
 use crate::options::edge;
 use crate::serve::process::Stop;
 use leasehold::testing::TestNode;
-use leasehold::{Node, SqliteOptions, Synchronous, http_extras};
+use leasehold::{Node, SqliteOptions, Synchronous};
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{DemoArgs, output};
 use serde_json::Value;
@@ -50,7 +50,7 @@ pub(super) async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>>
             _ = stop.next() => Ok(ExitCode::SUCCESS),
         }
     };
-    crate::dev::serve_during(&node, http_extras(&node), (listener, edge), work).await?
+    crate::dev::serve_during(&node, None, (listener, edge), work).await?
 }
 
 /// Plays the demo and the shop's last hour.

@@ -11,12 +11,11 @@ use crate::serve::process::{Stop, raise_handle_limit};
 use crate::serve::words;
 use group::Group;
 use leasehold::testing::skip::{Held, held_leases};
-use leasehold::{Node, NodeBuilder, health_check, http_extras, readiness_check};
-use leasehold_backend::SystemEntropy;
+use leasehold::{Node, NodeBuilder, http_defaults};
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::{EngineError, Leases};
 use leasehold_core::command::RevokeLease;
-use leasehold_http::{ConnectionLimits, Extras, HttpOptions, router_with, serve_on};
+use leasehold_http::{ConnectionLimits, TestClock, router_with, serve_on};
 use rustix::process::Signal;
 use std::future::{Pending, pending};
 use std::io::ErrorKind;
@@ -85,7 +84,7 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
         }
         supervise(args, &node, &url, watch, &mut stop).await
     };
-    serve_during(&node, http_extras(&node), (listener, edge), work).await?
+    serve_during(&node, None, (listener, edge), work).await?
 }
 
 /// Returns the defaults of a server, with the token and the certificate of a test.
@@ -136,18 +135,14 @@ fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
 /// Answers requests until `work` has ended, then ends the node.
 pub(crate) async fn serve_during<T>(
     node: &Node,
-    mut extras: Extras,
+    test_clock: Option<TestClock>,
     (listener, edge): (TcpListener, Edge),
     work: impl Future<Output = T>,
 ) -> Result<T, String> {
     let engine = node.engine();
-    let options = HttpOptions {
-        token: edge.token.clone(),
-        health: health_check(engine.clone()),
-        ..HttpOptions::new(engine.env().options.partitions, Arc::new(SystemEntropy::default()))
-    };
-    extras.metrics = Some(leasehold::http_metrics(engine.clone()));
-    extras.readiness = Some(readiness_check(engine.clone()));
+    let (mut options, mut extras) = http_defaults(node);
+    options.token.clone_from(&edge.token);
+    extras.test_clock = test_clock;
     edge.complete(&mut extras);
     let tls = edge.tls.map(|tls| tls.clock(engine.env().clock.clone()));
     let (limits, no_linger) = (ConnectionLimits::default(), None::<Pending<()>>);

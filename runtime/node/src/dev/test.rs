@@ -4,10 +4,10 @@ use super::serve_during;
 use crate::options::Edge;
 use crate::serve::process::Stop;
 use crate::serve::words;
+use leasehold::NodeBuilder;
 use leasehold::testing::TestNode;
 use leasehold::testing::skip::Skip;
 use leasehold::time::TimestampMs;
-use leasehold::{NodeBuilder, http_extras};
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::EngineResult;
@@ -27,8 +27,8 @@ pub(super) async fn serve(
 ) -> Result<(), String> {
     let time = args.now_ms.map_or_else(|| SystemClock::default().now(), TimestampMs);
     let node = Arc::new(TestNode::open(builder, time, !args.still).await.map_err(|error| words(&error))?);
-    let (mut extras, shared) = (http_extras(&node), node.clone());
-    extras.test_clock = Some(Arc::new(move |request| Box::pin(advance(shared.clone(), request))));
+    let shared = node.clone();
+    let test_clock: leasehold_http::TestClock = Arc::new(move |request| Box::pin(advance(shared.clone(), request)));
     let (dashboard, version) = (edge.dashboard(url), env!("CARGO_PKG_VERSION"));
     output::json(&json!({"url": url, "dashboard": dashboard, "now_ms": node.now().0, "version": version}));
     let ended = async {
@@ -37,7 +37,7 @@ pub(super) async fn serve(
             _ = end_of_input() => {}
         }
     };
-    serve_during(&node, extras, (listener, edge), ended).await
+    serve_during(&node, Some(test_clock), (listener, edge), ended).await
 }
 
 /// Reads on a thread of its own, because a runtime would wait for the read at its end.

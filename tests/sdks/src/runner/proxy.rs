@@ -33,6 +33,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
+/// The path under which the proxy serves the API, so that every scenario checks that an SDK keeps its URL's prefix.
+const PREFIX: &str = "/internal/jobs";
+
 const POLL: &str = "POST poll-tasks";
 
 /// The wait of a poll that names none.
@@ -82,7 +85,7 @@ struct Relay {
 impl Proxy {
     pub async fn start(world: &Arc<World>, worker: Option<&str>, faults: Faults) -> Verdict<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.map_err(|error| error.to_string())?;
-        let url = format!("http://{}", listener.local_addr().map_err(|error| error.to_string())?);
+        let url = format!("http://{}{PREFIX}", listener.local_addr().map_err(|error| error.to_string())?);
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         let relay = Arc::new(Relay {
@@ -119,6 +122,7 @@ struct Asked {
 impl Asked {
     async fn read(request: Request<Incoming>) -> Relayed<Self> {
         let (mut head, body) = request.into_parts();
+        head.uri = head.uri.to_string().strip_prefix(PREFIX).ok_or("the request lacks the path prefix")?.parse()?;
         let bytes = body.collect().await?.to_bytes();
         for name in [HOST, CONTENT_LENGTH, TRANSFER_ENCODING, ACCEPT_ENCODING] {
             head.headers.remove(name);

@@ -17,6 +17,7 @@ pub mod front;
 mod hints;
 mod inputs;
 mod modes;
+mod mounted;
 mod outcomes;
 mod profiles;
 mod restarts;
