@@ -16,9 +16,9 @@ async fn a_trial_lapses_unless_it_is_paid_in_time() {
     node.advance(TRIAL / 2).await;
     assert_eq!(plans(&db).await, ["trial", "trial"]);
 
-    node.client().send(ann, "paid", &"monthly").await.unwrap();
-    assert_eq!(node.result::<String>(ann).await, "monthly");
-    assert_eq!(node.result::<String>(ben).await, "lapsed");
+    node.client().send(ann.id(), "paid", &"monthly").await.unwrap();
+    assert_eq!(node.output(&ann).await.unwrap(), "monthly");
+    assert_eq!(node.output(&ben).await.unwrap(), "lapsed");
     assert_eq!(plans(&db).await, ["monthly", "lapsed"]);
 }
 

@@ -14,7 +14,7 @@ const USAGE: &str = "docs [--no-references] [--check]";
 pub const FOLDER: &str = "xtask/site";
 
 /// Selecting the workspace and an example keeps the features of the lints, so no dependency is checked again.
-const RUSTDOC: [&str; 6] = ["doc", "--workspace", "--no-deps", "--lib", "--example", "embed"];
+const RUSTDOC: [&str; 6] = ["doc", "--workspace", "--no-deps", "--lib", "--example", "tokens"];
 
 /// Installs the generators, builds the site and checks its links. `--check` also tries it in Chromium.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {

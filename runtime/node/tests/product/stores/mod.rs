@@ -9,6 +9,7 @@ mod impostor;
 mod postgres;
 mod redis;
 mod restart;
+mod service;
 mod sqlite;
 mod stranded;
 mod takeover;
