@@ -22,6 +22,21 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(60);
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
 
 /// One durable actor, as a client sees it.
+///
+/// ```
+/// # use leasehold_sdk::{Client, DurableActor, Method};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+/// # impl leasehold_sdk::DurableActor for Cart { const NAME: &str = "cart"; }
+/// const ADD: Method<Cart, String, usize> = Method::new("add");
+///
+/// # async fn example(client: Client) -> anyhow::Result<()> {
+/// let cart = client.durable(Cart::at("ann"));
+/// cart.tell(ADD, "tea".into()).await?; // returns once the message is stored
+/// cart.ask(ADD, "milk".into()).await?; // waits for the result
+/// assert_eq!(cart.state().await?.items, ["tea", "milk"]);
+/// # Ok(())
+/// # }
+/// ```
 pub struct ActorHandle<A> {
     target: Arc<dyn Target>,
     address: Address<A>,

@@ -43,6 +43,19 @@ const WITHOUT_TOKENS_S: u64 = 60;
 /// A request without an answer is sent again only if that cannot create a second execution.
 /// A submission without an idempotency key or an id returns `outcome_unknown` instead.
 /// So does a singleton, a replacement or a debounce, on a server before 0.3.0.
+///
+/// ```
+/// # use leasehold_sdk::{RemoteClient, TaskDef};
+/// # use std::time::Duration;
+/// const DOUBLE: TaskDef<u64, u64> = TaskDef::new("double");
+///
+/// # async fn example(token: &str) -> anyhow::Result<()> {
+/// let client = RemoteClient::new("http://127.0.0.1:7420", Some(token))?;
+/// let task = client.submit_task(DOUBLE, &21).await?;
+/// assert_eq!(task.result(Duration::from_secs(30)).await?, 42);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct RemoteClient {
     pub(super) target: Arc<Remote>,

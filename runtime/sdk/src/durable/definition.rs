@@ -11,6 +11,20 @@ use std::fmt::{self, Debug, Display, Formatter};
 use std::marker::PhantomData;
 
 /// The state of a [durable actor](super): a struct of at most 1,000,000 bytes as JSON. A new key has the default.
+///
+/// Declare each of its methods as a [`Method`].
+///
+/// ```
+/// # use leasehold_sdk::DurableActor;
+/// #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// struct Cart {
+///     items: Vec<String>,
+/// }
+///
+/// impl DurableActor for Cart {
+///     const NAME: &str = "cart";
+/// }
+/// ```
 pub trait DurableActor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The name: 1 to 128 bytes without a slash, comma or space.
     const NAME: &'static str;
@@ -50,6 +64,24 @@ impl DurableActor for AnyActor {
 }
 
 /// A method of the actor `A`, with the argument `I` and the result `O`. Each has at most 192 KiB as JSON.
+///
+/// ```
+/// # use leasehold_sdk::{Client, DurableActor, Me, Method, WorkerBuilder};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+/// # impl leasehold_sdk::DurableActor for Cart { const NAME: &str = "cart"; }
+/// const ADD: Method<Cart, String, usize> = Method::new("add");
+///
+/// async fn add(me: &mut Me<Cart>, item: String) -> anyhow::Result<usize> {
+///     me.items.push(item);
+///     Ok(me.items.len())
+/// }
+///
+/// # async fn example(worker: WorkerBuilder, client: Client) -> anyhow::Result<()> {
+/// worker.method(ADD, add).start().await?;
+/// let count = client.durable(Cart::at("ann")).ask(ADD, "tea".into()).await?;
+/// # Ok(())
+/// # }
+/// ```
 pub struct Method<A, I = (), O = ()> {
     name: Cow<'static, str>,
     options: fn(Child) -> Child,

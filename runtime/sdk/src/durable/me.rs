@@ -62,6 +62,20 @@ pub(super) fn unstorable(reason: String) -> HandlerOutcome {
 /// The actor in one of its methods. It dereferences to the state.
 ///
 /// All changes are stored together when the method succeeds. The body of a step must make none.
+///
+/// ```
+/// # use leasehold_sdk::{Me, Method, Remind};
+/// # use std::time::Duration;
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+/// # impl leasehold_sdk::DurableActor for Cart { const NAME: &str = "cart"; }
+/// const CLEAR: Method<Cart> = Method::new("clear");
+///
+/// async fn add(me: &mut Me<Cart>, item: String) -> anyhow::Result<usize> {
+///     me.items.push(item);
+///     me.remind("idle", Remind::After(Duration::from_hours(24)), CLEAR, ());
+///     Ok(me.items.len())
+/// }
+/// ```
 pub struct Me<A> {
     state: A,
     baseline: Baseline,

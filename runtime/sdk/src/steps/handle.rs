@@ -17,7 +17,23 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The steps of one run of a handler; see the [module](super).
+/// Makes a handler a durable workflow: the result of each step is stored under its name.
+///
+/// After a wait or a crash, the handler runs again from its first line, and finished steps return their stored
+/// results. So put every side effect into a step. The [module](super) has the rules.
+///
+/// ```
+/// # use leasehold_sdk::Steps;
+/// # use std::time::Duration;
+/// # async fn send_mail(_: &str, _idempotency_key: String) -> anyhow::Result<()> { Ok(()) }
+/// async fn trial(address: String, steps: Steps) -> anyhow::Result<String> {
+///     steps.run("welcome", |step| send_mail(&address, step.key())).retries(10).await?;
+///
+///     // Your application sends this message with `client.send(task.id(), "paid", &plan)`.
+///     let plan: Option<String> = steps.receive_within("payment", "paid", Duration::from_hours(14 * 24)).await?;
+///     Ok(plan.unwrap_or_else(|| "free".to_owned()))
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Steps {
     pub(super) run: Arc<Shared>,

@@ -109,6 +109,15 @@ enum Condition {
 }
 
 /// A handler's wait: its condition, its timeout and the notification of senders.
+///
+/// ```
+/// # use leasehold_sdk::{Steps, Wait};
+/// async fn review(title: String, steps: Steps) -> anyhow::Result<bool> {
+///     // Approve it in the dashboard, or with `client.approve(task.id(), "editor", "ann")`.
+///     let vote = steps.wait("editor", Wait::approval().subject(title)).await?;
+///     Ok(vote.is_approved())
+/// }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use = "a wait does nothing until it is given to Waits"]
 pub struct Wait<T = Silent> {

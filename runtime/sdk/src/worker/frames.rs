@@ -7,6 +7,16 @@ use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame};
 /// The stream of the running attempt, in a local or a remote worker.
 ///
 /// Each call returns once its frames are durable. It outlasts an outage while the lease does, and never appends twice.
+///
+/// ```
+/// # use leasehold_sdk::Frames;
+/// async fn echo(text: String, frames: Frames) -> anyhow::Result<()> {
+///     for word in text.split_inclusive(' ') {
+///         frames.send(word.to_owned()).await?; // `client.follow(id)` receives it
+///     }
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Frames(Coded);
 
