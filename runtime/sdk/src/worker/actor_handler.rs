@@ -9,13 +9,18 @@ use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::fleet::{HandlerContext, HandlerOutcome};
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
+use leasehold_core::ids::ExecutionId;
 use mailbox::Ended;
 use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The interval at which a fleet checks whether its actor is back.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// The number of stops that a handler remembers.
+const STOPS_MAX: usize = 1024;
 
 type Resolve<M> = Arc<dyn Fn() -> Option<ActorRef<M>> + Send + Sync>;
 
@@ -34,7 +39,7 @@ pub struct ActorTask {
 ///
 /// When the actor dies, the attempts that it was working on fail with `actor_died`. The tasks behind them return to
 /// their queue and use no retry. The fleet is then unhealthy and claims nothing, until [`Self::resolving`] finds a
-/// running actor again.
+/// running actor again. If you stop the actor between two tasks, all tasks in its mailbox return to their queue.
 ///
 /// ```
 /// # use leasehold_sdk::{ActorHandler, ActorTask};
@@ -43,6 +48,7 @@ pub struct ActorTask {
 /// ```
 pub struct ActorHandler<M> {
     resolve: Resolve<M>,
+    stops: Arc<Stops>,
 }
 
 impl<M: Message + From<ActorTask>> ActorHandler<M> {
@@ -54,7 +60,7 @@ impl<M: Message + From<ActorTask>> ActorHandler<M> {
     /// A handler that asks for its actor each time: one that is restarted by
     /// its supervisor comes back under a new reference.
     pub fn resolving(resolve: impl Fn() -> Option<ActorRef<M>> + Send + Sync + 'static) -> Self {
-        Self { resolve: Arc::new(resolve) }
+        Self { resolve: Arc::new(resolve), stops: Arc::default() }
     }
 }
 
@@ -71,6 +77,7 @@ impl<M: Message + From<ActorTask>> IntoHandler<ViaActor> for ActorHandler<M> {
 impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
     fn call(&self, call: Call) -> BoxFuture<'static, HandlerOutcome> {
         let resolve = self.resolve.clone();
+        let stops = self.stops.clone();
         async move {
             let context = match call.context() {
                 Ok(context) => context.clone(),
@@ -91,10 +98,28 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
             match ended {
                 Ended::Replied(outcome) => outcome,
                 Ended::Dropped => died("its actor died or let go of it"),
-                Ended::Undelivered => match context.requeue_until(restarted(resolve).boxed()).await {},
+                Ended::Stopped if stops.is_repeat(context.execution_id()) => {
+                    died("its actor stopped twice without replying")
+                }
+                Ended::Stopped | Ended::Undelivered => match context.requeue_until(restarted(resolve).boxed()).await {},
             }
         }
         .boxed()
+    }
+}
+
+/// The first unanswered task at each recent stop of the actor. A task that is there twice probably causes the stops.
+#[derive(Default)]
+struct Stops(Mutex<VecDeque<ExecutionId>>);
+
+impl Stops {
+    /// Records a stop. Returns true if an earlier one had the same task.
+    fn is_repeat(&self, task: ExecutionId) -> bool {
+        let mut tasks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_repeat = tasks.contains(&task);
+        tasks.push_front(task);
+        tasks.truncate(STOPS_MAX);
+        is_repeat
     }
 }
 

@@ -2,7 +2,10 @@
 //!
 //! ractor does not report which messages were still in the mailbox. But a dying actor first drops the message that it
 //! is handling, and its mailbox is in order. So the task whose reply port is dropped first takes the blame, and the
-//! tasks that were sent after it count as undelivered. Each death fails a task, so none can crash the actor for ever.
+//! tasks that were sent after it count as undelivered. Each crash fails a task, so none can crash the actor for ever.
+//!
+//! An actor that is stopped between two messages has the status `Stopping` before it drops any port, whereas a crash
+//! drops the ports under `Running`.
 
 use futures::FutureExt;
 use leasehold_actors::fleet::HandlerOutcome;
@@ -31,12 +34,14 @@ pub(super) enum Ended {
     Replied(HandlerOutcome),
     /// The actor may have worked on the task, and will not reply.
     Dropped,
+    /// The first task that an actor dropped while it was being stopped. It was in the mailbox or in the actor's state.
+    Stopped,
     Undelivered,
 }
 
 /// Exists while an actor has unanswered tasks.
 struct Mailbox {
-    actor: ActorId,
+    actor: ActorCell,
     /// The number of tasks sent. It is locked during a send, so that the numbers follow the mailbox's order.
     sent: Mutex<u64>,
     /// The task whose port was dropped first, and when.
@@ -44,11 +49,11 @@ struct Mailbox {
 }
 
 impl Mailbox {
-    fn of(actor: ActorId) -> Arc<Self> {
+    fn of(actor: &ActorCell) -> Arc<Self> {
         let mut all = lock(&MAILBOXES);
-        all.get(&actor).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let mailbox = Arc::new(Self { actor, sent: Mutex::default(), blamed: Mutex::default() });
-            all.insert(actor, Arc::downgrade(&mailbox));
+        all.get(&actor.get_id()).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let mailbox = Arc::new(Self { actor: actor.clone(), sent: Mutex::default(), blamed: Mutex::default() });
+            all.insert(actor.get_id(), Arc::downgrade(&mailbox));
             mailbox
         })
     }
@@ -58,9 +63,11 @@ impl Mailbox {
         let mut blamed = lock(&self.blamed);
         // A reply to a later task also proves that the actor has survived.
         blamed.take_if(|(first, at)| at.elapsed() > DYING_MAX || (reply.is_some() && *first < number));
+        let is_first = blamed.is_none();
         match reply {
             Some(outcome) => Ended::Replied(outcome),
             None if blamed.get_or_insert((number, Instant::now())).0 < number => Ended::Undelivered,
+            None if is_first && self.actor.get_status() == ActorStatus::Stopping => Ended::Stopped,
             None => Ended::Dropped,
         }
     }
@@ -69,8 +76,8 @@ impl Mailbox {
 impl Drop for Mailbox {
     fn drop(&mut self) {
         let mut all = lock(&MAILBOXES);
-        if all.get(&self.actor).is_some_and(|mailbox| mailbox.strong_count() == 0) {
-            all.remove(&self.actor);
+        if all.get(&self.actor.get_id()).is_some_and(|mailbox| mailbox.strong_count() == 0) {
+            all.remove(&self.actor.get_id());
         }
     }
 }
@@ -105,7 +112,7 @@ impl Drop for Watching {
 }
 
 /// Sends a task. Returns `None` if the actor accepts no messages.
-fn send(actor: ActorId, cast: Cast<'_>, ended: oneshot::Sender<Ended>) -> Option<Watching> {
+fn send(actor: &ActorCell, cast: Cast<'_>, ended: oneshot::Sender<Ended>) -> Option<Watching> {
     let mailbox = Mailbox::of(actor);
     let mut sent = lock(&mailbox.sent);
     *sent += 1;
@@ -133,7 +140,7 @@ fn send(actor: ActorId, cast: Cast<'_>, ended: oneshot::Sender<Ended>) -> Option
 /// Sends a task, and waits for the actor's reply or death.
 pub(super) async fn deliver(actor: ActorCell, cast: Cast<'_>) -> Ended {
     let (port, mut ended) = oneshot::channel();
-    let Some(_watching) = send(actor.get_id(), cast, port) else { return Ended::Undelivered };
+    let Some(_watching) = send(&actor, cast, port) else { return Ended::Undelivered };
     let ended = tokio::select! {
         biased;
         ended = &mut ended => ended.ok(),

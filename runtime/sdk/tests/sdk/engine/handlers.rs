@@ -218,11 +218,11 @@ async fn an_actor_is_a_handler_and_its_death_fails_its_attempts_at_once() {
 
     // The task it had kept fails too, and is retried with its successor.
     let (second, _) = Actor::spawn(None, Clerk, kept).await.unwrap();
-    *current.lock().unwrap() = Some(second.clone());
+    *current.lock().unwrap() = Some(second);
     rig.until(keeps.recv()).await;
     let failures = rig.failures(keeps_it).await;
     assert!(failures.len() >= 2 && failures[0].as_deref() == Some("actor_died"), "{failures:?}");
-    second.stop(None);
+    rig.client.submit("clerk", "die").await.unwrap();
     assert_eq!(rig.outcome(keeps_it).await.public_state, PublicState::Failed);
 }
 

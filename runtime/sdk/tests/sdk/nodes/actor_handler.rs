@@ -14,18 +14,36 @@ struct Clerk(Arc<AtomicUsize>);
 
 impl Actor for Clerk {
     type Msg = ActorTask;
-    type State = ();
+    type State = Vec<ActorTask>;
     type Arguments = ();
 
-    async fn pre_start(&self, _: ActorRef<ActorTask>, (): ()) -> Result<(), ActorProcessingErr> {
-        Ok(())
+    async fn pre_start(&self, _: ActorRef<ActorTask>, (): ()) -> Result<Self::State, ActorProcessingErr> {
+        Ok(Vec::new())
     }
 
-    async fn handle(&self, _: ActorRef<ActorTask>, task: ActorTask, (): &mut ()) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        myself: ActorRef<ActorTask>,
+        task: ActorTask,
+        kept: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
         match &task.task.payload[..] {
             b"panic" => {
                 // The mailbox fills up meanwhile.
                 pass(Duration::from_secs(5)).await;
+                panic!("asked to");
+            }
+            b"reply and stop" => {
+                pass(Duration::from_secs(5)).await;
+                task.reply.send(HandlerOutcome::Complete(None))?;
+                myself.stop(None);
+            }
+            b"keep and stop" => {
+                kept.push(task);
+                myself.stop(None);
+            }
+            b"keep and panic" => {
+                kept.push(task);
                 panic!("asked to");
             }
             b"ignore" => pass(Duration::from_millis(100)).await,
@@ -86,4 +104,53 @@ async fn tasks_that_a_running_actor_drops_still_fail() {
         assert!(!client.wait(id, PATIENCE).await.unwrap().is_success());
     }
     log.has(0, &["is not running"]);
+}
+
+/// Starts a fleet whose actor is restarted whenever it stops. Returns the number of restarts.
+async fn supervise(rig: &Rig, runs: Arc<AtomicUsize>) -> Arc<AtomicUsize> {
+    let restarts = Arc::<AtomicUsize>::default();
+    let (publish, current) = tokio::sync::watch::channel(None);
+    let counter = restarts.clone();
+    tokio::spawn(async move {
+        loop {
+            let (actor, stopped) = Actor::spawn(None, Clerk(runs.clone()), ()).await.unwrap();
+            publish.send_replace(Some(actor));
+            stopped.await.unwrap();
+            counter.fetch_add(1, Ordering::SeqCst);
+        }
+    });
+
+    let handler = ActorHandler::resolving(move || current.borrow().clone());
+    WorkerRuntime::builder(rig.nodes[0].engine.clone()).on("work", handler).start().await.unwrap();
+    restarts
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_that_stops_between_tasks_fails_none() {
+    let rig = Rig::start(1).await;
+    let client = &rig.nodes[0].client;
+    let runs = Arc::<AtomicUsize>::default();
+    let restarts = supervise(&rig, runs.clone()).await;
+
+    let mut tasks = Vec::new();
+    for payload in ["reply and stop", "", "", ""] {
+        tasks.push(client.submit("work", payload).await.unwrap().execution_id);
+        pass(Duration::from_secs(1)).await;
+    }
+    for id in tasks {
+        assert!(client.wait(id, PATIENCE).await.unwrap().is_success());
+    }
+    assert_eq!((runs.load(Ordering::SeqCst), restarts.load(Ordering::SeqCst)), (3, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_in_the_actors_state_cannot_stop_it_for_ever() {
+    for (payload, expected) in [("keep and panic", 1), ("keep and stop", 2)] {
+        let rig = Rig::start(1).await;
+        let client = &rig.nodes[0].client;
+        let restarts = supervise(&rig, Arc::default()).await;
+        let poison = client.submit("work", payload).await.unwrap().execution_id;
+        assert!(!client.wait(poison, PATIENCE).await.unwrap().is_success());
+        assert_eq!(restarts.load(Ordering::SeqCst), expected, "{payload}");
+    }
 }
