@@ -20,6 +20,7 @@ pub struct Tenure {
     pub(crate) epoch: u64,
     pub(crate) ended: CancellationToken,
     pub(crate) lease: Arc<NodeLease>,
+    lease_losses: u64,
     predecessors: Arc<Mutex<Option<Vec<NodeId>>>>,
 }
 
@@ -27,6 +28,11 @@ impl Tenure {
     /// Returns the other nodes that may still run keyed actors of an earlier epoch. `None` means all of them.
     pub(crate) fn predecessors(&self) -> MutexGuard<'_, Option<Vec<NodeId>>> {
         self.predecessors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns true if the node still has the lease under which this tenure began. A node that has rejoined does not.
+    pub(crate) fn has_kept_lease(&self) -> bool {
+        self.lease.holds() && self.lease.losses() == self.lease_losses
     }
 
     /// Returns true if no other node can own the partition now.
@@ -45,7 +51,14 @@ impl Issued {
     pub fn new(partition: Partition, epoch: u64, lease: Arc<NodeLease>) -> Self {
         let ended = CancellationToken::new();
         Self {
-            tenure: Tenure { partition, epoch, ended: ended.clone(), lease, predecessors: Arc::default() },
+            tenure: Tenure {
+                partition,
+                epoch,
+                ended: ended.clone(),
+                lease_losses: lease.losses(),
+                lease,
+                predecessors: Arc::default(),
+            },
             _ends: ended.drop_guard(),
         }
     }

@@ -20,6 +20,7 @@ pub struct NodeLease {
     clock: Arc<dyn Clock>,
     valid_until_ms: AtomicU64,
     is_unrivalled: AtomicBool,
+    losses: AtomicU64,
     /// In a cluster, the lead of the wall clock over uptime when the last answered heartbeat was sent.
     trusted_lead_ms: Option<AtomicI64>,
     /// The same of the last heartbeat sent.
@@ -39,6 +40,7 @@ impl NodeLease {
             clock,
             valid_until_ms: AtomicU64::new(0),
             is_unrivalled: AtomicBool::new(false),
+            losses: AtomicU64::new(0),
             trusted_lead_ms: None,
             sent_lead_ms: AtomicI64::new(0),
             doubted: Notify::new(),
@@ -77,6 +79,12 @@ impl NodeLease {
     pub fn end(&self) {
         self.set_unrivalled(false);
         self.valid_until_ms.store(0, Ordering::Release);
+        self.losses.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Returns how often the node has lost its lease.
+    pub(crate) fn losses(&self) -> u64 {
+        self.losses.load(Ordering::Acquire)
     }
 
     /// Returns true if the lease is valid.

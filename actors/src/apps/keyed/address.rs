@@ -7,7 +7,9 @@ use crate::engine::EngineHandle;
 use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::wire;
+use serde::Serialize;
 use std::marker::PhantomData;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The address of a keyed actor, wherever it runs. Making one starts nothing.
@@ -31,18 +33,31 @@ impl<M: ActorMessage> ActorAddress<M> {
     /// A failed start hook is a `transport` error, and the message has not started either.
     /// It may have run after `timeout` and `outcome_unknown`. A panic of the actor is an [`EngineError::Bug`].
     pub async fn ask(&self, message: M, timeout: Duration) -> EngineResult<M::Reply> {
+        self.check_encoding(&message, wire::decode_request);
         let reply = self.target.send(&self.engine, Box::new(message), Mode::Ask, timeout).await?;
-        unpack(reply.ok_or(EngineError::OutcomeUnknown { op: ASK })?, wire::decode_answer).map(|reply| *reply)
+        let reply = *unpack(reply.ok_or(EngineError::OutcomeUnknown { op: ASK })?, wire::decode_answer)?;
+        self.check_encoding(&reply, wire::decode_answer);
+        Ok(reply)
     }
 
     /// Sends a message and waits until it lies in the actor's mailbox. It is lost if that node crashes.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::ask`], without the panic. The timeout is the engine's `command_deadline`.
+    /// Those of [`Self::ask`], without the panic. The timeout is the engine's `command_deadline`, 30 seconds by default.
     pub async fn tell(&self, message: M) -> EngineResult<()> {
+        self.check_encoding(&message, wire::decode_request);
         let timeout = self.engine.env.options.command_deadline;
         self.target.send(&self.engine, Box::new(message), Mode::Tell, timeout).boxed().await.map(drop)
+    }
+
+    /// Only warns, because a program with one node may send values that have no encoding, such as channels.
+    fn check_encoding<T: Serialize>(&self, value: &T, decode: fn(&[u8]) -> EngineResult<T>) {
+        if self.engine.node.kinds.checks_encoding.load(Ordering::Relaxed)
+            && let Err(error) = wire::encode(value).and_then(|bytes| decode(&bytes))
+        {
+            warn_of_encoding(&self.target.kind, std::any::type_name::<T>(), &error);
+        }
     }
 }
 
@@ -56,4 +71,8 @@ impl<M> std::fmt::Debug for ActorAddress<M> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ActorAddress").field("target", &self.target).finish_non_exhaustive()
     }
+}
+
+fn warn_of_encoding(kind: &str, value_type: &str, error: &EngineError) {
+    tracing::warn!(kind, value_type, %error, "a keyed actor's message or reply would fail in a cluster");
 }

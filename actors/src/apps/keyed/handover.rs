@@ -23,8 +23,12 @@ use leasehold_core::partition::Partition;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The time that a running message or start hook gets after a graceful move.
+pub(super) const AFTER_MOVE: Duration = Duration::from_secs(30);
+/// The time limit of a stop hook, outside a shutdown.
+pub(super) const STOP_HOOK_MAX: Duration = Duration::from_secs(30);
 /// The longest wait. The old actor's own limits are shorter, but cannot fire while its runtime is blocked.
-const WAIT_MAX: Duration = Duration::from_secs(40);
+const WAIT_MAX: Duration = Duration::from_secs(AFTER_MOVE.as_secs() + STOP_HOOK_MAX.as_secs() + 5);
 
 /// The step that the earlier actors must have finished.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -22,7 +22,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) struct Kinds {
     by_name: Mutex<BTreeMap<Arc<str>, Arc<Kind>>>,
     pub(super) activity: Arc<Activity>,
-    pub(super) always_encodes: AtomicBool,
+    pub(super) checks_encoding: AtomicBool,
 }
 
 impl Kinds {

@@ -51,7 +51,7 @@ const BOUND_MAX: usize = 1 << 24;
 /// The longest idle time.
 const IDLE_MAX: Duration = Duration::from_hours(24 * 365);
 
-/// A message to a keyed actor. It is encoded only on its way to another node, and always in a `TestNode`.
+/// A message to a keyed actor. It is encoded only on its way to another node. A `TestNode` warns if that would fail.
 pub trait ActorMessage: Serialize + DeserializeOwned + Send + 'static {
     /// The answer to it.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
@@ -206,6 +206,9 @@ impl ActorOptions {
 }
 
 /// Registers the kinds of actors that a node runs. Every node that owns partitions needs the same kinds.
+///
+/// During a rolling deploy that adds a kind, a message to a key on an old node is retried until its timeout, and then
+/// fails. To avoid that, deploy the kind first, and send to it in the next release.
 #[derive(Clone, Debug)]
 pub struct Actors {
     engine: EngineHandle,
@@ -217,10 +220,10 @@ impl Actors {
         Self { engine }
     }
 
-    /// Encodes local messages and replies too, so that a test on one node behaves like a cluster.
+    /// Logs a warning for each message or reply that could not travel between the nodes of a cluster.
     #[doc(hidden)]
-    pub fn always_encode(&self) {
-        self.engine.node.kinds.always_encodes.store(true, Ordering::Relaxed);
+    pub fn check_encoding(&self) {
+        self.engine.node.kinds.checks_encoding.store(true, Ordering::Relaxed);
     }
 
     /// Registers a kind with the default bounds. `start` makes the actor of a key for its first message.

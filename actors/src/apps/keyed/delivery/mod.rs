@@ -17,7 +17,6 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::partition::{Partition, PartitionFamily};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -28,6 +27,9 @@ const TELL: &str = "tell_actor";
 
 /// A longer timeout counts as this one.
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
+
+/// The longest pause between two tries of a message.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Identifies the error for a kind that the owner lacks. All releases send these words.
 const NOT_REGISTERED: &str = "kind: the node that owns this key has not registered";
@@ -94,6 +96,9 @@ impl Target {
 
     /// Sends the queued tells of an epoch to the next owner, in their order.
     ///
+    /// Their senders were told that they arrived, so they are retried for as long as this node runs. All but the one
+    /// being sent still count toward `messages_max`.
+    ///
     /// The future is boxed because a supervisor both awaits it and is spawned by it.
     fn forward<'a>(&'a self, engine: &'a EngineHandle, tells: Vec<Letter>, epoch: u64) -> BoxFuture<'a, ()> {
         async move {
@@ -102,18 +107,13 @@ impl Target {
             for Letter { message, span, receipt } in tells {
                 // The next epoch may be on this node, and takes a permit of its own.
                 drop(receipt.permit);
-                let sent = self.send(engine, message, Mode::Forward(epoch), engine.env.options.command_deadline);
+                let sent = self.send(engine, message, Mode::Forward(epoch), TIMEOUT_MAX);
                 let Err(error) = sent.instrument(span).await else {
                     receipt.accepted.settle();
                     lost -= 1;
                     continue;
                 };
-
-                let concerns_all = is_not_registered(&error) || !matches!(error.code(), "invalid_input" | "outcome_unknown");
                 failure = Some(error);
-                if concerns_all {
-                    break;
-                }
             }
 
             if let Some(error) = failure {
@@ -135,9 +135,8 @@ impl Target {
         check_name("key", &self.key)?;
         let clock = &engine.env.clock;
         let timeout = timeout.min(TIMEOUT_MAX);
-        let deadline = clock.monotonic() + timeout;
-        let always_encodes = engine.node.kinds.always_encodes.load(Ordering::Relaxed);
-        let message = if always_encodes { Box::new(Encoded(message.encode()?)) } else { message };
+        let began = clock.monotonic();
+        let deadline = began + timeout;
 
         // Holds the message while it has certainly not started.
         let unsent = &Mutex::new(Some(message));
@@ -152,17 +151,25 @@ impl Target {
             answer
         };
         let retrying = async {
+            let mut warn_after = mode.forwarded_from().map(|_| engine.env.options.command_deadline);
             loop {
                 let error = match engine.router.at_owner(self.partition(engine), once).await {
-                    Ok(Some(reply)) if always_encodes => return Ok(Some(Box::new(Encoded(reply.encode()?)) as Parcel)),
                     Ok(reply) => return Ok(reply),
                     Err(error) => error,
                 };
+
+                let waited = clock.monotonic().saturating_sub(began);
+                let pause = (waited / 30).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
                 // Stopping early gives the caller the cause, and not a timeout that leaves the outcome open.
-                if clock.monotonic() + 2 * LOOK_EVERY >= deadline || !self.may_retry(engine, &error, mode) {
+                let last_try = (timeout / 10).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
+                if waited + pause + last_try >= timeout || !self.may_retry(engine, &error, mode) {
                     return Err(if is_not_registered(&error) { not_registered(&self.kind) } else { error });
                 }
-                clock.sleep(LOOK_EVERY).await;
+                if warn_after.take_if(|limit| waited >= *limit).is_some() {
+                    let Self { kind, key } = self;
+                    tracing::warn!(%kind, %key, %error, "an actor's messages cannot be forwarded; the node keeps retrying");
+                }
+                clock.sleep(pause).await;
             }
         };
         tokio::select! {

@@ -2,7 +2,7 @@
 
 use super::Target;
 use crate::apps::keyed::activity::{Activity, Registration};
-use crate::apps::keyed::handover::{self, Until};
+use crate::apps::keyed::handover::{self, AFTER_MOVE, STOP_HOOK_MAX, Until};
 use crate::apps::keyed::kind::Kind;
 use crate::apps::keyed::letter::{Delivery, Head, Letter, Receipt};
 use crate::apps::keyed::shell::{Running, Turned};
@@ -17,12 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc};
 
-/// The time that a running message or start hook gets after its epoch has ended.
-const AFTER_MOVE: Duration = Duration::from_secs(5);
+/// The time that a running message or start hook gets after the node has lost its lease. No next owner waits for it.
+const AFTER_LEASE_LOSS: Duration = Duration::from_secs(5);
 /// The time that it gets after the grace period of a shutdown.
 const AFTER_GRACE: Duration = Duration::from_secs(2);
-/// The time limit of a stop hook, outside a shutdown.
-const STOP_HOOK_MAX: Duration = Duration::from_secs(30);
 /// The longest pause before a failed start hook is retried.
 const START_PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -36,7 +34,6 @@ struct Supervisor {
     /// The messages behind the head.
     queue: Mutex<mpsc::Receiver<Letter>>,
     registration: Registration,
-    _seat: OwnedSemaphorePermit,
 }
 
 /// Starts the supervisor of a new mailbox. Returns false if the tenure has ended.
@@ -57,9 +54,8 @@ pub(super) fn start(
         head: Head::default(),
         queue: Mutex::new(queue),
         registration,
-        _seat: seat,
     };
-    engine.env.tasks.spawn(Role::KeyedActor, supervisor.run());
+    engine.env.tasks.spawn(Role::KeyedActor, supervisor.run(seat));
     true
 }
 
@@ -85,10 +81,12 @@ impl Supervisor {
     }
 
     /// Runs until the key is idle, the epoch ends or the node stops.
-    async fn run(self) {
+    async fn run(self, seat: OwnedSemaphorePermit) {
         let progress = &self.registration.progress;
         let serve = async {
             self.serve().await;
+            // The forwarded messages may need this seat, if the next actor is on this node too.
+            drop(seat);
             progress.stopped.cancel();
         };
         // Forwarding does not wait for the running message, which may itself be sending to the next owner.
@@ -119,7 +117,14 @@ impl Supervisor {
         let phases = &self.activity().phases;
         let after_move = async {
             self.context.superseded().await;
-            phases.time_limit(self.clock(), AFTER_MOVE).await;
+            let deadline = self.clock().monotonic() + AFTER_MOVE;
+            loop {
+                phases.time_limit(self.clock(), AFTER_LEASE_LOSS).await;
+                let is_over = self.clock().monotonic() >= deadline || phases.aborted.is_cancelled();
+                if is_over || !self.context.tenure.has_kept_lease() {
+                    break;
+                }
+            }
         };
         if phases.expired.run_until_cancelled(after_move).await.is_none() {
             self.clock().sleep(AFTER_GRACE).await;

@@ -44,11 +44,18 @@ fn register(node: &Node) -> leasehold::ActorAddress<Message> {
 }
 
 #[tokio::test]
-async fn a_test_node_encodes_messages_and_replies_as_a_cluster_does() {
+async fn a_test_node_warns_of_a_message_that_a_cluster_would_reject_and_still_delivers_it() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let _guard =
+        tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
     let node = TestNode::start().await;
     let counter = register(&node);
-    assert_eq!(counter.tell(Message::Unencodable).await.unwrap_err().code(), "invalid_input");
-    assert_eq!(counter.ask(Message::Count, PATIENCE).await.unwrap(), None);
+
+    counter.tell(Message::Unencodable).await.unwrap();
+    for message in [Message::Count, Message::Unencodable] {
+        assert_eq!(counter.ask(message, PATIENCE).await.unwrap(), Some(()));
+    }
+    assert_eq!(std::fs::read_to_string(&log).unwrap().matches("would fail in a cluster").count(), 2);
     assert_eq!(node.shutdown_gracefully(PATIENCE).await, ShutdownReport::default());
 }
 

@@ -5,6 +5,7 @@ use crate::nodes::cart::{Shop, ask};
 use crate::nodes::rig::{LEASE, Rig, pass, until};
 use leasehold_sdk::ActorOptions;
 use std::time::Duration;
+use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
 async fn all_nodes_reach_the_one_actor_at_the_owner() {
@@ -50,12 +51,29 @@ async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_that_outlasts_its_epoch_by_five_seconds_is_dropped() {
+async fn a_running_message_is_cancelled_five_seconds_after_its_node_has_lost_the_lease() {
+    let rig = Rig::start(2).await;
+    let shop = Shop::open(&rig, ActorOptions::default());
+    let key = rig.nodes[1].key();
+    let running = shop.hold(&rig.nodes[1], &key).await;
+    rig.freeze(1);
+    until("it is taken over", || rig.nodes[0].owns(&key)).await;
+    rig.thaw(1);
+
+    let thawed = Instant::now();
+    assert!(running.failed().await.starts_with("outcome_unknown"));
+    assert!(thawed.elapsed().as_secs() <= 5, "{:?}", thawed.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_message_is_cancelled_thirty_seconds_after_a_graceful_move() {
     let rig = Rig::start(2).await;
     let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].key());
     let running = shop.hold(&rig.nodes[0], &key).await;
+    let left = Instant::now();
     rig.leave(1).await;
     assert!(running.failed().await.starts_with("outcome_unknown"));
+    assert_eq!(left.elapsed().as_secs(), 30);
     until("the actor stops", || shop.living() == 0).await;
     assert_eq!(shop.holds(), 1);
 }

@@ -38,6 +38,7 @@ struct Database {
     rows: Mutex<BTreeMap<String, Vec<u32>>>,
     is_down: AtomicBool,
     hangs: AtomicBool,
+    saves_slowly: AtomicBool,
 }
 
 impl Database {
@@ -50,6 +51,10 @@ impl Database {
     }
 
     fn register(self: &Arc<Self>, node: &Node) {
+        self.register_with(node, ActorOptions::default());
+    }
+
+    fn register_with(self: &Arc<Self>, node: &Node, options: ActorOptions) {
         let database = self.clone();
         let client = node.client.clone();
         let construct = move |context: leasehold_sdk::ActorContext| List {
@@ -58,7 +63,7 @@ impl Database {
             key: context.key().to_owned(),
             items: Vec::new(),
         };
-        Actors::new(node.engine.clone()).on("list", construct).unwrap();
+        Actors::new(node.engine.clone()).on_with("list", options, construct).unwrap();
     }
 
     fn row(&self, key: &str) -> Vec<u32> {
@@ -114,7 +119,8 @@ impl KeyedActor for List {
 
     async fn on_stop(&mut self) -> Result<(), HookError> {
         self.database.connect().await?;
-        pass(2 * SECOND).await;
+        let seconds = if self.database.saves_slowly.load(Ordering::SeqCst) { 28 } else { 2 };
+        pass(seconds * SECOND).await;
         self.database.rows.lock().unwrap().insert(self.key.clone(), self.items.clone());
         Ok(())
     }
@@ -348,6 +354,12 @@ async fn a_kind_that_only_the_owner_lacks_is_retried_until_the_deadline() {
     let error = address.ask(Push(9), SECOND).await.unwrap_err();
     assert!(error.code() == "invalid_input" && error.to_string().contains("weight = 0"), "{error}");
 
+    rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 400);
+    for seconds in 10..14 {
+        let error = address.ask(Push(9), seconds * SECOND).await.unwrap_err();
+        assert_eq!(error.code(), "invalid_input", "a slow last try must not turn into a timeout");
+    }
+
     let rollout = async {
         pass(10 * SECOND).await;
         database.register(&rig.nodes[1]);
@@ -362,4 +374,49 @@ async fn a_message_runs_in_a_span_with_its_kind_and_key_below_the_callers() {
     Database::serve(&rig.nodes);
     let message = ExpectSpans(vec!["keyed_actor{kind, key}".into(), "request{}".into()]);
     list(&rig.nodes[0], "a").ask(message, PATIENCE).instrument(tracing::info_span!("request")).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_owner_waits_for_a_long_message_and_then_a_long_stop_hook() {
+    let rig = Rig::start(2).await;
+    let database = Database::serve(&rig.nodes);
+    database.saves_slowly.store(true, Ordering::SeqCst);
+    let key = rig.nodes[1].key();
+    push(&rig.nodes[0], &key, 0..1).await;
+    list(&rig.nodes[0], &key).tell(Relay(28, key.clone())).await.unwrap();
+    pass(2 * SECOND).await;
+
+    rig.leave(1).await;
+    assert_eq!(read(&rig.nodes[0], &key).await, [0]);
+    assert_eq!(read(&rig.nodes[0], &key).await, [0, 28]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn forwarded_messages_wait_for_a_slow_rollout_of_their_kind() {
+    let log = Log::start();
+    let rig = Rig::start(2).await;
+    let database = Database::serve(&rig.nodes[..1]);
+    let key = rig.nodes[0].key();
+    push(&rig.nodes[0], &key, 0..10).await;
+    rig.leave(0).await;
+    pass(2 * PATIENCE).await;
+
+    database.register(&rig.nodes[1]);
+    push(&rig.nodes[1], &key, 10..12).await;
+    assert_eq!(read(&rig.nodes[1], &key).await, up_to(12));
+    log.has(1, &["keeps retrying", "has not registered"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_at_the_limit_of_actors_loses_no_message() {
+    let rig = Rig::start(1).await;
+    let node = &rig.nodes[0];
+    let mut options = ActorOptions::default();
+    options.actors_max = 1;
+    Arc::<Database>::default().register_with(node, options);
+    push(node, "a", 0..5).await;
+
+    node.engine.router().routes().get(partition_of("a")).unwrap().send(PartitionMsg::Reload).unwrap();
+    pass(PATIENCE).await;
+    assert_eq!(read(node, "a").await, up_to(5));
 }
