@@ -7,7 +7,7 @@ use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::overload::{ClockTimer, retrying};
 use super::seen_limits::SeenLimits;
 use super::target::{Outboxes, Target, in_order, sendable};
-use super::{Flow, Submission};
+use super::{Flow, Submission, lost_response};
 use crate::codec::Codec;
 use futures::FutureExt;
 use leasehold_actors::EngineHandle;
@@ -32,6 +32,10 @@ use tokio::sync::OwnedMutexGuard;
 /// Submits tasks, messages actors and reads results on an embedded node.
 ///
 /// Get one from `node.client()`. It is cheap to clone, so you can use it as the state of an axum router.
+///
+/// If another node stalls or crashes before it confirms a task, the client resends the task under the same id for up to
+/// 30 seconds. You get `outcome_unknown` instead for ordered, singleton, replacing and debounced tasks, for those with
+/// your own id or a `keep_for` of at most a minute, and in a batch that contains one of these.
 ///
 /// ```
 /// # use leasehold_sdk::{Client, TaskDef};
@@ -264,15 +268,26 @@ impl Target for Local {
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {
         let turns = self.4.enter(std::slice::from_ref(&submission)).await;
         submission.encode(self, None).await?;
+        let can_resend = lost_response::can_resend(&submission);
         let creates = [place(&self.0, submission)?];
-        self.create_all(&creates, turns, |mut one| self.create_one(one.remove(0))).await.remove(0).map(created)
+
+        let mut replies = self.create_all(&creates, turns, |mut one| self.create_one(one.remove(0))).await;
+        if can_resend {
+            lost_response::resolve(&self.0, &creates, &mut replies).await;
+        }
+        replies.remove(0).map(created)
     }
 
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
         let turns = self.4.enter(&submissions).await;
         encode_all(self, &mut submissions).await;
+        let can_resend = submissions.iter().all(lost_response::can_resend);
         let (commands, places) = sendable(submissions.into_iter().map(|submission| place(&self.0, submission)));
-        let replies = self.create_all(&commands, turns, |many| self.create_many(many)).await;
+
+        let mut replies = self.create_all(&commands, turns, |many| self.create_many(many)).await;
+        if can_resend {
+            lost_response::resolve(&self.0, &commands, &mut replies).await;
+        }
         in_order(places, replies.into_iter().map(|reply| reply.map(created)))
     }
 

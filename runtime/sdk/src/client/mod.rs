@@ -28,6 +28,8 @@ mod keys;
 mod lanes;
 #[cfg(feature = "engine")]
 mod local;
+#[cfg(feature = "engine")]
+mod lost_response;
 mod operator;
 mod outbox;
 mod outcome;

@@ -8,3 +8,4 @@ mod keyed;
 mod keyed_alone;
 mod lifecycle;
 mod rig;
+mod submissions;

@@ -1,0 +1,77 @@
+//! Resends the submissions of an embedded client whose response was lost between two nodes.
+//!
+//! The caller never sees the generated id of a failed submission, so only the client can resend it safely.
+
+use super::draft::Draft;
+use super::overload::ClockTimer;
+use leasehold_actors::EngineHandle;
+use leasehold_contract::retry::Backoff;
+use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, EngineResult};
+use leasehold_core::state::PublicState;
+use std::time::Duration;
+
+/// Long enough for another node to take over from a crashed one.
+const RESEND_MAX: Duration = Duration::from_secs(30);
+
+/// Returns true if a late second copy of the submission changes nothing.
+///
+/// A copy could overtake or replace a later submission of its key, or arrive after retention has removed the first.
+pub(super) fn can_resend(draft: &Draft) -> bool {
+    let is_kept = draft.retention_ms.is_none_or(|ms| Duration::from_millis(ms) > 2 * RESEND_MAX);
+    is_kept && !draft.has_id() && draft.keys.mode.is_none() && draft.destination().is_none()
+}
+
+/// Replaces each `outcome_unknown` in `results` once a resend succeeds. Other errors say nothing about the first try.
+pub(super) async fn resolve(
+    engine: &EngineHandle,
+    creates: &[(CreateExecution, bool)],
+    results: &mut [EngineResult<CreateOutcome>],
+) {
+    if results.iter().any(is_unknown) && engine.cluster_report().is_some() {
+        tokio::select! {
+            biased;
+            () = engine.ended() => {}
+            () = engine.env().clock.sleep(RESEND_MAX) => {}
+            () = Box::pin(resend(engine, creates, results)) => {}
+        }
+    }
+}
+
+fn is_unknown(result: &EngineResult<CreateOutcome>) -> bool {
+    result.as_ref().is_err_and(|error| matches!(error.root(), EngineError::OutcomeUnknown { .. }))
+}
+
+async fn resend(
+    engine: &EngineHandle,
+    creates: &[(CreateExecution, bool)],
+    results: &mut [EngineResult<CreateOutcome>],
+) {
+    let mut backoff = Backoff::new(RESEND_MAX);
+    loop {
+        let unknown: Vec<_> = (0..results.len()).filter(|at| is_unknown(&results[*at])).collect();
+        if unknown.is_empty() || !backoff.wait(&ClockTimer(&*engine.env().clock), None).await {
+            return;
+        }
+
+        // The ids are no longer new, so the engine must look them up.
+        let batch = unknown.iter().map(|at| (creates[*at].0.clone(), false)).collect();
+        let replies = engine.create_new_executions(batch).await.unwrap_or_else(|error| vec![Err(error); unknown.len()]);
+        for (at, reply) in unknown.into_iter().zip(replies) {
+            match reply {
+                Ok(outcome) => results[at] = Ok(original_outcome(&creates[at].0, outcome)),
+                Err(error) => tracing::debug!(%error, "resending a submission failed"),
+            }
+        }
+    }
+}
+
+/// An execution with the generated id comes from the first try, so to the caller it is not a duplicate.
+fn original_outcome(create: &CreateExecution, outcome: CreateOutcome) -> CreateOutcome {
+    match outcome {
+        CreateOutcome::Duplicate { execution_id } if execution_id == create.execution_id => {
+            let public_state = if create.delay_until.is_some() { PublicState::Delayed } else { PublicState::Waiting };
+            CreateOutcome::Created { execution_id, public_state }
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,51 @@
+//! Submissions whose response is lost between two nodes.
+
+use crate::nodes::rig::{Rig, pass};
+use futures::future::{join_all, join3};
+use leasehold_sdk::{TaskDef, WorkerRuntime};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const COUNT: TaskDef<u32> = TaskDef::new("count");
+
+#[tokio::test(start_paused = true)]
+async fn a_submission_runs_once_when_its_owner_stalls_or_crashes_before_responding() {
+    for crashes in [false, true] {
+        let rig = Rig::start(2).await;
+        let node = &rig.nodes[0];
+        let submission = |number: u32| match number % 2 {
+            0 => node.client.submit_task(COUNT, &number).untyped(),
+            _ => node.client.submit_task(COUNT, &number).idempotency_key(number.to_string()).untyped(),
+        };
+
+        // The first submissions open the connection, so that the later ones arrive.
+        for number in 0..20 {
+            submission(number).await.unwrap();
+        }
+        rig.pipes.cut(&rig.nodes[1].address, &node.address);
+        let singles = join_all((20..40).map(|number| submission(number).send()));
+        let batch = node.client.submit_many((40..60).map(submission));
+        let outage = async {
+            pass(Duration::from_secs(3)).await;
+            if crashes {
+                rig.crash(1).await;
+            }
+            rig.pipes.heal();
+        };
+        let (singles, batch, ()) = join3(singles, batch, outage).await;
+        for submitted in singles.into_iter().chain(batch) {
+            assert!(!submitted.unwrap().duplicate);
+        }
+
+        let runs = Arc::new(Mutex::new(Vec::new()));
+        let recorded = runs.clone();
+        let count = move |number: u32| {
+            recorded.lock().unwrap().push(number);
+            std::future::ready(())
+        };
+        WorkerRuntime::builder(node.engine.clone()).task(COUNT, count).start().await.unwrap();
+        pass(Duration::from_secs(10)).await;
+        runs.lock().unwrap().sort_unstable();
+        assert_eq!(*runs.lock().unwrap(), (0..60).collect::<Vec<_>>());
+    }
+}
