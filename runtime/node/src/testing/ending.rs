@@ -1,10 +1,10 @@
 //! Finds out what is left to do for an execution that has ended, so that a wait for it also covers its undos.
 
-use crate::EngineHandle;
+use crate::{Client, EngineHandle};
 use leasehold_contract::{EngineError, EngineResult, Maintenance};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -12,6 +12,9 @@ use tokio::time::Instant;
 
 /// The real time in which a cancelled handler may store its last steps. Then skipped time lapses its lease.
 const GRACE: Duration = Duration::from_secs(1);
+
+/// Workers may decline an undo this often in one skip. One decline proves little: another worker may have the handler.
+const DECLINES_MAX: u32 = 20;
 
 /// The state of an execution after its end.
 pub(super) enum Ending {
@@ -28,15 +31,7 @@ pub(super) struct Endings(Mutex<BTreeMap<ExecutionId, Instant>>);
 
 impl Endings {
     pub async fn of(&self, engine: &EngineHandle, id: ExecutionId) -> EngineResult<Ending> {
-        let keys = [RecordKey::Execution(id.uuid())];
-        let loaded = engine.env().backend.load(id.home(), &keys, &[]).await;
-        let loaded = loaded.map_err(|error| EngineError::Transport {
-            backend: engine.backend_label(),
-            kind: BackendErrorKind::Other,
-            message: error.to_string(),
-        })?;
-        let execution = loaded.records.iter().flatten().find_map(Record::as_execution);
-        let Some(execution) = execution else { return Ok(Ending::Over) };
+        let Some(execution) = load(engine, id).await? else { return Ok(Ending::Over) };
         let Some(journal) = execution.journal()? else { return Ok(Ending::Over) };
         let mut seen = self.0.lock().await;
         if execution.lingers_until()?.is_none() {
@@ -46,4 +41,38 @@ impl Endings {
         let since = seen.entry(id).or_insert_with(Instant::now);
         Ok(if since.elapsed() < GRACE { Ending::HandlerStops } else { Ending::Unwinds })
     }
+}
+
+/// The number of declines that each undo had when one skip first saw it.
+#[derive(Default)]
+pub(super) struct Declines(BTreeMap<ExecutionId, u32>);
+
+impl Declines {
+    /// Returns true if workers keep declining the execution's open undo. The engine would offer it to them forever.
+    pub async fn undo_has_no_handler(&mut self, engine: &EngineHandle, id: ExecutionId) -> EngineResult<bool> {
+        let Some(undo) = open_undo(engine, id).await? else { return Ok(false) };
+        let Some(wait) = undo.unhandled()? else { return Ok(false) };
+        Ok(wait.count >= *self.0.entry(undo.id).or_insert(wait.count) + DECLINES_MAX)
+    }
+}
+
+/// Loads the undo that the execution's explanation points to.
+async fn open_undo(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Option<Execution>> {
+    let blockers = Client::new(engine.clone()).explain(id).await?.blockers;
+    let command = blockers.into_iter().find(|blocker| blocker.cause == "unwinding").and_then(|blocker| blocker.command);
+    match command.and_then(|command| command.strip_prefix("leasehold explain ")?.parse().ok()) {
+        Some(undo) => load(engine, undo).await,
+        None => Ok(None),
+    }
+}
+
+async fn load(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Option<Execution>> {
+    let keys = [RecordKey::Execution(id.uuid())];
+    let loaded = engine.env().backend.load(id.home(), &keys, &[]).await;
+    let loaded = loaded.map_err(|error| EngineError::Transport {
+        backend: engine.backend_label(),
+        kind: BackendErrorKind::Other,
+        message: error.to_string(),
+    })?;
+    Ok(loaded.records.iter().flatten().find_map(Record::as_execution).map(|found| Execution::clone(found)))
 }

@@ -4,7 +4,7 @@
 //! partition, and the node settles again. No jump passes an alarm, so timers fire in order and none is late.
 
 use super::clock::SkippingClock;
-use super::ending::{Ending, Endings};
+use super::ending::{Declines, Ending, Endings};
 use super::look::Look;
 pub use super::look::{Held, held_leases};
 use crate::EngineHandle;
@@ -117,6 +117,7 @@ struct Course<'a> {
     to: Option<TimestampMs>,
     jumps: u32,
     timers: u32,
+    declines: Declines,
 }
 
 /// The result of one look.
@@ -140,7 +141,7 @@ impl Skipper {
             // This takes the execution in from the inbox, which must precede the first look.
             self.engine.wait_terminal(id, Duration::ZERO).await?;
         }
-        let mut course = Course { skip, to: skip.to, jumps: 0, timers: 0 };
+        let mut course = Course { skip, to: skip.to, jumps: 0, timers: 0, declines: Declines::default() };
         let began = Instant::now();
         let mut moved = began;
         loop {
@@ -206,6 +207,9 @@ impl Skipper {
         match self.endings.of(&self.engine, id).await? {
             Ending::Over => Ok(Turn::Stop(Stop::Ended)),
             Ending::HandlerStops => Ok(Turn::Wait),
+            Ending::Unwinds if is_settled && course.declines.undo_has_no_handler(&self.engine, id).await? => {
+                Ok(Turn::Stop(Stop::Ended))
+            }
             Ending::Unwinds => Ok(match self.advance(course, look, is_settled).await? {
                 Turn::Stop(_) => Turn::Stop(Stop::Ended),
                 further => further,

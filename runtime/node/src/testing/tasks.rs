@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 
 /// Runs one task on its own node, and returns its output or its failure. Sleeps and retries take no real time.
 ///
-/// For a handler that needs children or shared data, use a [`TestNode`].
+/// Undos do not run, because they have no handler here. For undos, children or shared data, use a [`TestNode`].
+/// No time is skipped while a step's body runs, so a body that hangs takes its whole timeout.
 ///
 /// ```
 /// use leasehold::{TaskDef, testing};

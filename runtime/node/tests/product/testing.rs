@@ -174,3 +174,27 @@ async fn a_typed_task_returns_its_output_or_its_reason_without_real_waiting() {
     let error = leasehold::testing::run_task(TRIAL, trial, &0).await.unwrap_err();
     assert!(error.to_string().ends_with("no seat left"), "{error}");
 }
+
+#[tokio::test]
+async fn an_undo_without_a_handler_does_not_hold_up_the_outcome() {
+    async fn book(steps: Steps) -> Result<Json<u32>, HandlerError> {
+        let reserve = steps.run("reserve", |_| async { Ok::<_, HandlerError>(1_u32) });
+        reserve.undo(|_| Child::json("release", &())).await?;
+        Err(HandlerError::permanent("sold out"))
+    }
+    let node = TestNode::start_at(START).await;
+    let worker = node.worker("w").on("book", book).start().await.unwrap();
+    let id = node.client().submit_json("book", &()).await.unwrap().execution_id;
+
+    assert_eq!(node.outcome(id).await.public_state, PublicState::Failed);
+    assert!(Duration::from_millis(node.now().since(START)) < Duration::from_hours(1));
+
+    // A later call still runs the undo once it has a handler.
+    worker.drain(Duration::ZERO).await;
+    let runs = Arc::new(AtomicU32::new(0));
+    let counted = runs.clone();
+    let release = move || std::future::ready(Ok::<_, HandlerError>(Json(counted.fetch_add(1, Ordering::Relaxed))));
+    node.worker("w").on("release", release).start().await.unwrap();
+    node.outcome(id).await;
+    assert_eq!(runs.load(Ordering::Relaxed), 1);
+}
