@@ -15,9 +15,15 @@ use std::sync::Arc;
 /// ```no_run
 /// use axum::{Router, routing::get};
 /// use leasehold::{HttpApi, Node};
+/// use tokio::signal::unix::{SignalKind, signal};
 ///
 /// async fn shutdown_signal() {
-///     tokio::signal::ctrl_c().await.expect("cannot listen for Ctrl-C");
+///     // Docker, Kubernetes and systemd stop a service with SIGTERM.
+///     let mut terminate = signal(SignalKind::terminate()).expect("cannot listen for SIGTERM");
+///     tokio::select! {
+///         _ = terminate.recv() => {}
+///         _ = tokio::signal::ctrl_c() => {}
+///     }
 /// }
 ///
 /// # async fn example(node: Node, token: String) -> Result<(), Box<dyn std::error::Error>> {
@@ -32,6 +38,7 @@ use std::sync::Arc;
 ///
 /// Then set `LEASEHOLD_URL=http://127.0.0.1:3000/jobs` and `LEASEHOLD_TOKEN`, or open `/jobs/ui` in a browser.
 /// API keys, roles, namespaces and the audit log work as they do with `leasehold serve`.
+/// `leasehold cluster` connects to the store instead of this API, so give it the store's settings with `--config`.
 ///
 /// | Path | Serves | Requires |
 /// |---|---|---|
