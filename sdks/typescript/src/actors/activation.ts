@@ -1,9 +1,8 @@
 // Collects the changes of one run of a method, and notices its misuse.
-import type { AsyncLocalStorage } from "node:async_hooks";
 import type { Wire } from "../api/types.js";
 import { checkSize, type Encoded, sizeOf, withValue } from "../core/codec.js";
 import { messageOf, Permanent } from "../core/errors.js";
-import { builtin } from "../core/node.js";
+import { asyncScope } from "../core/scope.js";
 import type { Request } from "../core/task.js";
 import { currentBody, type Site } from "../steps/site.js";
 import type { Lease } from "../worker/lease.js";
@@ -23,9 +22,9 @@ export interface Ended {
   isRejected?: boolean;
 }
 
-let storage: AsyncLocalStorage<Activation> | undefined;
+const storage = asyncScope<Activation>("activation");
 
-export const currentActivation = (): Activation | undefined => storage?.getStore();
+export const currentActivation = (): Activation | undefined => storage.get();
 
 /** Returns the first frame outside this folder. In a bundle, which has no folders, it returns them all. */
 function usersLine(): string {
@@ -64,7 +63,6 @@ export class Activation {
   }
 
   async run(execution_id: string, call: () => Promise<Encoded>): Promise<Ended> {
-    storage ??= new (builtin("node:async_hooks").AsyncLocalStorage)<Activation>();
     const [settled] = await Promise.allSettled([storage.run(this, call)]);
     this.#isOver = true;
     if (settled.status === "rejected") throw this.fault ?? settled.reason;

@@ -7,6 +7,7 @@ import { checkWithin, type Create, warnOfDifference } from "../client/submit.js"
 import { decodeAnswer } from "../codec/calls.js";
 import { ANSWERS } from "../codec/places.js";
 import { decode } from "../core/codec.js";
+import { perRequest } from "../core/edge.js";
 import { ExecutionFailed, Refused, REJECTED } from "../core/errors.js";
 import type { Request } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
@@ -107,7 +108,7 @@ function asOpenAsk<T>(result: Promise<T>): Promise<T> {
 
 /** The actors of one client. */
 export class Actors {
-  readonly #sends: Sends;
+  readonly #sends: () => Sends;
 
   constructor(
     private readonly link: Link,
@@ -115,7 +116,7 @@ export class Actors {
     private readonly namespace?: string,
     private readonly telemetry?: Telemetry,
   ) {
-    this.#sends = new Sends(link.connection, namespace);
+    this.#sends = perRequest(() => new Sends(link.connection, namespace));
   }
 
   handle(to: AnyAddress): ActorHandle {
@@ -190,7 +191,7 @@ export class Actors {
       const create = await connection.forInbox(this.#create(to, verb, made, idempotencyKey));
       return { execution: new Execution(this.link, await createWithin(within, create), task.output) };
     }
-    const sent = await this.#sends.post(to.actor.name, to.key, itemOf(made, verb, method, idempotencyKey), waitMs);
+    const sent = await this.#sends().post(to.actor.name, to.key, itemOf(made, verb, method, idempotencyKey), waitMs);
     await this.limits.check(made.policy);
     // This spelling needs no quotes in a shell.
     const id = sent.execution_id.replace(/^\{fp:(\d+)\}:/, "fp$1-");

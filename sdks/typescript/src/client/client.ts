@@ -6,6 +6,7 @@ import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { CodedConnection } from "../codec/connection.js";
 import type { Codec } from "../codec/envelope.js";
 import { encode, toBase64 } from "../core/codec.js";
+import { perRequest } from "../core/edge.js";
 import { hasFault, isRefused, Refused, refuseUnknown } from "../core/errors.js";
 import { type Logger, stderr, warnOnce } from "../core/log.js";
 import { isUuid, limitId } from "../core/names.js";
@@ -60,8 +61,8 @@ export interface BudgetOptions {
   finishStarted?: boolean;
 }
 
-/** The key under which the test kit reaches a client's link. */
-export const link = Symbol("link");
+/** The key of a client's link, for the test kit and the codec's tools. All copies of this package share it. */
+export const link = Symbol.for("leasehold.link");
 
 /**
  * Submits and manages work. It opens nothing and reads no setting before its first call, so a module may export one.
@@ -71,7 +72,7 @@ export class Client {
   readonly [link]: Link;
   readonly #namespace?: string;
   readonly #telemetry?: Telemetry;
-  readonly #creator: Creator;
+  readonly #creator: () => Creator;
   readonly #limits: LimitCheck;
   readonly #actors: Actors;
 
@@ -83,7 +84,7 @@ export class Client {
     this[link] = { connection, results: new Results(connection), logger, warnOnce: warnOnce(logger) };
     this.#namespace = namespace;
     this.#telemetry = telemetry;
-    this.#creator = new Creator(this[link].connection);
+    this.#creator = perRequest(() => new Creator(connection));
     this.#limits = new LimitCheck(this[link]);
     this.#actors = new Actors(this[link], this.#limits, namespace, telemetry);
   }
@@ -110,7 +111,7 @@ export class Client {
       const row = await this[link].connection.forInbox(withPayload(create, draft.payload));
       return this.execution(await createWithin(within, row), task);
     }
-    const { id, differs } = await this.#creator.create(draft);
+    const { id, differs } = await this.#creator().create(draft);
     if (create.policy) await this.#limits.check(create.policy, { ...toTask(task).policy, ...rest });
     // The other kinds of key exist for submits that differ.
     const isPlain = rest.idempotencyKey !== undefined && (create.policy?.on_duplicate ?? "keep") === "keep";

@@ -1,6 +1,7 @@
 // Flows: graphs of executions that are submitted as one.
 import type { Wire } from "../api/types.js";
 import type { Schema } from "../core/codec.js";
+import { share } from "../core/share.js";
 import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
 import { toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -33,6 +34,10 @@ export interface MemberOptions<Sent = unknown> extends Policy {
 
 /** A graph of executions. Get one from `client.flow`, `add` its members, and `submit` it. */
 export class Flow {
+  static {
+    share(this, "Flow");
+  }
+
   readonly #link: Link;
   readonly #namespace?: string;
   /** The flow as the HTTP API takes it. */

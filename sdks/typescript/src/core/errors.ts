@@ -1,9 +1,14 @@
 // The errors that callers catch, and those that handlers throw.
 import type { Execution } from "../client/execution.js";
 import { type Duration, ifNegative, toMs } from "./duration.js";
+import { share } from "./share.js";
 
 /** The base of all errors of a call. */
 export class LeaseholdError extends Error {
+  static {
+    share(this, "LeaseholdError");
+  }
+
   override name = "LeaseholdError";
 }
 
@@ -12,6 +17,10 @@ export class LeaseholdError extends Error {
  * status, and `details` has the facts for this code.
  */
 export class Refused extends LeaseholdError {
+  static {
+    share(this, "Refused");
+  }
+
   override name = "Refused";
 
   constructor(
@@ -30,21 +39,37 @@ export class Refused extends LeaseholdError {
 
 /** No server has answered, and the call has changed nothing. */
 export class Unreachable extends LeaseholdError {
+  static {
+    share(this, "Unreachable");
+  }
+
   override name = "Unreachable";
 }
 
 /** The answer was lost, so the call may have taken effect. */
 export class OutcomeUnknown extends LeaseholdError {
+  static {
+    share(this, "OutcomeUnknown");
+  }
+
   override name = "OutcomeUnknown";
 }
 
 /** A stored value cannot be decoded: its key or its object is missing, or it was changed. */
 export class CodecError extends LeaseholdError {
+  static {
+    share(this, "CodecError");
+  }
+
   override name = "CodecError";
 }
 
 /** The execution `id` has ended without success. `reason` is the text of its last error or of its cancellation. */
 export class ExecutionFailed extends LeaseholdError {
+  static {
+    share(this, "ExecutionFailed");
+  }
+
   override name = "ExecutionFailed";
 
   constructor(
@@ -62,20 +87,13 @@ export class ExecutionFailed extends LeaseholdError {
 
 /** A wait has timed out. The execution goes on. */
 export class StillRunning extends LeaseholdError {
+  static {
+    share(this, "StillRunning");
+  }
+
   override name = "StillRunning";
   /** The handle of the awaited execution. */
   execution?: Execution;
-}
-
-/** Lets `instanceof` accept the same class from another copy of this package. A subclass keeps the usual check. */
-function share(Class: { prototype: object }, name: string): void {
-  const mark = Symbol.for(`leasehold.${name}`);
-  Object.defineProperty(Class.prototype, mark, { value: true });
-  Object.defineProperty(Class, Symbol.hasInstance, {
-    value(this: unknown, value: unknown) {
-      return this === Class ? mark in Object(value) : Function.prototype[Symbol.hasInstance].call(this, value);
-    },
-  });
 }
 
 /** The options of `Transient` and `Permanent`: a `category` of your choice, and the `cause` of any error. */

@@ -3,9 +3,11 @@ import { LeaseholdError } from "./errors.js";
 
 const host = (globalThis as { process?: Partial<NodeJS.Process> }).process;
 
-/** False at the edge. Cloudflare and Next.js imitate Node there, and each is known by a global. */
-export const isNode =
-  host?.getBuiltinModule !== undefined && !("WebSocketPair" in globalThis || "EdgeRuntime" in globalThis);
+/** True in Cloudflare Workers and in the edge runtime of Next.js. */
+export const isEdge = "WebSocketPair" in globalThis || "EdgeRuntime" in globalThis;
+
+/** False in edge runtimes, although they imitate parts of Node. */
+export const isNode = host?.getBuiltinModule !== undefined && !isEdge;
 
 export const builtin = ((id: string) => {
   if (!host?.getBuiltinModule) throw new LeaseholdError("A worker needs Node 20.19 or later.");

@@ -1,5 +1,6 @@
 // Times and pauses.
 import { type Duration, toMs } from "./duration.js";
+import { isNode } from "./node.js";
 import { clearTimeout, setImmediate, setTimeout } from "./timers.js";
 
 export { type Duration, ifNegative, toMs } from "./duration.js";
@@ -56,9 +57,12 @@ export function unlessAborted<T>(promise: Promise<T>, signal?: AbortSignal): Pro
   return Promise.race([promise, aborted.promise]).finally(() => signal.removeEventListener("abort", abort));
 }
 
-/** Resolves once all promises that can go on without I/O have done so. */
+/**
+ * Resolves once all promises that can go on without I/O have done so.
+ * Outside Node it resolves immediately, because `setImmediate` is missing there or may be a stub that throws.
+ */
 export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => (typeof setImmediate === "function" ? setImmediate(resolve) : resolve()));
+  return new Promise((resolve) => (isNode ? setImmediate(resolve) : resolve()));
 }
 
 export interface Deferred<T> {

@@ -1,9 +1,8 @@
 // Connects one call of a step to the state of its run.
-import type { AsyncLocalStorage } from "node:async_hooks";
 import { decode, type Encoded, fitted, type Schema, sizeOf } from "../core/codec.js";
 import { messageOf, noteRejection, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
-import { builtin } from "../core/node.js";
+import { asyncScope } from "../core/scope.js";
 import { type Deferred, deferred } from "../core/time.js";
 import type { Failure, Place, Step } from "./journal.js";
 import type { Delivery } from "./order.js";
@@ -17,14 +16,14 @@ export class Misuse extends Error {}
 /** The answer of a check: the value, or the reason why there is none yet. It throws a `StepFailed` or a `Misuse`. */
 export type Checked<T> = { value: T } | Need;
 
-let storage: AsyncLocalStorage<Body> | undefined;
+const storage = asyncScope<Body>("body");
 
 /** Runs the code of a body, so that a step that it calls is noticed. */
 export function inBody<T>(body: Body, work: () => T): T {
-  return (storage ??= new (builtin("node:async_hooks").AsyncLocalStorage)<Body>()).run(body, work);
+  return storage.run(body, work);
 }
 
-export const currentBody = (): Body | undefined => storage?.getStore();
+export const currentBody = (): Body | undefined => storage.get();
 
 /** The place of an outcome that no entry decides. */
 const FIRST: Place = { seq: 0 };

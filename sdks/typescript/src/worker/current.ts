@@ -1,6 +1,5 @@
 // Gives a library the arguments of the handler that has called it.
-import type { AsyncLocalStorage } from "node:async_hooks";
-import { builtin } from "../core/node.js";
+import { asyncScope } from "../core/scope.js";
 import type { Step } from "../steps/run.js";
 import { currentBody } from "../steps/site.js";
 import type { Steps } from "../steps/steps.js";
@@ -29,12 +28,12 @@ export const currentContext = (): Context | undefined => current()?.ctx;
 /** Returns the steps of the handler that runs the caller, if it takes any. A body has none, since it may call none. */
 export const currentSteps = (): Steps | undefined => (currentBody() ? undefined : current()?.steps);
 
-let parts: AsyncLocalStorage<Step> | undefined;
+const parts = asyncScope<Step>("step");
 
 /** Runs a part of a body that has its own idempotency key, such as a tool of an inner agent. */
 export function asStep<T>(step: Step, work: () => T): T {
-  return (parts ??= new (builtin("node:async_hooks").AsyncLocalStorage)<Step>()).run(step, work);
+  return parts.run(step, work);
 }
 
 /** Returns the step in whose body the caller runs. */
-export const currentStep = (): Step | undefined => parts?.getStore() ?? currentBody()?.step;
+export const currentStep = (): Step | undefined => parts.get() ?? currentBody()?.step;

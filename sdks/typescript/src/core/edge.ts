@@ -1,0 +1,23 @@
+// Keeps the requests of an edge runtime independent of each other, although they share one client.
+//
+// Such a runtime drops a request's timers and fetches when that request ends, or when its caller disconnects.
+// Another request that waits for them, in a batch or behind a key, would hang.
+import { isEdge } from "./node.js";
+
+/**
+ * Returns a getter for an object that holds pending promises. Outside edge runtimes there is only one such object.
+ * An edge runtime does not identify the current request, so only calls without an `await` between them share one.
+ */
+export function perRequest<T>(create: () => T): () => T {
+  let current: T | undefined;
+  return () => {
+    const value = (current ??= create());
+    if (isEdge) {
+      // Every call schedules this, because a request that is terminated may not run its microtasks.
+      void Promise.resolve().then(() => {
+        if (current === value) current = undefined;
+      });
+    }
+    return value;
+  };
+}

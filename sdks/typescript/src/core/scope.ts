@@ -1,0 +1,16 @@
+// Passes a value down an asynchronous call, also into another copy of this package.
+import type { AsyncLocalStorage } from "node:async_hooks";
+import { builtin } from "./node.js";
+
+/** Returns an `AsyncLocalStorage` that all copies share by its name. Only `run` needs Node. */
+export function asyncScope<Value>(name: string) {
+  const key = Symbol.for(`leasehold.${name}`);
+  const storages = globalThis as Record<symbol, AsyncLocalStorage<Value>>;
+  return {
+    get: (): Value | undefined => storages[key]?.getStore(),
+    run<T>(value: Value, work: () => T): T {
+      const storage = (storages[key] ??= new (builtin("node:async_hooks").AsyncLocalStorage)<Value>());
+      return storage.run(value, work);
+    },
+  };
+}
