@@ -12,6 +12,7 @@ mod licences;
 pub mod local;
 mod npm;
 mod platform;
+pub mod pnpm;
 mod proofs;
 mod wheels;
 
@@ -71,7 +72,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let contents = Contents::gather(workspace, platform, &binary, conda::install(workspace, "packing", &TOOLS)?)?;
     let mut packers = vec![
         Step::new("wheels", || wheels::pack(&contents)),
-        Step::new("npm", || npm::pack(&contents)),
+        Step::new("npm", || npm::pack(&contents, npm::BinarySource::Registry)),
         Step::new("archive", || archive::pack(&contents)),
     ];
     if let System::Gnu(glibc) = platform.system {

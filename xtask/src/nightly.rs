@@ -20,6 +20,7 @@ const STAGES: &[Stage] = &[
     ("advisories", ci::advisories, ""),
     ("package", package::run, ""),
     ("dist", dist::run, "--prove"),
+    ("pnpm", dist::pnpm::run, ""),
     ("clients", clients::run, ""),
     ("docs", docs::run, "--check"),
     ("interop", sdks::run, "interop"),

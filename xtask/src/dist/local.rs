@@ -45,7 +45,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
 }
 
 /// Packs for each language that the machine has, and prints the commands that install the files.
-fn pack(workspace: &Workspace, server: &Path, packages: &Path) -> Outcome {
+pub(super) fn pack(workspace: &Workspace, server: &Path, packages: &Path) -> Outcome {
     let (python, node) = (has_python(), has_node());
     if !python && !node {
         return Err(Failure::new(format!("{NO_PYTHON}\n{NO_NODE}")));
@@ -54,7 +54,7 @@ fn pack(workspace: &Workspace, server: &Path, packages: &Path) -> Outcome {
     let contents = Contents::gather(workspace, platform()?, server, tools.path().to_owned())?;
     let packers = [
         python.then(|| Step::new("wheels", || install_wheel(&contents).and_then(|()| wheels::pack(&contents)))),
-        node.then(|| Step::new("npm", || npm::pack(&contents))),
+        node.then(|| Step::new("npm", || npm::pack(&contents, npm::BinarySource::File))),
     ];
     steps::run("pack", packers.into_iter().flatten().collect(), OnFailure::Stop)?;
     deliver(&contents.packed(), packages)?;

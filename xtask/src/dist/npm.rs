@@ -12,9 +12,18 @@ use crate::workspace::execute;
 /// Each has a package `@leasehold/NAME`. The launcher finds it by Node's `process.platform` and `process.arch`.
 const PLATFORMS: [&str; 4] = ["linux-x64", "linux-arm64", "darwin-x64", "darwin-arm64"];
 
+/// The place from which a user gets the package with the binary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum BinarySource {
+    /// The packages of all platforms are its optional dependencies.
+    Registry,
+    /// The user installs both files. pnpm fails on an optional dependency that is not published, so none is listed.
+    File,
+}
+
 /// Packs both. A musl binary has no package here.
-pub fn pack(contents: &Contents) -> Outcome {
-    pack_sdk(contents)?;
+pub fn pack(contents: &Contents, source: BinarySource) -> Outcome {
+    pack_sdk(contents, source)?;
     match contents.platform.system {
         System::Gnu(_) => pack_binary(contents, "linux", json!({"libc": ["glibc"]})),
         System::Darwin => pack_binary(contents, "darwin", json!({})),
@@ -22,7 +31,7 @@ pub fn pack(contents: &Contents) -> Outcome {
     }
 }
 
-fn pack_sdk(contents: &Contents) -> Outcome {
+fn pack_sdk(contents: &Contents, source: BinarySource) -> Outcome {
     let folder = contents.source("sdks/typescript");
     let manifest: Value = serde_json::from_str(&read(&folder.join("package.json"))?).during("package.json")?;
     if manifest["version"] != VERSION {
@@ -30,10 +39,12 @@ fn pack_sdk(contents: &Contents) -> Outcome {
     }
     npm(contents, &folder, &["ci", "--ignore-scripts", "--no-audit", "--no-fund"])?;
     npm(contents, &folder, &["run", "build"])?;
-    // They are missing in the sources, whose lock file cannot name a version before it is published.
-    // npm edits the manifest, because the order of the keys in `exports` has a meaning.
-    let optional = PLATFORMS.map(|name| format!("optionalDependencies.@leasehold/{name}={VERSION}"));
-    execute(contents.tool("npm", &["pkg", "set"]).args(optional).current_dir(&folder))?;
+    if source == BinarySource::Registry {
+        // They are missing in the sources, whose lock file cannot name a version before it is published.
+        // npm edits the manifest, because the order of the keys in `exports` has a meaning.
+        let optional = PLATFORMS.map(|name| format!("optionalDependencies.@leasehold/{name}={VERSION}"));
+        execute(contents.tool("npm", &["pkg", "set"]).args(optional).current_dir(&folder))?;
+    }
     npm(contents, &folder, &["pkg", "delete", "scripts", "devDependencies"])?;
     contents.put_own_licences(&folder)?;
     npm(contents, &folder, &["pkg", "set", "files[]=LICENSE-*"])?;
