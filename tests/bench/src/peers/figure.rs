@@ -106,6 +106,22 @@ impl Figure {
         }
     }
 
+    /// Returns a label for the README, whose readers have not seen the definitions of the titles.
+    pub const fn description(self) -> &'static str {
+        match self {
+            Self::Drain => "Jobs completed",
+            Self::Bulk => "Jobs submitted in batches",
+            Self::Retries => "Jobs with retries submitted in batches",
+            Self::Submit => "Jobs submitted one by one",
+            Self::P99 => "p99 latency under steady load",
+            Self::Processor => "CPU time per job under steady load",
+            Self::Steps => "Ten-step workflows completed",
+            Self::Ask => "Sequential calls to one actor",
+            Self::HotKey => "Queued messages processed by one actor",
+            Self::Keys => "Calls to new actors",
+        }
+    }
+
     pub const fn is_rate(self) -> bool {
         !matches!(self, Self::P99 | Self::Processor)
     }

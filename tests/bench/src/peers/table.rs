@@ -102,10 +102,11 @@ pub(super) fn by_language(rows: &[Row<'_>]) -> String {
 
 /// Returns one table for all languages.
 pub(super) fn mixed(rows: &[Row<'_>]) -> String {
-    let mut lines = vec![format!("| figure | {COLUMNS}\n|---|---:|---:|---:|---:|")];
+    let mut lines = vec![format!("| benchmark | {COLUMNS}\n|---|---:|---:|---:|---:|")];
     for row in rows {
         let Series { figure, language, store, .. } = *row.default;
-        lines.push(format!("| {}, {}, {} | {}", figure.title(), language.title(), store_title(store), row.cells()));
+        let label = format!("{} ({}, {})", figure.description(), language.title(), store_title(store));
+        lines.push(format!("| {label} | {}", row.cells()));
     }
     lines.join("\n")
 }
@@ -180,9 +181,9 @@ mod tests {
         .unwrap();
         let table = mixed(&rows(&sheet));
         let expected = [
-            "| Drain, Node, Valkey | 200/s | 4,000/s | B 1,000/s | **0.20**, 4.00 |",
-            "| Paced p99, Node, Valkey | 25 ms |  | A 50 ms | 2.00 |",
-            "| Drain, Rust, Valkey | 2,500/s |  | B (Node) 1,000/s | 2.50 |",
+            "| Jobs completed (Node, Valkey) | 200/s | 4,000/s | B 1,000/s | **0.20**, 4.00 |",
+            "| p99 latency under steady load (Node, Valkey) | 25 ms |  | A 50 ms | 2.00 |",
+            "| Jobs completed (Rust, Valkey) | 2,500/s |  | B (Node) 1,000/s | 2.50 |",
         ];
         assert_eq!(table.lines().skip(2).collect::<Vec<_>>(), expected);
         assert_eq!(score(&rows(&sheet)), "Of 3 figures, we lose 1 with our defaults and 0 with our best setting.");
@@ -201,7 +202,8 @@ mod tests {
             let sample = sample(&rows(&sheet)).unwrap();
             assert_eq!((sample.len(), sample.iter().filter(|row| row.is_lost()).count()), (SAMPLED, expected));
             let table = mixed(&sample);
-            assert!(table.contains("Drain, Node, PostgreSQL") && table.contains("Ten steps, Node, SQLite"));
+            assert!(table.contains("Jobs completed (Node, PostgreSQL)"));
+            assert!(table.contains("Ten-step workflows completed (Node, SQLite)"));
         }
     }
 
