@@ -47,7 +47,13 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
                 StoreKind::Postgres | StoreKind::Redis => FAR_STORE_MAX,
                 StoreKind::Sqlite | StoreKind::Memory => GIVE_UP_AFTER,
             };
-            let of_store = within(limit, Box::pin(store(&config, args.keys))).await;
+            let mut of_store = within(limit, Box::pin(store(&config, args.keys))).await;
+            if args.url.is_some() && !file.exists() && is_missing_default_store(&config) {
+                // The server probably has another store. Failures stay, because its file may have been deleted here.
+                for found in of_store.iter_mut().filter(|found| found.verdict == Verdict::Ok) {
+                    *found = Finding::ok("store", "not checked; pass --config with the server's store settings");
+                }
+            }
             let store_answers = of_store.iter().all(|found| found.check != "store" || found.verdict == Verdict::Ok);
             findings.extend(of_store);
             findings.extend(listener(&config));
@@ -68,6 +74,11 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
         }
     }
     doctor::run(&args, findings).await
+}
+
+fn is_missing_default_store(config: &Config) -> bool {
+    let store = &config.store;
+    store.kind == StoreKind::Sqlite && store.path == Config::default().store.path && !store.path.exists()
 }
 
 /// Bounds the look at the store.

@@ -102,3 +102,14 @@ async fn waiting_work_is_a_warning_whose_command_ends_it() {
     server.run(&words).await.says(0, "");
     assert!(server.run(&["findings"]).await.data.starts_with("warning  No worker serves the lane `default`."));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_only_a_url_it_does_not_vouch_for_the_default_store() {
+    let server = Server::start().await;
+    let dir = tempfile::tempdir().unwrap();
+    let mut doctor = command(&["doctor", "--url", &server.url()]);
+    doctor.current_dir(dir.path());
+
+    let report = run(doctor).await.data;
+    assert!(report.contains("not checked; pass --config") && !report.contains("leasehold.db"), "{report}");
+}
