@@ -35,7 +35,7 @@ use tokio::sync::OwnedMutexGuard;
 ///
 /// If another node stalls or crashes before it confirms a task, the client resends the task under the same id for up to
 /// 30 seconds. You get `outcome_unknown` instead for ordered, singleton, replacing and debounced tasks, for those with
-/// your own id or a `keep_for` of at most a minute, and in a batch that contains one of these.
+/// your own id, if retention could remove the task within a minute, and in a batch that contains one of these.
 ///
 /// ```
 /// # use leasehold_sdk::{Client, TaskDef};

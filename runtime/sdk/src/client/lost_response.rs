@@ -6,7 +6,7 @@ use super::draft::Draft;
 use super::overload::ClockTimer;
 use leasehold_actors::EngineHandle;
 use leasehold_contract::retry::Backoff;
-use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, EngineResult};
+use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, EngineResult, GetRetention, Retention};
 use leasehold_core::state::PublicState;
 use std::time::Duration;
 
@@ -17,8 +17,22 @@ const RESEND_MAX: Duration = Duration::from_secs(30);
 ///
 /// A copy could overtake or replace a later submission of its key, or arrive after retention has removed the first.
 pub(super) fn can_resend(draft: &Draft) -> bool {
-    let is_kept = draft.retention_ms.is_none_or(|ms| Duration::from_millis(ms) > 2 * RESEND_MAX);
+    let has_raw_retention =
+        draft.args.policy_json.as_ref().is_some_and(|json| String::from_utf8_lossy(json).contains("\"retention_ms\""));
+    let is_kept = covers_resends(draft.retention_ms) && !has_raw_retention;
     is_kept && !draft.has_id() && draft.keys.mode.is_none() && draft.destination().is_none()
+}
+
+fn covers_resends(retention_ms: Option<u64>) -> bool {
+    retention_ms.is_none_or(|ms| Duration::from_millis(ms) > 2 * RESEND_MAX)
+}
+
+/// Returns true if no retention rule can remove a first copy before its resend. A limit by count can do so at once.
+async fn rules_cover_resends(engine: &EngineHandle) -> EngineResult<bool> {
+    let settings = engine.get_retention(GetRetention::default()).await?;
+    let lanes = settings.lanes.iter().map(|lane| (lane.max_count, lane.max_age_ms));
+    let mut rules = lanes.chain([(settings.executions.max_count, settings.executions.max_age_ms)]);
+    Ok(rules.all(|(max_count, max_age_ms)| max_count.is_none() && covers_resends(max_age_ms)))
 }
 
 /// Replaces each `outcome_unknown` in `results` once a resend succeeds. Other errors say nothing about the first try.
@@ -51,6 +65,15 @@ async fn resend(
         let unknown: Vec<_> = (0..results.len()).filter(|at| is_unknown(&results[*at])).collect();
         if unknown.is_empty() || !backoff.wait(&ClockTimer(&*engine.env().clock), None).await {
             return;
+        }
+
+        match rules_cover_resends(engine).await {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(error) => {
+                tracing::debug!(%error, "reading the retention rules for a resend failed");
+                continue;
+            }
         }
 
         // The ids are no longer new, so the engine must look them up.

@@ -1,7 +1,8 @@
 //! Submissions whose response is lost between two nodes.
 
 use crate::nodes::rig::{Rig, pass};
-use futures::future::{join_all, join3};
+use futures::future::{join, join_all, join3};
+use leasehold_contract::{Retention, SetRetention};
 use leasehold_sdk::{TaskDef, WorkerRuntime};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -48,4 +49,23 @@ async fn a_submission_runs_once_when_its_owner_stalls_or_crashes_before_respondi
         runs.lock().unwrap().sort_unstable();
         assert_eq!(*runs.lock().unwrap(), (0..60).collect::<Vec<_>>());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_submission_is_not_resent_if_retention_may_have_removed_its_first_copy() {
+    let rig = Rig::start(2).await;
+    let node = &rig.nodes[0];
+    node.engine.set_retention(SetRetention { max_age_ms: Some(1000), ..SetRetention::default() }).await.unwrap();
+    let submit = |number: u32| node.client.submit_task(COUNT, &number).idempotency_key(number.to_string()).send();
+    for number in 0..20 {
+        submit(number).await.unwrap();
+    }
+
+    rig.pipes.cut(&rig.nodes[1].address, &node.address);
+    let outage = async {
+        pass(Duration::from_secs(3)).await;
+        rig.pipes.heal();
+    };
+    let (results, ()) = join(join_all((20..40).map(submit)), outage).await;
+    assert!(results.iter().any(|result| result.as_ref().is_err_and(|error| error.code() == "outcome_unknown")));
 }
