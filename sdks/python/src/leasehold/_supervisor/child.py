@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import os
 import socket
 import subprocess
@@ -18,7 +19,12 @@ from .link import Link, Word
 
 
 def main(
-    load: Callable[[], Worker], limits: Limits, is_replacement: bool, end: socket.socket, lifeline: socket.socket
+    load: Callable[[], Worker],
+    limits: Limits,
+    is_replacement: bool,
+    end: socket.socket,
+    lifeline: socket.socket,
+    start_method: str,
 ) -> None:
     link = Link(end)
     with lifeline:
@@ -26,7 +32,7 @@ def main(
             # In a mere background group, a subprocess that touches the terminal would suspend all members.
             os.setsid()
             _start_guard(lifeline)
-    worker = load()
+    worker = _load_with_start_method(load, start_method)
     link.send(Word.LOADED, [worker._grace, worker._blocked_max])
     worker._supervision = Supervision(link, limits, is_replacement)
     try:
@@ -36,6 +42,16 @@ def main(
             raise
         link.send(Word.FAILED, str(exit))
         sys.exit(1)
+
+
+def _load_with_start_method(load: Callable[[], Worker], inherited: str) -> Worker:
+    """Gives handlers the start method that they would have without a supervisor, instead of this process's `spawn`."""
+    multiprocessing.set_start_method(None, force=True)  # The application may choose one as it is imported.
+    worker = load()
+    is_platform_default = inherited == multiprocessing.get_all_start_methods()[0]
+    if not is_platform_default and multiprocessing.get_start_method(allow_none=True) is None:
+        multiprocessing.set_start_method(inherited)
+    return worker
 
 
 def _start_guard(lifeline: socket.socket) -> None:

@@ -30,7 +30,7 @@ class Process:
         self._lifeline, lifeline = socket.socketpair()
         self.link = Link(own_end)
         with end, lifeline:
-            arguments = (load, limits, is_replacement, end, lifeline)
+            arguments = (load, limits, is_replacement, end, lifeline, multiprocessing.get_start_method())
             self._process = multiprocessing.get_context("spawn").Process(target=child.main, args=arguments)
             self._process.start()
         assert self._process.pid
