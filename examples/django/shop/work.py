@@ -2,5 +2,5 @@
 
 from leasehold import Schedule, Worker
 
-worker = Worker(slots=8)
+worker = Worker(slots=1)
 worker.schedules("shop", [Schedule("report", "shop.tasks.report", cron="0 6 * * *", retries=3)])

@@ -10,3 +10,7 @@ grep -v '^Django==' requirements-dev.txt >"$venv/constraints.txt"
 "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -c "$venv/constraints.txt" \
     '.[encryption]' Django==6.1.4 'psycopg[binary]' pytest pytest-django
 "$venv/bin/pytest" -q -p no:cacheprovider -m '' tests/test_django.py
+
+# Wagtail installs the backport, so it comes after the tests that must work without it.
+"$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile Django==6.1.4 gunicorn==27.0.1 wagtail==8.1.1
+"$venv/bin/pytest" -q -s -p no:cacheprovider tests/nightly_django.py

@@ -12,7 +12,7 @@ import pytest
 from asgiref.sync import async_to_sync
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.db import transaction
+from django.db import connection, connections, transaction
 from django.utils import timezone
 from library.framework import InvalidTask, default_task_backend, exceptions, signals, task, task_backends
 from library.models import Book, titles
@@ -227,7 +227,7 @@ def test_a_result_that_cannot_be_stored_is_not_retried(leasehold, configure, ran
     leasehold.stub(echo, lambda: value)
     result = ran(echo.enqueue())
     assert result.status == "FAILED"
-    assert issubclass(result.errors[0].exception_class, TypeError)
+    assert result.errors[0].exception_class is TypeError
 
 
 def test_a_task_that_cannot_start_has_failed(leasehold, configure, ran):
@@ -329,6 +329,38 @@ def test_a_worker_connects_as_its_backends_do(leasehold, configure, settings):
     settings.TASKS = {}
     with pytest.raises(SystemExit, match="give TASKS the backend"):
         load()
+
+
+@pytest.mark.parametrize(
+    ("vendor", "pool", "slots"),
+    [
+        ("sqlite", None, 1),
+        ("postgresql", None, 32),
+        ("postgresql", True, 4),
+        ("postgresql", {"min_size": 6}, 6),
+        ("postgresql", {"min_size": 2, "max_size": 9}, 9),
+        ("postgresql", {"max_size": 99}, 32),
+    ],
+)
+def test_the_default_slots_fit_the_database(monkeypatch, vendor, pool, slots):
+    with monkeypatch.context() as patch:
+        patch.setattr(connection, "vendor", vendor)
+        patch.setitem(connection.settings_dict, "OPTIONS", {"pool": pool})
+        assert _workers.load("", queues=None, slots=None)._slots == slots
+        assert _workers.load("", queues=None, slots=50)._slots == 50
+
+
+@pytest.mark.parametrize(("options", "mode"), [({}, "IMMEDIATE"), ({"transaction_mode": "DEFERRED"}, "DEFERRED")])
+def test_tasks_wait_for_other_writers_on_sqlite(monkeypatch, options, mode):
+    monkeypatch.setitem(connections.settings["other"], "OPTIONS", options)
+    _workers.load("", queues=None, slots=None)
+    assert options == {"transaction_mode": mode}
+
+
+def test_a_waiting_result_equals_the_one_that_enqueue_returned(leasehold):
+    result = echo.using(run_after=HOUR).enqueue()
+    leasehold.advance()
+    assert echo.get_result(result.id) == result
 
 
 def test_the_command_refuses_an_unknown_queue():

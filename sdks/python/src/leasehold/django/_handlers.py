@@ -102,7 +102,8 @@ def _run(backend: LeaseholdBackend, result: Any, function: Callable[..., Any], c
         finish(Status.READY)
         raise
     except BaseException as error:
-        result.errors.append(TaskError(exception_class_path=note_class(error), traceback=traceback.format_exc()))
+        path = note_class(error, TypeError if isinstance(error, BadResult) else type(error))
+        result.errors.append(TaskError(exception_class_path=path, traceback=traceback.format_exc()))
         failure = failed(error).arguments
         category = _retried_as(error, failure, backend, ctx)
         finish(Status.READY if category else Status.FAILED)

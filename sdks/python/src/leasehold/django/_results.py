@@ -7,12 +7,13 @@ import json
 import pkgutil
 from datetime import datetime, timedelta
 from typing import Any
+from uuid import UUID
 
 from django.conf import settings
 from django.utils import timezone
 from pydantic import BaseModel, ConfigDict
 
-from .._values import Json, time_of
+from .._values import Json, decode, time_of
 from .._worker.outcome import NOTE, decisive
 from ..client import Client
 from ..errors import Refused
@@ -69,6 +70,11 @@ def moment(ms: int | None) -> datetime | None:
     return time_of(ms) if settings.USE_TZ else timezone.make_naive(time_of(ms), timezone.get_default_timezone())
 
 
+def enqueued_ms(id: str) -> int:
+    """Returns the time in an id that `enqueue` has generated."""
+    return UUID(id[-36:]).int >> 80
+
+
 def new_result(task: Any, id: str, call: Call) -> Any:
     return base.TaskResult(
         task=task,
@@ -92,13 +98,22 @@ def stored_result(declared: Any, alias: str, execution: Json, call: Call) -> Any
     priority = min(execution["priority"] - PRIORITY_OFFSET, base.TASK_MAX_PRIORITY)
     update(task, backend=alias, queue_name=execution["lane_id"], priority=priority, run_after=call.run_after)
     result = new_result(task, execution["id"], call)
-    update(result, enqueued_at=moment(int(execution["created_at"])))
+    is_from_enqueue = call.backend is not None and UUID(result.id[-36:]).version == 7
+    update(result, enqueued_at=moment(enqueued_ms(result.id) if is_from_enqueue else int(execution["created_at"])))
     return result
 
 
-def note_class(error: BaseException) -> str:
-    """Lets the stored reason end with the path of the error's class, or of a base that can be imported."""
-    kind = next(kind for kind in type(error).__mro__ if "<locals>" not in kind.__qualname__)
+def outbox_result(declared: Any, alias: str, row: Any, body: Json) -> Any:
+    """Returns the result of a task that is still in the outbox."""
+    result = stored_result(declared, alias, body | {"id": row.id}, decode(body["payload"].data, Call))
+    if row.due_ms is None:
+        update(result, status=Status.FAILED, errors=[_error(row.error, is_timeout=True)])
+    return result
+
+
+def note_class(error: BaseException, reported: type[BaseException]) -> str:
+    """Lets the stored reason end with the path of the reported class, or of a base that can be imported."""
+    kind = next(kind for kind in reported.__mro__ if "<locals>" not in kind.__qualname__)
     path = f"{kind.__module__}.{kind.__qualname__}"
     vars(decisive(error))[NOTE] = _CLASS_MARK + path
     return path

@@ -13,17 +13,21 @@ import django
 from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
+from django.db import DEFAULT_DB_ALIAS, connections
 from django.utils.module_loading import autodiscover_modules, import_string
 
 from .. import _cli
 from .._values import present
 from ..worker import Worker
-from . import fresh_connections
+from . import _table, fresh_connections
 
 if TYPE_CHECKING:
     from .backend import LeaseholdBackend
 
 BACKEND = "leasehold.django.backend.LeaseholdBackend"
+
+POOL_SIZE = 4
+"""The default size of a psycopg connection pool."""
 
 
 def backends() -> dict[str, LeaseholdBackend]:
@@ -86,12 +90,36 @@ def _connect(worker: Worker) -> None:
         worker._transport = transport
 
 
+def _default_worker() -> Worker:
+    """Returns a worker that runs no more tasks at once than the databases can serve."""
+    if connections[DEFAULT_DB_ALIAS].vendor == "sqlite":  # Concurrent transactions fail with "database is locked".
+        return Worker("django", slots=1)
+
+    worker = Worker("django")
+    for database in connections.settings.values():
+        if pool := database["OPTIONS"].get("pool"):
+            options = pool if isinstance(pool, dict) else {}
+            size = options.get("max_size") or options.get("min_size") or options.get("max")  # Oracle's is `max`.
+            worker._slots = min(worker._slots, size or POOL_SIZE)
+    return worker
+
+
+def _wait_for_sqlite_writers() -> None:
+    """A task starts just as its outbox row is deleted, and that write would fail the task's deferred transaction."""
+    if not backends() or django.VERSION < (5, 1):
+        return
+    for alias in _table.databases():
+        if connections[alias].vendor == "sqlite":
+            connections.settings[alias]["OPTIONS"].setdefault("transaction_mode", "IMMEDIATE")
+
+
 def load(target: str, *, queues: Sequence[str] | None, slots: int | None) -> Worker:
     """Returns the worker of `leasehold_worker`. An empty target stands for the project's."""
     if not apps.ready:  # A spawned process starts without Django.
         django.setup()
-    worker = _cli.load(target) if target else named_worker() or Worker("django")
+    worker = _cli.load(target) if target else named_worker() or _default_worker()
     _connect(worker)
+    _wait_for_sqlite_writers()
     add_tasks(worker)
     if not (target or worker._handlers):
         remedy = "declare a @task in an installed app's tasks.py" if backends() else f"give TASKS the backend {BACKEND}"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import base64
 import copy
+import logging
 import re
-import secrets
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from difflib import get_close_matches
@@ -17,20 +17,32 @@ from typing import Any
 from django.apps import apps
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connections
+from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.transaction import TransactionManagementError
 from django.utils import timezone
 
 from .. import _django, _inbox, _tracing
-from .._io import drive
-from .._placement import FRESH
+from .._once import Once
+from .._transport import OUTAGE_MAX, PATIENCE
 from .._values import Json, When, decode, present
 from ..client import Client
 from ..errors import LeaseholdError, Refused
 from ..task import Request, SubmitOptions
-from . import _commit, _registry
+from . import _commit, _delivery, _registry, _table
 from ._framework import BaseTaskBackend, InvalidTask, TaskResultDoesNotExist, signals
-from ._results import PRIORITY_OFFSET, Call, add_state, as_json, new_result, stored_result, update
+from ._results import (
+    PRIORITY_OFFSET,
+    Call,
+    add_state,
+    as_json,
+    enqueued_ms,
+    moment,
+    new_result,
+    outbox_result,
+    stored_result,
+    update,
+)
+from ._sender import Sender, sender_of
 
 __all__ = ["LeaseholdBackend"]
 
@@ -43,6 +55,10 @@ _ID = re.compile(r"fp\d{1,5}-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.ASCI
 
 # Django makes a backend for each thread and each asynchronous request. They share their connections.
 _shared_client = lru_cache(maxsize=32)(Client)
+
+_warned = Once()
+
+log = logging.getLogger("leasehold")
 
 
 class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
@@ -81,11 +97,15 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             return _shared_client(kit.url, token="", codec=self.options.get("codec"))
         return _shared_client(**self._connection)
 
+    def _sender(self) -> Sender:
+        return sender_of(self._client())
+
     def check(self, **kwargs: Any) -> Iterator[Any]:
         """Yields the findings of `manage.py check`."""
         if not apps.is_installed("leasehold.django"):
             hint = 'Add "leasehold.django" to INSTALLED_APPS.'
-            yield checks.Warning("The command leasehold_worker is missing.", hint=hint, id="leasehold.W001")
+            text = "The command leasehold_worker and the outbox are missing."
+            yield checks.Warning(text, hint=hint, id="leasehold.W001")
 
     def validate_task(self, task: Any) -> None:
         """Raises `InvalidTask`, or else registers the function. Django calls it for each task that is declared."""
@@ -112,6 +132,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             run_after=task.run_after,
         )
         own = present(lane=task.queue_name, priority=int(task.priority) + PRIORITY_OFFSET, delay=_delay(task))
+
         opened = _commit.open_connections()
         is_test = bool(_django.kit) or any(map(_commit.is_in_test, opened))
         if (within := self.options.get("within")) and not is_test:
@@ -121,16 +142,18 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             )
             _commit.after_commit(partial(self._announce, result), [connection], result)
             return result
+
         for connection in filter(_commit.is_manual, opened):
             raise TransactionManagementError(
                 f"{path} cannot wait for the commit of {connection.alias!r}, whose autocommit is off; "
                 'turn it on and use atomic, or give the backend the option "within"'
             )
         body = self._body(Request.of(path, call, self._submit | own, SubmitOptions))
-        # The caller needs the id before the commit. It also makes the create safe to repeat.
-        partition = 0 if is_test else secrets.choice(_partitions(self._client(), time.monotonic() // FRESH))
-        result = new_result(task, f"fp{partition}-{_inbox.uuid7()}", call)
-        _commit.after_commit(partial(self._send, result, body | {"execution_id": result.id}), opened, result)
+        result = new_result(task, f"fp0-{_inbox.uuid7()}" if is_test else self._sender().new_id(), call)
+        body["execution_id"] = result.id
+
+        send = partial(self._send_in_test, result, body) if is_test else self._stage(result, body, opened)
+        _commit.after_commit(send, opened, result)
         return result
 
     def _body(self, request: Request) -> Json:
@@ -143,23 +166,65 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             body.setdefault("policy", {})["trace_context"] = trace
         return body
 
-    def _send(self, result: Any, body: Json) -> None:
-        if kit := _django.kit:
-            self._announce(result)
-            kit._enqueue(result, body, self._create)
+    def _stage(self, result: Any, body: Json, opened: list[Any]) -> Callable[[], None]:
+        """Writes the task in the open transaction if it can, and returns what is left to do after the commit."""
+        sender = self._sender()
+        transactions = [connection for connection in opened if connection.in_atomic_block]
+        if len(transactions) == 1 and _table.can_join(transactions[0]):
+            database = transactions[0].alias
+            _table.insert(database, self.alias, sender.codec, body)
+            return partial(self._send_row, result, database)
+
+        will_commit = transactions and not any(connection.needs_rollback for connection in transactions)
+        if will_commit and not _table.exists(DEFAULT_DB_ALIAS):
+            # Nothing could keep the task through a long outage, so fail while the caller can still roll back.
+            sender.retry(sender.refresh_partitions, PATIENCE)
+        return partial(self._save_and_send, result, body)
+
+    def _save_and_send(self, result: Any, body: Json) -> None:
+        """Enqueues outside any transaction: through the default database's outbox, or else directly."""
+        sender = self._sender()
+        if self._save(body):
+            self._send_row(result, DEFAULT_DB_ALIAS)
             return
+
+        def send() -> None:
+            sender.refresh_partitions()
+            sender.create(body)
+
         try:
-            self._create(body)
+            sender.retry(send, OUTAGE_MAX)
         except LeaseholdError as error:
             error.add_note(f"This concerns the task {result.task.module_path}, with the id {result.id}.")
             raise
         self._announce(result)
 
-    def _create(self, body: Json) -> None:
-        drive(self._client()._async._transport.call("create_execution", body, repeat=True))
+    def _save(self, body: Json) -> bool:
+        try:
+            if _table.exists(DEFAULT_DB_ALIAS):
+                _table.insert(DEFAULT_DB_ALIAS, self.alias, self._sender().codec, body)
+                return True
+            reason = f'{_table.NAME} is missing or read-only; install the app "leasehold.django" and run migrate'
+        except Exception as error:  # The database is down, or Django forbids queries here, as on an event loop.
+            reason = str(error)
+        if _warned.is_new(reason):
+            log.warning("sending tasks without the outbox, so a crash or a long outage can lose one: %s", reason)
+        return False
+
+    def _send_row(self, result: Any, database: str) -> None:
+        _delivery.send_committed(database, result.id, self.alias, self._sender())
+        self._announce(result)
+
+    def _send_in_test(self, result: Any, body: Json) -> None:
+        if kit := _django.kit:
+            self._announce(result)
+            kit._enqueue(result, body, self._sender().create)
+        else:
+            self._sender().create(body)
+            self._announce(result)
 
     def _announce(self, result: Any) -> None:
-        update(result, enqueued_at=timezone.now())
+        update(result, enqueued_at=moment(enqueued_ms(result.id)))
         signals.task_enqueued.send(type(self), task_result=result)
 
     def get_result(self, result_id: str) -> Any:
@@ -169,30 +234,42 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         for result in _unsent():
             if result and result.id == result_id:
                 return copy.copy(result)
+
+        # A task moves from the outbox to the server, so looking in this order cannot miss it.
+        row, failure = (None, None) if _django.kit else _find_in_outboxes(result_id)
+        if row and not self._sender().confirms(result_id, _delivery.REQUEST_DEADLINE):
+            body = _table.body_of(row, self._sender().codec)
+            return outbox_result(self._declared(result_id, body), self.alias, row, body)
+
         try:
             return self._read(self._client(), result_id)
         except Refused as refusal:
             if refusal.code not in ("execution_not_found", "invalid_input"):
                 raise
-            raise TaskResultDoesNotExist(result_id) from None
+            raise failure or TaskResultDoesNotExist(result_id) from None
+
+    def _declared(self, id: str, execution: Json) -> Any:
+        """Returns the task of an execution or of a create request, if this backend may read it."""
+        if (namespace := self.options.get("namespace")) and execution.get("namespace", "default") != namespace:
+            raise TaskResultDoesNotExist(id)
+        if (kind := execution["execution_kind"]) not in _registry.tasks:
+            _registry.discover()
+        if kind not in _registry.tasks:
+            remedy = "declare it with @task in the tasks.py of an installed app"
+            raise TaskResultDoesNotExist(f"{id} is of {kind!r}, which is no registered task; {remedy}")
+        return _registry.tasks[kind]
 
     def _read(self, client: Client, id: str) -> Any:
         if self.options.get("within"):
             client.call("wait_terminal", execution_id=id, timeout_ms=0)  # Makes the server read its inbox.
         info = client.execution(id).status()
-        if info["namespace"] != (self.options.get("namespace") or info["namespace"]):
-            raise TaskResultDoesNotExist(id)
-        if (kind := info["execution_kind"]) not in _registry.tasks:
-            _registry.discover()
-        if kind not in _registry.tasks:
-            remedy = "declare it with @task in the tasks.py of an installed app"
-            raise TaskResultDoesNotExist(f"{id} is of {kind!r}, which is no registered task; {remedy}")
+        declared = self._declared(id, info)
         payload = base64.b64decode(client.call("read_execution_context", execution_id=id)["input_payload"])
         try:
             call = decode(payload, Call)
         except ValueError:  # Another program has sent none, or one whose fault the result's errors show.
             call = Call()
-        result = stored_result(_registry.tasks[kind], self.alias, info, call)
+        result = stored_result(declared, self.alias, info, call)
         add_state(client, result, info)
         return result
 
@@ -204,13 +281,16 @@ def _delay(task: Any) -> When | None:
     return when
 
 
-@lru_cache(maxsize=32)
-def _partitions(client: Client, period: float) -> list[int]:
-    """Reads the server's partitions once in each period."""
-    try:
-        return list(drive(client._async._transport.call("placement", {}))["partitions"])
-    except Refused:  # A proxy may lack the route. The create itself reports any other refusal.
-        return [0]
+def _find_in_outboxes(id: str) -> tuple[Any, Exception | None]:
+    """Returns the task's row, or else the error of an unreadable outbox, which matters only if the server lacks it."""
+    failure = None
+    for database in _table.databases():
+        try:
+            if _table.exists(database) and (row := _table.find(database, id)):
+                return row, None
+        except Exception as error:
+            failure = error
+    return None, failure
 
 
 def _unsent() -> Iterator[Any]:

@@ -1,5 +1,9 @@
 import asyncio
+import multiprocessing
 import re
+from concurrent.futures import ProcessPoolExecutor
+
+import django
 
 from .framework import task
 from .models import Book
@@ -31,6 +35,18 @@ def flaky(context, failures):
         raise ConnectionError(f"try {context.attempt}")
     result = context.task_result
     return [context.attempt, result.id, result.status, len(result.errors), result.worker_ids]
+
+
+def square(number):
+    return number * number
+
+
+@task
+def squares():
+    method = multiprocessing.get_start_method()
+    assert method == multiprocessing.get_all_start_methods()[0]
+    with ProcessPoolExecutor(1, initializer=None if method == "fork" else django.setup) as pool:
+        return list(pool.map(square, [2, 3]))
 
 
 @task(backend="limited")

@@ -7,7 +7,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 
 from leasehold import _cli
-from leasehold.django import _workers
+from leasehold.django import _sweeper, _workers
 
 
 class Command(BaseCommand):  # type: ignore[misc]
@@ -27,4 +27,5 @@ class Command(BaseCommand):  # type: ignore[misc]
             processes = 1  # Only a supervisor can end a task that hangs.
         queues = options["queues"] and [queue.strip() for queue in options["queues"].split(",")]
         load = partial(_workers.load, queues=queues, slots=slots)
-        _cli.run(load, target, processes, options["max_tasks"], options["max_memory"])
+        with _sweeper.sweeping():
+            _cli.run(load, target, processes, options["max_tasks"], options["max_memory"])

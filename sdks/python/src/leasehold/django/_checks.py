@@ -1,0 +1,27 @@
+"""Reports a missing outbox and its stuck rows in `manage.py check --database ALIAS`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from django.core import checks
+
+from . import _table, _workers
+
+
+def check_outbox(databases: Sequence[str] | None = None, **kwargs: Any) -> list[Any]:
+    if not databases or all(backend.options.get("within") for backend in _workers.backends().values()):
+        return []
+
+    warnings = []
+    for database in filter(_table.databases().__contains__, databases):
+        if not _table.exists(database):
+            text = f"The database {database!r} has no writable outbox, so a crash or an outage can lose a task."
+            hint = f"Run `manage.py migrate --database {database}`, and let your role read and write {_table.NAME}."
+            warnings.append(checks.Warning(text, hint=hint, id="leasehold.W002"))
+        elif count := _table.rows(database).exclude(error="").count():
+            text = f"The outbox of the database {database!r} has {count} task(s) that could not be sent."
+            hint = f"Read the column `error` of the table {_table.NAME}."
+            warnings.append(checks.Warning(text, hint=hint, id="leasehold.W003"))
+    return warnings

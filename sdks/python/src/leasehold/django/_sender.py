@@ -1,0 +1,106 @@
+"""Sends create requests to the server, so that a repeated request creates nothing."""
+
+from __future__ import annotations
+
+import logging
+import secrets
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any
+
+from .. import _inbox
+from .._io import drive
+from .._overload import Backoff, advised_pause
+from .._placement import FRESH
+from .._transport import DEADLINE, Servers, is_outage
+from .._values import Json
+from ..client import Client
+from ..errors import LeaseholdError, Refused, Unreachable
+
+KEY_LIFETIME_MS = 7 * 24 * 3600 * 1000
+
+log = logging.getLogger("leasehold")
+
+
+class Sender:
+    """What the threads of one process know about a server."""
+
+    def __init__(self, client: Client) -> None:
+        self._transport = client._async._transport
+        self.codec = self._transport.codec
+        self._partitions = [0]  # Every store has this one.
+        self._fresh_until = 0.0
+        self._paused_until = 0.0
+
+    def new_id(self) -> str:
+        """Returns an execution id without calling the server."""
+        return f"fp{secrets.choice(self._partitions)}-{_inbox.uuid7()}"
+
+    def refresh_partitions(self, deadline: float = DEADLINE) -> None:
+        if time.monotonic() < self._fresh_until:
+            return
+        with suppress(Refused):  # A proxy may lack the route. The create itself reports any other refusal.
+            self._partitions = self._call("placement", {}, deadline)["partitions"] or [0]
+        self._fresh_until = time.monotonic() + FRESH
+
+    def create(self, body: Json, deadline: float = DEADLINE) -> None:
+        # The id alone stops a duplicate only until retention removes the execution.
+        policy = body.get("policy", {}) | {"dedup_window_ms": KEY_LIFETIME_MS}
+        keyed = body | {"idempotency_key": f"django:{body['execution_id']}", "policy": policy}
+        self._call("create_execution", keyed, deadline)
+
+    def confirms(self, id: str, deadline: float) -> bool:
+        """Returns true if the server responds in time and has this execution."""
+        try:
+            self._call("read_execution_info", {"execution_id": id}, deadline)
+        except LeaseholdError:
+            return False
+        return True
+
+    def is_available(self, deadline: float) -> bool:
+        """Returns true if the server responds and accepts the token."""
+        try:
+            self._call("placement", {}, deadline)
+        except LeaseholdError as error:
+            return isinstance(error, Refused) and error.status != 401 and not is_outage(error)
+        return True
+
+    @property
+    def is_paused(self) -> bool:
+        return time.monotonic() < self._paused_until
+
+    def pause(self, seconds: float) -> None:
+        self._paused_until = time.monotonic() + seconds
+
+    def retry(self, call: Callable[[], None], limit: float) -> None:
+        """Repeats a call through an outage of up to `limit` seconds."""
+        backoff = Backoff(limit)
+        while True:
+            try:
+                return call()
+            except LeaseholdError as error:
+                if not (is_outage(error) and drive(backoff.wait(self._transport.io(), advised_pause(error)))):
+                    raise
+                log.warning("retrying the enqueue of a task that is not in the outbox: %s", error)
+
+    def _call(self, operation: str, arguments: Json, deadline: float) -> Any:
+        end = time.monotonic() + deadline
+
+        def check_deadline() -> None:
+            if time.monotonic() >= end:
+                raise Unreachable(f"the server did not acknowledge {operation} within {deadline:g} s")
+
+        options = {"repeat": True, "deadline": deadline, "overload_max": 0, "before_retry": check_deadline}
+        return drive(self._transport.call(operation, arguments, **options))
+
+
+def sender_of(client: Client) -> Sender:
+    return _shared_sender(client, client._async._transport.servers())
+
+
+@lru_cache(maxsize=32)
+def _shared_sender(client: Client, servers: Servers) -> Sender:
+    """`servers` is part of the cache key, because a client follows changes of `LEASEHOLD_URL`."""
+    return Sender(client)

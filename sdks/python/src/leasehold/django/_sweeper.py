@@ -1,0 +1,57 @@
+"""The threads of `leasehold_worker` that sweep the outboxes. In a supervisor, no frozen task can hold them up."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from django.db import connections
+
+from . import _table, _workers
+
+INTERVAL = 1
+
+RECHECK_INTERVAL = 5
+"""The seconds between tries while a database is unreachable or has no outbox."""
+
+log = logging.getLogger("leasehold")
+
+
+@contextmanager
+def sweeping() -> Iterator[None]:
+    """Gives each database a thread, so that one that hangs delays no other. A sweep is safe to interrupt anywhere."""
+    stop = threading.Event()
+    if backends := _workers.backends():
+        from ._delivery import sweep  # It needs the task framework, which a project without our backend may lack.
+
+        def sweep_page(database: str) -> bool:
+            return sweep(database, {alias: backend._sender() for alias, backend in backends.items()})
+
+        for database in _table.databases():
+            run = partial(_run, database, sweep_page, stop)
+            threading.Thread(target=run, name=f"leasehold-outbox-{database}", daemon=True).start()
+    try:
+        yield
+    finally:
+        stop.set()
+
+
+def _run(database: str, sweep_page: Callable[[str], bool], stop: threading.Event) -> None:
+    connection = connections[database]
+    pause = 0
+    while not stop.wait(pause):
+        pause = RECHECK_INTERVAL
+        try:
+            try:
+                if _table.exists(database):
+                    pause = 0 if sweep_page(database) else INTERVAL
+            finally:
+                connection.queries_log.clear()
+                if pause == RECHECK_INTERVAL or connection.settings_dict["OPTIONS"].get("pool"):
+                    connection.close()
+        except Exception as error:
+            log.warning("cannot sweep the outbox of the database %r, and will retry: %s", database, error)
+    connection.close()

@@ -1,0 +1,317 @@
+"""The outbox, with real commits and a real server. The Django test kit would bypass it."""
+
+import asyncio
+import sqlite3
+import threading
+import time
+from contextlib import closing, suppress
+from datetime import timedelta
+from types import SimpleNamespace
+from uuid import uuid4
+
+import pytest
+from django.core import checks
+from django.core.management import CommandError, call_command
+from django.db import DatabaseError, connection, connections, transaction
+from django.db.models.signals import post_delete, post_save
+from library.framework import exceptions, task_backends
+from library.tasks import echo
+from proxy import Proxy
+
+from leasehold import Unreachable
+from leasehold.codec import Codec, Encryption
+from leasehold.django import _delivery, _table, backend
+from leasehold.django.models import OutboxTask
+from leasehold.testing import Engine
+
+pytestmark = pytest.mark.django_db(transaction=True, databases="__all__")
+
+each_database = pytest.mark.parametrize("database", ["default", "other"])
+
+
+@pytest.fixture(scope="module")
+def engine():
+    with Engine() as engine:
+        yield engine
+
+
+class Site:
+    """A backend with its own namespace, behind a proxy."""
+
+    def __init__(self, engine, proxy, settings):
+        self.proxy = proxy
+        self.skipped_ms = 0
+        self._client = engine.client
+        self._settings = settings
+        self._namespace = uuid4().hex
+        self.configure()
+
+    def configure(self, **options):
+        options = {"url": self.proxy.url, "namespace": self._namespace, "codec": Codec(), **options}
+        self._settings.TASKS = {"default": {"BACKEND": self._settings.BACKEND, "OPTIONS": options}}
+
+    def created(self):
+        return {item["id"] for item in self._client.call("search_executions", namespace=self._namespace)["items"]}
+
+    def skip(self, **duration):
+        self.skipped_ms += timedelta(**duration) // timedelta(milliseconds=1)
+        task_backends["default"]._sender().pause(0)
+        _delivery._help_at.clear()
+
+    def sweep(self, database="default"):
+        self.skip(minutes=6)
+        _delivery.sweep(database, {"default": task_backends["default"]._sender()})
+
+
+@pytest.fixture(autouse=True)
+def site(engine, settings, monkeypatch):
+    with Proxy(engine.url) as proxy:
+        site = Site(engine, proxy, settings)
+        for name in "REQUEST_DEADLINE", "REQUEST_PAUSE", "SWEEP_DEADLINE", "HELP_TIME":
+            monkeypatch.setattr(_delivery, name, 100)
+        monkeypatch.setattr(_table, "now_ms", lambda: time.time_ns() // 1_000_000 + site.skipped_ms)
+        yield site
+
+
+def migrate(*target, database="default"):
+    call_command("migrate", "leasehold", *target, database=database, verbosity=0)
+
+
+@pytest.fixture
+def unmigrated():
+    for database in connections:
+        migrate("zero", database=database)
+    yield
+    for database in connections:
+        migrate(database=database)
+
+
+def enqueue_and_crash(*args, database="default"):
+    with transaction.atomic(database):
+        result = echo.enqueue(*args)
+        connections[database].run_on_commit.clear()
+    return result
+
+
+def waiting(database="default"):
+    return set(OutboxTask.objects.using(database).values_list("id", flat=True))
+
+
+def warnings():
+    return [warning.id for warning in checks.run_checks(databases=["default"])]
+
+
+@each_database
+def test_a_task_commits_with_its_transaction_and_is_sent_afterwards(site, database):
+    requests = []
+    site.proxy.before = requests.append
+    with transaction.atomic(database):
+        result = echo.enqueue()
+        with suppress(KeyError), transaction.atomic(database):
+            echo.enqueue()
+            raise KeyError
+        assert (waiting(database), requests) == ({result.id}, [])
+
+    assert (waiting(database), site.created()) == (set(), {result.id})
+    assert echo.get_result(result.id) == result
+
+
+def test_a_commit_that_postgres_turns_into_a_rollback_sends_nothing(site):
+    with transaction.atomic(), connection.cursor() as cursor, suppress(DatabaseError):
+        echo.enqueue()
+        cursor.execute("SELECT 1 / 0" if connection.vendor == "postgresql" else "ROLLBACK")
+    assert not waiting() | site.created()
+
+
+@each_database
+def test_a_sweep_sends_the_task_of_a_crashed_process(site, database):
+    result = enqueue_and_crash(1, database=database)
+    before = echo.get_result(result.id)
+    site.sweep(database)
+    assert (waiting(database), site.created()) == (set(), {result.id})
+    assert echo.get_result(result.id) == before
+
+
+def test_web_processes_send_leftovers_when_no_worker_does(site):
+    leftover = enqueue_and_crash()
+    site.skip(minutes=1)
+    assert {leftover.id, echo.enqueue().id} == site.created()
+
+
+@pytest.mark.parametrize("status", [401, 403, 429, 503])
+def test_a_refusal_or_an_outage_only_delays_a_task(site, status):
+    site.proxy.before = lambda body: status
+    callbacks = []
+    with transaction.atomic():
+        inside = echo.enqueue()
+        transaction.on_commit(lambda: callbacks.append("ran"))
+    outside = echo.enqueue()
+    with transaction.atomic(), transaction.atomic("other"):
+        in_both = echo.enqueue()
+    site.sweep()
+    assert callbacks == ["ran"]
+    assert echo.get_result(inside.id) == inside
+
+    site.proxy.heal()
+    site.sweep()
+    assert (waiting(), site.created()) == (set(), {inside.id, outside.id, in_both.id})
+
+
+def test_a_hanging_server_delays_only_one_enqueue(site, monkeypatch, caplog):
+    monkeypatch.setattr(_delivery, "REQUEST_DEADLINE", 0.05)
+    released = threading.Event()
+    site.proxy.before = lambda body: released.wait() and 503
+    ids = {echo.enqueue().id for _ in range(5)}
+    released.set()
+    assert waiting() == ids
+    assert caplog.text.count("stays in the outbox") == 1
+
+
+def test_a_lost_response_repeats_no_task_that_retention_has_removed(site, engine):
+    site.configure(retention=1)
+    site.proxy.after = lambda body: body and 502
+    result = echo.enqueue()
+    engine.client.execution(result.id).cancel("finished")
+    engine.advance(timedelta(days=6))
+    engine.client.call("trim_retention")
+    assert (waiting(), site.created()) == ({result.id}, set())
+
+    site.proxy.heal()
+    site.sweep()
+    assert not waiting() | site.created()
+
+
+def test_a_leftover_row_does_not_hide_the_state_on_the_server(site, engine):
+    site.proxy.after = lambda body: body and 502
+    result = echo.enqueue()
+    engine.client.execution(result.id).cancel("not needed")
+    assert (waiting(), echo.get_result(result.id).status) == ({result.id}, "FAILED")
+
+    site.skip(days=7)
+    site.sweep()
+    assert not waiting()
+
+
+@pytest.mark.parametrize("status", [400, 403, 503])
+def test_a_row_that_cannot_be_sent_is_reported_and_blocks_no_other(site, status, caplog):
+    stuck, orphan, healthy = (enqueue_and_crash() for _ in range(3))
+    OutboxTask.objects.filter(id=orphan.id).update(backend="renamed")
+    site.proxy.before = lambda body: body.get("execution_id") == stuck.id and status
+    site.sweep()
+    assert (waiting(), site.created()) == ({stuck.id, orphan.id}, {healthy.id})
+    assert f"cannot send the task {stuck.id}" in caplog.text
+    assert warnings() == ["leasehold.W003"]
+
+
+def test_a_row_that_has_outlived_its_key_is_kept_and_not_sent(site):
+    result = enqueue_and_crash()
+    site.skip(days=7)
+    site.sweep()
+    result.refresh()
+    assert (waiting(), site.created()) == ({result.id}, set())
+    assert (result.status, result.errors[0].exception_class) == ("FAILED", TimeoutError)
+    assert warnings() == ["leasehold.W003"]
+
+
+def test_a_row_is_encrypted_and_uploaded_only_when_it_is_sent(site):
+    objects = {}
+    store = SimpleNamespace(put=objects.__setitem__, get=objects.__getitem__)
+    codec = Codec(Encryption({"k": "1" * 64}, current="k"), store=store)
+    site.configure(codec=codec)
+    result = enqueue_and_crash("secret" * 10_000)
+    row = OutboxTask.objects.get()
+    assert b"secret" not in bytes(row.payload) + row.request.encode()
+    assert not objects
+
+    site.configure()  # This worker does not have the key yet.
+    site.sweep()
+    assert waiting() == {result.id}
+
+    site.configure(codec=codec)
+    site.sweep()
+    assert objects
+    assert (waiting(), echo.get_result(result.id).args) == (set(), result.args)
+
+
+@each_database
+def test_a_process_works_before_the_migration_and_notices_it(site, unmigrated, database):
+    failures = [429, *[503] * 5]
+    site.proxy.before = lambda body: body and failures and failures.pop()
+    with transaction.atomic(database):
+        result = echo.enqueue()
+        connections[database].cursor().execute("SELECT 1")
+    assert site.created() == {result.id}
+    assert echo.get_result(result.id) == result
+    assert warnings() == ["leasehold.W002"]
+
+    migrate(database=database)
+    assert {enqueue_and_crash(database=database).id} == waiting(database)
+
+
+def test_without_the_table_a_long_outage_fails_before_the_commit(site, unmigrated, monkeypatch):
+    monkeypatch.setattr(backend, "PATIENCE", 0)
+    site.proxy.before = lambda body: 503
+    with transaction.atomic(), pytest.raises(Unreachable):
+        echo.enqueue()
+
+
+def test_the_migration_matches_the_model_and_never_drops_tasks():
+    call_command("makemigrations", "leasehold", check=True, dry_run=True)
+    result = enqueue_and_crash()
+    with pytest.raises(CommandError, match="1 unsent"):
+        migrate("zero")
+    assert waiting() == {result.id}
+
+
+@pytest.mark.filterwarnings("ignore:Client blocks")
+def test_an_enqueue_works_where_django_forbids_queries(site):
+    async def view():
+        return echo.get_result(echo.enqueue().id).id
+
+    assert {asyncio.run(view())} == site.created()
+
+
+def test_a_read_only_transaction_can_enqueue(site):
+    if connection.vendor != "postgresql":
+        pytest.skip("SQLite has no read-only transactions")
+    with transaction.atomic():
+        connection.cursor().execute("SET TRANSACTION READ ONLY")
+        result = echo.enqueue()
+    assert site.created() == {result.id}
+
+
+def test_a_reader_on_sqlite_can_enqueue_while_another_process_writes(site, tmp_path):
+    in_memory = connections["other"]
+    file = tmp_path / "other.db"
+    connections["other"] = type(in_memory)(in_memory.settings_dict | {"NAME": file, "OPTIONS": {}}, "other")
+    try:
+        migrate(database="other")
+        with closing(sqlite3.connect(file, timeout=0)) as writer, transaction.atomic("other"):
+            assert _table.exists("other")
+            writer.executescript("BEGIN EXCLUSIVE; COMMIT")  # This fails if the check has kept a read lock.
+            assert not waiting("other")
+            writer.execute("BEGIN IMMEDIATE")
+            result = echo.enqueue()
+    finally:
+        connections["other"].close()
+        connections["other"] = in_memory
+    assert site.created() == {result.id}
+
+
+def test_rows_send_no_model_signals():
+    senders = []
+
+    def receive(sender, **_):
+        senders.append(sender)
+
+    post_save.connect(receive)
+    post_delete.connect(receive)
+    echo.enqueue()
+    assert not senders
+
+
+def test_a_row_of_another_namespace_has_no_result(site):
+    result = enqueue_and_crash()
+    site.configure(namespace="elsewhere")
+    with pytest.raises(exceptions.TaskResultDoesNotExist):
+        echo.get_result(result.id)
