@@ -22,6 +22,14 @@ const calls = {
   // 16 submits are enough for the client to look up the placement.
   submits: () => burst(16, submit),
   tells: (n) => burst(n, tell),
+  async staggeredTells(length) {
+    const open = [];
+    for (let n = 0; n < length; n++) {
+      open.push(tell(n));
+      await Promise.resolve();
+    }
+    return Promise.all(open);
+  },
   async afterSharedPromise(n) {
     await (startup ??= client.call("server_time_ms", {}));
     return tell(n);
@@ -34,6 +42,12 @@ export default {
     encrypting ??= new Client({ url, codec });
 
     const { pathname, searchParams } = new URL(request.url);
-    return Response.json(await calls[pathname.slice(1)](Number(searchParams.get("n"))));
+    const [, name, mode] = pathname.split("/");
+    const result = calls[name](Number(searchParams.get("n")));
+    if (mode !== "abandon") return Response.json(await result);
+
+    // The test's proxy responds once it holds the call. Ending the request then makes workerd cancel that call.
+    await fetch(`${url}/arrival`);
+    return Response.json(null);
   },
 };

@@ -36,8 +36,8 @@ async function startWorkerd(url: string, date: string, flags: string[]) {
 
   const server = start(workerd.default, ["serve", "config.capnp", "--verbose", "--control-fd=1"], {}, cwd);
   const { port } = JSON.parse(await server.line()) as { port: number };
-  return async (call: string, n: number, signal?: AbortSignal) => {
-    const response = await fetch(`http://127.0.0.1:${port}/${call}?n=${n}`, { signal });
+  return async (call: string, n: number) => {
+    const response = await fetch(`http://127.0.0.1:${port}/${call}?n=${n}`);
     expect(response.status, `${call}: ${server.stderr.slice(0, 1000)}`).toBe(200);
     return response.json();
   };
@@ -88,31 +88,43 @@ describe.for([
   });
 
   test("each request retries its own 429", async () => {
-    let refusals = 0;
-    const { request } = await rig((_, response) => refusals-- > 0 && response.writeHead(429).end());
+    const refused = new Set<string>();
+    const { request } = await rig(
+      (_, response, body) => !refused.has(body) && refused.add(body) && response.writeHead(429).end(),
+    );
     for (const call of ["submit", "ordered", "tell"]) {
-      refusals = 40;
       expect(new Set(await times(40, (n) => request(call, n))).size).toBe(40);
     }
+    expect(refused.size).toBe(120);
   });
 
-  test("requests whose callers disconnect block neither their key nor the submit window", async () => {
+  test("requests that end with an open call block neither their key nor the submit window", async () => {
     let arrival: ReturnType<typeof signal<void>> | undefined;
-    const { request } = await rig(() => {
+    const { request } = await rig(async ({ url }, response) => {
+      if (url === "/arrival") {
+        await arrival;
+        return response.end();
+      }
       arrival?.resolve();
       return arrival !== undefined;
     });
     for (const call of ["tell", "ordered", "submits", ...Array<string>(8).fill("submit")]) {
-      const caller = new AbortController();
       arrival = signal();
-      const abandoned = request(call, 0, caller.signal);
-      await Promise.race([arrival, abandoned]);
-      caller.abort();
-      await expect(abandoned).rejects.toThrow("aborted");
+      await request(`${call}/abandon`, 0);
 
       arrival = undefined;
       await request(call, 1);
     }
+  });
+
+  test("later calls do not overtake a call that is retried", async () => {
+    let refusals = 3;
+    const { e, request, handlers } = await rig((_, response) => refusals-- > 0 && response.writeHead(429).end());
+    await request("staggeredTells", 10);
+
+    await e.start(handlers);
+    await request("ask", 10);
+    expect(await e.client.actor(Log, "key").state()).toEqual({ seen: range(11) });
   });
 
   test("calls that start together are batched and keep their order", async () => {

@@ -1,4 +1,5 @@
 // The handle of one actor, for a client.
+import { TicketHolder, TicketQueues } from "../api/tickets.js";
 import type { Wire } from "../api/types.js";
 import { ENDED, Execution, type Link, type WaitOptions } from "../client/execution.js";
 import { watch, watchPath } from "../client/follow.js";
@@ -116,7 +117,8 @@ export class Actors {
     private readonly namespace?: string,
     private readonly telemetry?: Telemetry,
   ) {
-    this.#sends = perRequest(() => new Sends(link.connection, namespace));
+    const queues = new TicketQueues();
+    this.#sends = perRequest(() => new Sends(link.connection, new TicketHolder(queues), namespace));
   }
 
   handle(to: AnyAddress): ActorHandle {

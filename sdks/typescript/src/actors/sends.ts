@@ -3,6 +3,7 @@ import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.j
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
 import { isBusy, isOverload, sendBatch } from "../api/overload.js";
+import type { TicketHolder } from "../api/tickets.js";
 import type { Answer, Wire } from "../api/types.js";
 import { isServerDown, RequestWindow } from "../api/window.js";
 import { withValue } from "../core/codec.js";
@@ -55,16 +56,18 @@ export class Sends {
 
   constructor(
     private readonly connection: Connection,
+    private readonly tickets: TicketHolder,
     private readonly namespace?: string,
   ) {}
 
   /** Sends an item behind this client's earlier ones to the same actor. */
   post(name: string, actorKey: string, body: string, waitMs: number): Promise<Sent> {
     const key = `${name}/${actorKey}`;
-    return this.#lines.join(key, (line) => {
+    const send = (line: Line) => {
       if (!this.#ofKeys.has(line)) this.#ofKeys.set(line, this.#batcherOfKey(name, actorKey));
       return this.#ofKeys.get(line)!.add({ key, line, waitMs, body: () => body });
-    });
+    };
+    return this.tickets.inOrder(key, () => this.#lines.join(key, send));
   }
 
   #batcherOfKey(name: string, actorKey: string): Batcher<Send, Sent> {

@@ -9,7 +9,7 @@ const ITEMS_MAX = 256;
 const LENGTH_MAX = 400_000;
 
 /** Returns the error for a call that has waited behind a failed one. */
-function unsent(error: unknown): Error {
+export function unsent(error: unknown): Error {
   return error instanceof OutcomeUnknown
     ? new Unreachable("It was not sent, because an earlier request has no answer.", { cause: error })
     : (error as Error);

@@ -2,6 +2,7 @@
 import { type Actor, actor, type AnyActor } from "../actors/actor.js";
 import { type ActorHandle, Actors } from "../actors/handle.js";
 import { type ConnectionOptions, omitsNamespace } from "../api/connection.js";
+import { TicketHolder, TicketQueues } from "../api/tickets.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { CodedConnection } from "../codec/connection.js";
 import type { Codec } from "../codec/envelope.js";
@@ -84,7 +85,8 @@ export class Client {
     this[link] = { connection, results: new Results(connection), logger, warnOnce: warnOnce(logger) };
     this.#namespace = namespace;
     this.#telemetry = telemetry;
-    this.#creator = perRequest(() => new Creator(connection));
+    const queues = new TicketQueues();
+    this.#creator = perRequest(() => new Creator(connection, new TicketHolder(queues)));
     this.#limits = new LimitCheck(this[link]);
     this.#actors = new Actors(this[link], this.#limits, namespace, telemetry);
   }

@@ -3,6 +3,7 @@ import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api
 import { type Call, type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
 import { isBusy, sendBatch } from "../api/overload.js";
+import type { TicketHolder } from "../api/tickets.js";
 import type { Wire } from "../api/types.js";
 import { RequestWindow } from "../api/window.js";
 import { type Encoded, valueMember } from "../core/codec.js";
@@ -85,16 +86,21 @@ export class Creator {
   readonly #placement: Placement;
   readonly #tokens = new Feature();
 
-  constructor(private readonly connection: Connection) {
+  constructor(
+    private readonly connection: Connection,
+    private readonly tickets: TicketHolder,
+  ) {
     this.#placement = new Placement(connection);
   }
 
   /** Only a duplicate has `differs`. */
   create(draft: Draft): Promise<{ id: string; differs?: string[] }> {
     const mailbox = draft.create.policy?.mailbox;
-    if (!mailbox) return this.#create(draft, draft.create.idempotency_key);
+    const key = draft.create.idempotency_key;
+    if (!mailbox) return this.tickets.inOrder(key, () => this.#create(draft, key));
+
     const address = `${mailbox.name ?? ORDERED}/${mailbox.key}`;
-    return this.#lines.join(address, (line) => this.#create(draft, address, line));
+    return this.tickets.inOrder(address, () => this.#lines.join(address, (line) => this.#create(draft, address, line)));
   }
 
   /** Creates with the same `key` keep their order. */

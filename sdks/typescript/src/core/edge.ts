@@ -1,7 +1,7 @@
-// Keeps the requests of an edge runtime independent of each other, although they share one client.
+// Keeps the requests of an edge runtime from sharing promises, although they share one client.
 //
 // Such a runtime drops a request's timers and fetches when that request ends, or when its caller disconnects.
-// Another request that waits for them, in a batch or behind a key, would hang.
+// Another request that waits for them, in a batch or behind a key, would hang. api/tickets.ts keeps the order of keys.
 import { isEdge } from "./node.js";
 
 /**
