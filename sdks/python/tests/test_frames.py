@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import json
 import pickle
 from contextlib import suppress
 
@@ -26,6 +27,22 @@ def test_items_fold_into_these_texts(row):
         data = base64.b64decode(item["payload"]) if "encoding" in item else item["payload"].encode()
         transcript.add(StreamItem(item["type"], data, item["attempt_index"], "", item))
         assert transcript.text == text
+
+
+@pytest.mark.parametrize("value", [{"percent": 50}, 50, {"step": "work"}])
+def test_each_frame_of_a_retried_json_step_parses_and_the_transcript_drops_the_failed_try(leasehold, value):
+    def handler(_, steps, ctx):
+        def body(step):
+            ctx.emit(value)
+            if step.retry_count == 0:
+                raise Transient
+
+        steps.run("work", body)
+
+    run = start(leasehold, handler)
+    run.result()
+    assert [json.loads(item.text) for item in run.follow() if item.type == "frame"] == [value] * 3
+    assert json.loads(Transcript(run.follow()).text) == value
 
 
 def test_a_delay_withdraws_its_try(leasehold):

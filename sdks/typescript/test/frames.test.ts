@@ -41,6 +41,20 @@ test.for(vectors)("a transcript: $name", ({ items }) => {
   }
 });
 
+test.for([{ percent: 50 }, 50, { step: "work" }])("each frame of a retried step parses as %j", async (value) => {
+  const w = worker().on("talk", (_, steps, ctx) =>
+    steps.run("work", async ({ retryCount }) => {
+      await ctx.emit(value);
+      if (retryCount === 0) throw new Transient("once");
+    }),
+  );
+  const { run, text } = await talk(w);
+  const values: unknown[] = [];
+  for await (const item of run.follow()) if (item.type === "frame") values.push(JSON.parse(item.text));
+  expect(values).toEqual([value, value, value]);
+  expect(JSON.parse(text)).toEqual(value);
+});
+
 test("a delay withdraws its try", async () => {
   let tries = 0;
   const w = worker().on("talk", (_, steps, ctx) =>

@@ -1,15 +1,23 @@
 //! Labels the frames of a body with its step, and withdraws those that no longer count.
+//!
+//! Outside a mailbox, readers may know nothing of marks. So a mark is empty after text, which they join,
+//! and repeats the last value after JSON, which they parse.
 
 use super::current::RUN;
 use super::site::Site;
 use crate::worker::Coded;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame, STEP_RETRY};
-use std::sync::Arc;
+use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame, STEP_RETRY, StreamMode};
+use leasehold_core::stream::FrameEncoding;
+use serde::de::IgnoredAny;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const APPEND_FRAMES_MAX: usize = 256;
 const APPEND_BYTES_MAX: usize = 128 << 10;
+
+/// Begins the payload of a mark in a mailbox, which readers hide.
+const MAILBOX_MARK: &str = r#"{"step":""#;
 
 tokio::task_local! {
     static TRY: Arc<Try>;
@@ -22,6 +30,8 @@ pub(super) struct Try {
     /// Also true after a park for this step's bug: the try before was final, so it has not withdrawn its frames.
     owes_mark: bool,
     has_emitted: AtomicBool,
+    /// The payload of its mark outside a mailbox. It stays empty once a frame was not JSON.
+    mark_payload: Mutex<Option<String>>,
 }
 
 impl Try {
@@ -30,25 +40,51 @@ impl Try {
         let label = site.run.state().journal.label(&site.name);
         let has_parked = site.run.state().journal.bugs.tries_before_park(&site.name).is_some();
         let owes_mark = has_parked || (site.run.context.actor().is_some() && site.run.task.claimed.attempt_index.0 > 0);
-        let this = Arc::new(Self { label, owes_mark, has_emitted: AtomicBool::new(false) });
+        let this =
+            Arc::new(Self { label, owes_mark, has_emitted: AtomicBool::new(false), mark_payload: Mutex::default() });
         (this.clone(), TRY.scope(this, body).boxed())
+    }
+
+    fn mark_payload(&self) -> MutexGuard<'_, Option<String>> {
+        self.mark_payload.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note(&self, frames: &[Frame]) {
+        let mut payload = self.mark_payload();
+        for frame in frames.iter().filter(|frame| frame.mode != StreamMode::Summary) {
+            let has_text = payload.as_deref() == Some("") || !is_json(frame);
+            *payload = Some(if has_text { String::new() } else { frame.payload.clone() });
+        }
+    }
+
+    fn mark(&self, context: &Coded) -> Frame {
+        mark(context, &self.label, self.mark_payload().as_deref().unwrap_or_default())
     }
 
     /// Announces that another try follows.
     pub async fn retract(&self, site: &Site) {
         let context = &site.run.context;
+        let has_output = context.actor().is_some() || self.mark_payload().is_some();
         if self.has_emitted.load(Ordering::Relaxed)
-            && let Err(error) = site.as_body(false, append(context, vec![mark(context, &self.label)])).await
+            && has_output
+            && let Err(error) = site.as_body(false, append(context, vec![self.mark(context)])).await
         {
             site.warn(&format!("the stream lacks the mark of a retry: {error}"));
         }
     }
 }
 
-/// Returns a mark. Outside a mailbox it is empty, for readers that join all payloads.
-fn mark(context: &Coded, label: &str) -> Frame {
-    let payload = context.actor().map(|_| serde_json::json!({ "step": label }).to_string());
-    let mut mark = Frame::new(payload.unwrap_or_default()).of_type(STEP_RETRY);
+fn is_json(frame: &Frame) -> bool {
+    frame.encoding == FrameEncoding::Utf8 && serde_json::from_str::<IgnoredAny>(&frame.payload).is_ok()
+}
+
+fn mark(context: &Coded, label: &str, last_json: &str) -> Frame {
+    let payload = match context.actor() {
+        Some(_) => serde_json::json!({ "step": label }).to_string(),
+        None if last_json.starts_with(MAILBOX_MARK) => format!(" {last_json}"),
+        None => last_json.to_owned(),
+    };
+    let mut mark = Frame::new(payload).of_type(STEP_RETRY);
     mark.correlation_id = Some(label.to_owned());
     mark
 }
@@ -56,10 +92,11 @@ fn mark(context: &Coded, label: &str) -> Frame {
 /// Appends a handler's frames, with the labels and the marks that their readers need.
 pub(crate) async fn append_marked(context: &Coded, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
     let Ok(this) = TRY.try_with(Arc::clone) else { return append(context, frames).await };
+    this.note(&frames);
     if !this.has_emitted.swap(true, Ordering::Relaxed) {
         RUN.try_with(|run| run.state().void_labels.retain(|label| *label != this.label)).unwrap_or_default();
         if this.owes_mark {
-            append(context, vec![mark(context, &this.label)]).await?;
+            append(context, vec![this.mark(context)]).await?;
         }
     }
     let fitted_before = fitting(&frames)? == frames.len();
@@ -87,13 +124,20 @@ fn fitting(frames: &[Frame]) -> EngineResult<usize> {
 }
 
 /// Appends frames. The first of an attempt also withdraw the forgotten steps, which may never run again.
+/// Those marks have no value to repeat, so they wait for a frame that is not JSON.
 fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<AppendFrameOutcome>> {
     Box::pin(async move {
         let count = frames.len() as u64;
+        let has_void = RUN.try_with(|run| !run.state().void_labels.is_empty()).unwrap_or_default();
+        let may_mark = has_void && (context.actor().is_some() || !frames.iter().all(is_json));
+
         let outcome = context.append_frames(frames).await?;
         if outcome.frame_count == count {
+            RUN.try_with(|run| run.state().has_opened_stream = true).unwrap_or_default();
+        }
+        if may_mark {
             while let Some(labels) = take_void_labels() {
-                context.append_frames(labels.iter().map(|label| mark(context, label)).collect()).await?;
+                context.append_frames(labels.iter().map(|label| mark(context, label, "")).collect()).await?;
             }
         }
         Ok(outcome)
@@ -101,7 +145,7 @@ fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<App
 }
 
 fn take_void_labels() -> Option<Vec<String>> {
-    let run = RUN.try_with(Arc::clone).ok()?;
+    let run = RUN.try_with(Arc::clone).ok().filter(|run| run.state().has_opened_stream)?;
     let labels = &mut run.state().void_labels;
     (!labels.is_empty()).then(|| labels.split_off(labels.len().saturating_sub(APPEND_FRAMES_MAX)))
 }

@@ -98,6 +98,8 @@ pub(super) struct State {
     pub journal: Journal,
     /// The steps that were forgotten before this run, and have written no frame in it.
     pub void_labels: Vec<String>,
+    /// True if this run wrote the first frames of its attempt, and so must withdraw `void_labels`.
+    pub has_opened_stream: bool,
     /// The names that this run has used.
     pub named: HashSet<Name>,
     /// The steps that have queued their choice, and have not returned it yet.

@@ -245,3 +245,7 @@ def _end_of_value(text: str, start: int) -> int:
             if depth == 0:
                 return token.end()
         raise ValueError("a value does not end") from None
+
+
+MAILBOX_MARK = '{"step":"'
+"""Begins the payload of a retry mark in a mailbox, which readers hide."""

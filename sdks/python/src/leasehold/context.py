@@ -100,7 +100,8 @@ class Context(_Facts):
             frame = {"payload": base64.b64encode(raw).decode(), "encoding": "base64"}
         if ttl is not None:
             frame |= {"mode": "best_effort", "ttl_ms": ms(ttl, "ttl")}
-        await self._lease.frames.append(frame | present(frame_type=type), len(raw))
+        is_text = isinstance(data, str | bytes | bytearray | memoryview)
+        await self._lease.frames.append(frame | present(frame_type=type), len(raw), is_text=is_text)
 
     async def summarize(self, patch: Mapping[str, Any]) -> None:
         """Merges a patch into the summary of the stream."""

@@ -17,7 +17,7 @@ from uuid import uuid4
 from ._blocking import blocking
 from ._ending import wait_for_end
 from ._io import drive
-from ._values import Duration, Json, Misfit, decode, encode, ms, present, wait_ms
+from ._values import MAILBOX_MARK, Duration, Json, Misfit, decode, encode, ms, present, wait_ms
 from .errors import REJECTED, ExecutionFailed, Refused, StillRunning
 from .flow import Member
 from .task import Out
@@ -45,8 +45,9 @@ class StreamItem:
 
     @property
     def text(self) -> str:
-        """The data of a frame as text. It is empty for markers, so all items can be printed."""
-        return "" if self.retried_step else self.data.decode(errors="replace")
+        """The data of a frame as text. It is empty for markers, but a retry mark after JSON repeats the last value."""
+        text = self.data.decode(errors="replace")
+        return "" if self.retried_step and text.startswith(MAILBOX_MARK) else text
 
     @property
     def retried_step(self) -> str | None:

@@ -30,14 +30,22 @@ export interface Source {
 /** The time for which a follower tries to get a stream again. */
 const PATIENCE_MS = 60_000;
 
+/** Begins the payload of a retry mark in a mailbox, which readers hide. */
+export const MAILBOX_MARK = '{"step":"';
+
+/** A retry mark has text only after JSON frames, where it repeats the last value. */
+export function frameText({ frame_type, encoding, payload }: Wire["StreamFrame"]): string {
+  const isHidden = frame_type === "step_retry" && payload.startsWith(MAILBOX_MARK);
+  return encoding === "utf8" && !isHidden ? payload : "";
+}
+
 export async function* follow(source: Source, id: string, options: FollowOptions): AsyncGenerator<FollowItem> {
   if (options.cursor === "end") return;
   for await (const item of events<Wire["Followed"]>(source, id, options)) {
     const frame = item.type === "frame" ? item : undefined;
     const retriedStep = frame?.frame_type === "step_retry" && frame.correlation_id;
-    yield retriedStep
-      ? { ...item, text: "", retriedStep }
-      : { ...item, text: frame?.encoding === "utf8" ? frame.payload : "" };
+    const text = frame ? frameText(frame) : "";
+    yield retriedStep ? { ...item, text, retriedStep } : { ...item, text };
     if (item.type === "ended") return;
   }
 }

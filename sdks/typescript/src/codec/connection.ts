@@ -2,7 +2,7 @@
 import { type Call, Connection, type ConnectionOptions } from "../api/connection.js";
 import { OVERLOAD_MAX_MS } from "../api/overload.js";
 import type { Reply } from "../api/transport.js";
-import type { FollowItem } from "../client/follow.js";
+import { type FollowItem, frameText } from "../client/follow.js";
 import { fromBase64 } from "../core/codec.js";
 import { isRefused } from "../core/errors.js";
 import { decodeAnswer, encodeRequest, needsEncoding, read as bytesOf } from "./calls.js";
@@ -101,7 +101,7 @@ export class CodedConnection extends Connection {
   async *followed(items: AsyncIterable<FollowItem>): AsyncGenerator<FollowItem> {
     for await (const item of items) {
       await decodeAnswer(this.codec, item, ANSWERS.follow_execution);
-      if (item.type === "frame" && item.text) item.text = item.encoding === "utf8" ? item.payload : "";
+      if (item.type === "frame" && item.text) item.text = frameText(item);
       yield item;
     }
   }

@@ -1,5 +1,6 @@
 // Buffers the output of a run, labels the frames of a body with its step, and withdraws those that do not count.
 import type { Wire } from "../api/types.js";
+import { MAILBOX_MARK } from "../client/follow.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -24,6 +25,8 @@ export interface Output {
   hasFrames?: boolean;
   /** True once another try takes its place. A body that outlasts its timeout must not mix its frames into those. */
   isVoid?: boolean;
+  /** Its last frame, if all were JSON. It stays empty once a frame was not. */
+  markPayload?: string;
 }
 
 interface Buffered {
@@ -31,13 +34,26 @@ interface Buffered {
   /** The bytes of its payload. */
   size: number;
   mayWait?: boolean;
+  isJson?: boolean;
   room?: Deferred<void>;
 }
 
+/** Accepts only objects and arrays, because a word of a text may be a number. */
+function isJsonDocument(text: string): boolean {
+  if (!/^\s*[[{]/.test(text)) return false;
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 export class Frames {
-  /** The forgotten steps, which may never run again. The first append of an attempt withdraws them. */
+  /** The forgotten steps, which may never run again. The run that opens the stream withdraws them. */
   voidLabels = new Set<string>();
   #buffer: Buffered[] = [];
+  #hasOpenedStream = false;
   #flushes = 0;
   #wordsAt = 0;
   /** Ends the pause in which words are gathered. */
@@ -60,7 +76,8 @@ export class Frames {
       typeof content === "string"
         ? { payload: content, mode }
         : { payload: toBase64(content), encoding: "base64", mode };
-    return this.#refusal() ?? this.#add({ frame, size }, currentBody()?.output);
+    const isJson = typeof data === "string" ? isJsonDocument(data) : typeof content === "string" && size > 0;
+    return this.#refusal() ?? this.#add({ frame, size, isJson }, currentBody()?.output);
   }
 
   /** Adds text to the waiting words of its step, or begins a frame. */
@@ -88,6 +105,9 @@ export class Frames {
   #add(buffered: Buffered, output: Output | undefined): Promise<void> {
     if (output?.isVoid) return Promise.resolve();
     if (output) {
+      if (buffered.frame.mode !== "summary") {
+        output.markPayload = buffered.isJson && output.markPayload !== "" ? buffered.frame.payload : "";
+      }
       if (output.owesMark) this.mark(output);
       buffered.frame.correlation_id = output.label;
       output.hasFrames = true;
@@ -119,7 +139,8 @@ export class Frames {
 
   /** Takes back the frames that a try has written so far. */
   withdraw(output: Output): void {
-    if (output.hasFrames && !output.isVoid) this.mark(output);
+    const hasOutput = !!this.lease.task.actor || output.markPayload !== undefined;
+    if (output.hasFrames && hasOutput && !output.isVoid) this.mark(output);
   }
 
   /** Takes back all earlier frames of a step, in any attempt. */
@@ -127,13 +148,26 @@ export class Frames {
     output.hasFrames = false;
     output.owesMark = false;
     this.voidLabels.delete(output.label);
-    if (!this.lease.reason) this.#push(this.#markOf(output.label));
+    if (!this.lease.reason) this.#push(this.#markOf(output.label, output.markPayload));
   }
 
-  /** Outside a mailbox a mark is empty, for readers that join all payloads. */
-  #markOf(label: string): Buffered {
-    const payload = this.lease.task.actor ? JSON.stringify({ step: label }) : "";
-    return { frame: { frame_type: "step_retry", correlation_id: label, payload }, size: sizeOf(payload) };
+  /** These marks have no value to repeat, so they wait for a frame that is not JSON. */
+  #withdrawForgotten(appended: Buffered[]): void {
+    if (!this.lease.task.actor && appended.every(({ isJson }) => isJson)) return;
+    this.#buffer.unshift(...[...this.voidLabels].map((label) => this.#markOf(label)));
+    this.voidLabels.clear();
+    this.#hasOpenedStream = false;
+  }
+
+  /**
+   * Outside a mailbox, readers may know nothing of marks.
+   * So a mark is empty after text, which they join, and repeats the last value after JSON, which they parse.
+   */
+  #markOf(label: string, lastJson = ""): Buffered {
+    if (lastJson.startsWith(MAILBOX_MARK)) lastJson = ` ${lastJson}`;
+    const payload = this.lease.task.actor ? JSON.stringify({ step: label }) : lastJson;
+    const frame = { frame_type: "step_retry", correlation_id: label, payload };
+    return { frame, size: sizeOf(payload), isJson: payload !== "" };
   }
 
   /** Returns true if this is the error of an append. It is then forgotten, so that it fails no further step. */
@@ -175,10 +209,8 @@ export class Frames {
       const append = { handle: this.lease.task.handle, sequence: ++this.#sequence };
       try {
         const answer = await this.lease.call("append_frame", { ...append, frames: taken.map(({ frame }) => frame) });
-        if (answer.frame_count === taken.length) {
-          this.#buffer.unshift(...[...this.voidLabels].map((label) => this.#markOf(label)));
-        }
-        this.voidLabels.clear();
+        this.#hasOpenedStream ||= answer.frame_count === taken.length;
+        if (this.#hasOpenedStream) this.#withdrawForgotten(taken);
       } catch (error) {
         this.#failure = error as Error;
         for (const { room } of this.#buffer.splice(0)) room?.reject(error);

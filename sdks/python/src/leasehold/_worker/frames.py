@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections import deque
 from contextlib import suppress
 from contextvars import Context, ContextVar
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from .._values import Json, dumps
+from .._values import MAILBOX_MARK, Json, dumps
 
 if TYPE_CHECKING:
     from .lease import Lease
@@ -35,6 +36,8 @@ class Output:
     has_frames: bool = False
     is_void: bool = False
     """True once another try takes its place. A body that outlasts its timeout must not mix its frames into those."""
+    mark_payload: str | None = None
+    """Its last frame, if all were JSON. It stays empty once a frame was not."""
 
 
 output: ContextVar[Output | None] = ContextVar("output", default=None)
@@ -46,25 +49,39 @@ class _Buffered:
     size: int
     """The bytes of its payload."""
     may_wait: bool = False
+    is_json: bool = False
+
+
+def _is_json_document(text: str) -> bool:
+    """Accepts only objects and arrays, because a word of a text may be a number."""
+    if not text.lstrip().startswith(("{", "[")):
+        return False
+    try:
+        json.loads(text)
+    except (ValueError, RecursionError):
+        return False
+    return True
 
 
 class Frames:
     def __init__(self, lease: Lease) -> None:
         self._lease = lease
         self.void_labels: set[str] = set()
-        """The forgotten steps, which may never run again. The first append of an attempt withdraws them."""
+        """The forgotten steps, which may never run again. The run that opens the stream withdraws them."""
+        self._has_opened_stream = False
         self._buffer: deque[_Buffered] = deque()
         self._appends = self._flushes = 0
         self._appending: asyncio.Task[None] | None = None
         self._words_at = 0.0
         self._changed = asyncio.Event()
 
-    async def append(self, frame: Json, size: int) -> None:
+    async def append(self, frame: Json, size: int, *, is_text: bool = False) -> None:
         """Buffers a frame while one append is under way. Raises the refusal of an earlier one."""
         if (stored := self._lease.codec._inline_size(size)) > FRAME_BYTES_MAX:
             raise ValueError(f"the frame has {stored} bytes, at most {FRAME_BYTES_MAX}; emit it in parts")
         if await self._admit(own := output.get()):
-            self._add(_Buffered(frame, size), own)
+            is_json = _is_json_document(frame["payload"]) if is_text else size > 0 and "encoding" not in frame
+            self._add(_Buffered(frame, size, is_json=is_json), own)
 
     async def append_words(self, text: str, own: Output | None, *, may_wait: bool) -> None:
         """Adds text to the waiting words of its step, or begins a frame."""
@@ -91,6 +108,8 @@ class Frames:
 
     def _add(self, buffered: _Buffered, own: Output | None) -> None:
         if own:
+            if buffered.frame.get("mode") != "summary":
+                own.mark_payload = buffered.frame["payload"] if buffered.is_json and own.mark_payload != "" else ""
             if own.owes_mark:
                 self.mark(own)
             buffered.frame["correlation_id"], own.has_frames = own.label, True
@@ -99,7 +118,8 @@ class Frames:
 
     def withdraw(self, own: Output) -> None:
         """Takes back the frames that a try has written so far."""
-        if own.has_frames and not own.is_void:
+        has_output = self._lease.mailbox or own.mark_payload is not None
+        if own.has_frames and has_output and not own.is_void:
             self.mark(own)
 
     def mark(self, own: Output) -> None:
@@ -107,13 +127,18 @@ class Frames:
         own.has_frames = own.owes_mark = False
         self.void_labels.discard(own.label)
         if not self._lease.reason:
-            self._push(self._mark_of(own.label))
+            self._push(self._mark_of(own.label, own.mark_payload or ""))
 
-    def _mark_of(self, label: str) -> _Buffered:
-        """Outside a mailbox a mark is empty, for readers that join all payloads."""
-        payload = dumps({"step": label}) if self._lease.mailbox else b""
+    def _mark_of(self, label: str, last_json: str = "") -> _Buffered:
+        """Outside a mailbox, readers may know nothing of marks.
+
+        So a mark is empty after text, which they join, and repeats the last value after JSON, which they parse.
+        """
+        if last_json.startswith(MAILBOX_MARK):
+            last_json = " " + last_json
+        payload = dumps({"step": label}) if self._lease.mailbox else last_json.encode()
         frame = {"frame_type": "step_retry", "correlation_id": label, "payload": payload.decode()}
-        return _Buffered(frame, len(payload))
+        return _Buffered(frame, len(payload), is_json=bool(payload))
 
     def _push(self, buffered: _Buffered) -> None:
         self._buffer.append(buffered)
@@ -138,15 +163,23 @@ class Frames:
         try:
             while self._buffer:
                 await self._gather_words()
-                frames = self._take()
+                taken = self._take()
+                frames = [one.frame for one in taken]
                 self._appends += 1
                 answer = await self._lease.call("append_frame", {"frames": frames, "sequence": self._appends})
-                if self.void_labels and answer["frame_count"] == len(frames):
-                    self._buffer.extendleft(map(self._mark_of, self.void_labels))
-                self.void_labels.clear()
+                if self.void_labels:
+                    self._has_opened_stream |= answer["frame_count"] == len(frames)
+                    self._withdraw_forgotten(taken)
             self._appending = None
         finally:
             self._buffer.clear()
+
+    def _withdraw_forgotten(self, appended: list[_Buffered]) -> None:
+        """These marks have no value to repeat, so they wait for a frame that is not JSON."""
+        if self._has_opened_stream and (self._lease.mailbox or not all(one.is_json for one in appended)):
+            self._buffer.extendleft(map(self._mark_of, self.void_labels))
+            self.void_labels.clear()
+            self._has_opened_stream = False
 
     async def _gather_words(self) -> None:
         with suppress(TimeoutError):
@@ -156,16 +189,16 @@ class Frames:
                     await self._changed.wait()
         self._words_at = asyncio.get_running_loop().time() + WORDS_PAUSE
 
-    def _take(self) -> list[Json]:
+    def _take(self) -> list[_Buffered]:
         """Takes as many frames as one append holds. Their labels count too."""
-        frames, room = list[Json](), APPEND_BYTES_MAX
+        frames, room = list[_Buffered](), APPEND_BYTES_MAX
         while self._buffer and len(frames) < FRAMES_MAX:
             first = self._buffer[0]
             labels = first.frame.get("frame_type", "") + first.frame.get("correlation_id", "")
             room -= self._lease.codec._inline_size(first.size) + len(labels.encode(errors="replace"))
             if frames and room < 0:
                 break
-            frames.append(self._buffer.popleft().frame)
+            frames.append(self._buffer.popleft())
         return frames
 
 
