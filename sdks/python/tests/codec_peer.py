@@ -31,7 +31,9 @@ def s3_client(endpoint):
     from botocore.config import Config
 
     login = {"aws_access_key_id": "test", "aws_secret_access_key": "test-secret", "region_name": "us-east-1"}
-    return boto3.client("s3", endpoint_url=endpoint, config=Config(proxies={}, defaults_mode="standard"), **login)
+    # Without boto3's own timeout, only the codec's deadline ends an unanswered request.
+    config = Config(proxies={}, defaults_mode="standard", read_timeout=None)
+    return boto3.client("s3", endpoint_url=endpoint, config=config, **login)
 
 
 def codec_of(settings, current):

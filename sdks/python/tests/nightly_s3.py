@@ -9,7 +9,8 @@ import pytest
 import test_codec_peers as peers
 from botocore.exceptions import BotoCoreError, ClientError
 from codec_peer import s3_client
-from conftest import Program, eventually
+from conftest import PATIENCE, Program, eventually
+from silent_proxy import silent_proxy
 
 LOGIN = {"name": "test", "credentials": [{"accessKey": "test", "secretKey": "test-secret"}], "actions": ["Admin"]}
 
@@ -20,7 +21,7 @@ def free_ports(names):
 
 
 @pytest.fixture(scope="module")
-def rig(tmp_path_factory):
+def s3_port(tmp_path_factory):
     home = tmp_path_factory.mktemp("weed")
     (home / "s3.json").write_text(json.dumps({"identities": [LOGIN]}))
     ports = free_ports(f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc"))
@@ -33,7 +34,7 @@ def rig(tmp_path_factory):
         for name in "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE":
             patch.setenv(name, os.devnull)
         with Program(command, cwd=home) as server:
-            client = s3_client(endpoint := f"http://127.0.0.1:{ports['s3.port']}")
+            client = s3_client(f"http://127.0.0.1:{ports['s3.port']}")
 
             def is_ready():
                 assert server.process.poll() is None, "".join(server.seen)
@@ -42,11 +43,16 @@ def rig(tmp_path_factory):
 
             eventually(is_ready)
             client.create_bucket(Bucket="values")
-            with peers.started(tmp_path_factory.mktemp("codec"), endpoint) as rig:
-                # A page has 1,000 objects, and these come before all names.
-                for number in range(1001):
-                    rig.codec._store.put(f"-{number}", b"")
-                yield rig
+            yield ports["s3.port"]
+
+
+@pytest.fixture(scope="module")
+def rig(tmp_path_factory, s3_port):
+    with peers.started(tmp_path_factory.mktemp("codec"), f"http://127.0.0.1:{s3_port}") as rig:
+        # A page has 1,000 objects, and these come before all names.
+        for number in range(1001):
+            rig.codec._store.put(f"-{number}", b"")
+        yield rig
 
 
 @peers.each_language
@@ -56,3 +62,24 @@ def test_each_kind_of_value_and_the_removal(rig, language):
 
 def test_50_mib_pass_through_all_sdks(rig):
     peers.relay_through_all(rig, os.urandom(50 << 20))
+
+
+def test_all_sdks_survive_requests_that_are_never_answered(tmp_path, s3_port):
+    """All nine cases wait for the real deadline at the same time."""
+    large = "a" * 40_000
+    with silent_proxy(s3_port) as proxy, peers.started(tmp_path, proxy.url) as rig:
+        runs = []
+        for language in peers.COMMANDS:
+            # The download of a payload, the upload of a result, and the upload of a step's result.
+            for method, kind, payload in ("GET", "relay", large), ("PUT", "relay", large), ("PUT", "grow", "a" * 40):
+                run = rig.client.submit(kind, payload, lane=language, delay=3600)
+                seen = proxy.ignore_next(method)
+                run.promote()
+                assert seen.wait(PATIENCE)
+                runs.append(run)
+
+        for run in runs:
+            assert run.result(PATIENCE) == large
+            assert run.status()["current_attempt_index"] == 0
+        for language in "python", "typescript":  # The Rust peer has no log.
+            rig.peers[language].line("timed out after 60 s")

@@ -2,7 +2,7 @@
 
 use super::draft::{Draft, FlowDraft};
 use super::target::Target;
-use crate::codec::{Reencrypted, Role, Sweep, Usage};
+use crate::codec::{Encoder, Reencrypted, Role, Sweep, Usage};
 use bytes::Bytes;
 use leasehold_contract::EngineResult;
 use leasehold_core::envelope::canonical;
@@ -62,8 +62,16 @@ impl Draft {
     }
 
     pub(super) async fn encode(&mut self, target: &dyn Target, flow: Option<&str>) -> EngineResult<()> {
+        self.encode_with(&mut target.codec().encoder(target.engine(), || ()), target, flow).await
+    }
+
+    async fn encode_with(
+        &mut self,
+        encoder: &mut Encoder<'_>,
+        target: &dyn Target,
+        flow: Option<&str>,
+    ) -> EngineResult<()> {
         let Some(salt) = self.salt(target, flow) else { return Ok(()) };
-        let mut encoder = target.codec().encoder(target.engine(), || ());
         if let Some(encoded) = encoder.bytes(Some(&self.args.input_payload), Role::Payload(&salt)).await? {
             self.args.input_payload = encoded;
         }
@@ -84,22 +92,31 @@ impl Draft {
 impl FlowDraft {
     pub(super) async fn encode(&mut self, target: &dyn Target) -> EngineResult<()> {
         let id = self.given_id.map(|id| id.to_string());
+        let mut encoder = target.codec().encoder(target.engine(), || ()).parallel();
         for node in &mut self.nodes {
-            node.submission.encode(target, id.as_deref()).await?;
+            node.submission.encode_with(&mut encoder, target, id.as_deref()).await?;
         }
-        Ok(())
+        encoder.flush().await
     }
 }
 
 /// After a failure it refuses all later submissions too, so that none overtakes another in a mailbox.
 pub(super) async fn encode_all(target: &dyn Target, drafts: &mut [Draft]) {
-    let mut failure = None;
-    for draft in drafts {
-        if failure.is_none() {
-            failure = draft.encode(target, None).await.err();
+    let mut encoder = target.codec().encoder(target.engine(), || ()).parallel();
+    let mut stored = 0;
+    let encoding = async {
+        for (index, draft) in drafts.iter_mut().enumerate() {
+            draft.encode_with(&mut encoder, target, None).await?;
+            if encoder.is_flushed() {
+                stored = index + 1;
+            }
         }
-        if draft.refused.is_none() {
-            draft.refused.clone_from(&failure);
+        encoder.flush().await
+    };
+
+    if let Err(error) = encoding.await {
+        for draft in &mut drafts[stored..] {
+            draft.refused.get_or_insert_with(|| error.clone());
         }
     }
 }

@@ -173,13 +173,18 @@ async fn deliver(
     args.wait_ms =
         letters.iter().filter_map(|(_, timeout)| *timeout).min().map(|least| least.min(WAIT).as_millis() as u64);
     args.items = letters.into_iter().map(|(message, _)| message).collect();
-    let (count, mut encoder) = (args.items.len(), target.codec().encoder(target.engine(), || ()));
+    let count = args.items.len();
+    let mut encoder = target.codec().encoder(target.engine(), || ()).parallel();
     for item in &mut args.items {
         let role = Role::Payload(item.idempotency_key.as_deref().unwrap_or_default());
         if let Err(error) = encoder.json(&mut item.payload, role).await {
             return vec![Err(error); count];
         }
     }
+    if let Err(error) = encoder.flush().await {
+        return vec![Err(error); count];
+    }
+
     let (clock, began, mut is_repeat) = (target.clock(), target.clock().monotonic(), false);
     loop {
         let mut items = send_once(&*target, args.clone()).await;

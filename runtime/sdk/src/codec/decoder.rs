@@ -1,11 +1,12 @@
 //! Decodes the values in a task or an answer.
 
 use super::encoder::{Object, Target, payload_of, set_payload, targets};
-use super::envelope::{Codec, STORED, is_marked, unreadable};
+use super::envelope::{Codec, STORED, TRANSFERS_MAX, is_marked, unreadable};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use futures::TryStreamExt;
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use leasehold_contract::{
     ActorSnapshot, ActorTask, EngineResult, Feed, FollowItem, Followed, ScheduleAnswer, SuspensionView, Task,
 };
@@ -18,6 +19,13 @@ use std::sync::Arc;
 
 fn raw(value: &impl serde::Serialize) -> EngineResult<Box<RawValue>> {
     to_raw_value(value).map_err(unreadable)
+}
+
+/// Returns the results in order. The first failure drops the other downloads.
+fn in_parallel<'a, T: Send + 'a>(
+    downloads: Vec<BoxFuture<'a, EngineResult<T>>>,
+) -> BoxFuture<'a, EngineResult<Vec<T>>> {
+    futures::stream::iter(downloads).buffered(TRANSFERS_MAX).try_collect().boxed()
 }
 
 pub(super) fn mentions_envelope(data: &[u8]) -> bool {
@@ -53,16 +61,29 @@ impl Codec {
     }
 
     pub(crate) async fn open_entries(&self, entries: &mut [StepEntry]) -> EngineResult<()> {
+        let mut downloads = Vec::new();
         for entry in entries {
-            if let Some(data) = entry.bytes().filter(|data| is_marked(data)).cloned() {
-                let value = self.decode(data).await?;
-                *entry = std::mem::take(entry).with_value(value);
+            if entry.bytes().is_some_and(|data| data.starts_with(STORED)) {
+                downloads.push(self.open_entry(entry).boxed());
+            } else {
+                self.open_entry(entry).await?;
             }
-            let opened = self.open_text(&mut entry.reason).await;
-            // An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
-            if entry.kind != EntryKind::Kept && entry.outcome != Some(PublicState::Cancelled) {
-                opened?;
-            }
+        }
+        if !downloads.is_empty() {
+            in_parallel(downloads).await?;
+        }
+        Ok(())
+    }
+
+    async fn open_entry(&self, entry: &mut StepEntry) -> EngineResult<()> {
+        if let Some(data) = entry.bytes().filter(|data| is_marked(data)).cloned() {
+            let value = self.decode(data).await?;
+            *entry = std::mem::take(entry).with_value(value);
+        }
+        let opened = self.open_text(&mut entry.reason).await;
+        // An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
+        if entry.kind != EntryKind::Kept && entry.outcome != Some(PublicState::Cancelled) {
+            opened?;
         }
         Ok(())
     }
@@ -164,8 +185,9 @@ impl Codec {
         let (stored, mut binary) =
             (parse("results").map_err(unreadable)?, parse("results_base64").map_err(unreadable)?);
         let mut json = Object::new();
-        for (name, stored) in stored {
-            let (is_json, value) = self.open_part(&stored).await?;
+        let downloads = stored.values().map(|part| self.open_part(part).boxed()).collect();
+        let opened = in_parallel(downloads).await?;
+        for (name, (is_json, value)) in stored.into_keys().zip(opened) {
             let results = if is_json { &mut json } else { &mut binary };
             results.insert(name, value);
         }

@@ -1,10 +1,11 @@
 //! Encodes the values in the arguments of a call.
 
-use super::envelope::{Codec, Large, UNDECODED, is_marked, refused};
+use super::envelope::{Codec, Large, TRANSFERS_MAX, UNDECODED, is_marked, refused};
 use super::notes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use futures::future::try_join_all;
 use leasehold_contract::{
     Engine, EngineError, EngineResult, FinishMessages, Frame, PutSchedule, ScheduledExecution, ScheduledFlow,
 };
@@ -15,6 +16,9 @@ use leasehold_core::stream::{FrameEncoding, StreamMode};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+
+/// Queued uploads are sent once they hold this many bytes, which bounds the encoded copies in memory.
+const QUEUED_BYTES_MAX: usize = 32 << 20;
 
 pub(super) type Object = BTreeMap<String, Box<RawValue>>;
 
@@ -35,6 +39,8 @@ pub struct Encoder<'a> {
     owner: &'a dyn Engine,
     seed: String,
     count: u32,
+    /// The uploads that wait to be sent together. Without a queue, each is sent at once.
+    queue: Option<Vec<Large<'a>>>,
 }
 
 impl Codec {
@@ -42,7 +48,7 @@ impl Codec {
     #[doc(hidden)]
     pub fn encoder<'a, S: Debug>(&'a self, owner: &'a dyn Engine, seed: impl FnOnce() -> S) -> Encoder<'a> {
         let seed = if self.is_set() { format!("{:?}", seed()) } else { String::new() };
-        Encoder { codec: self, owner, seed, count: 0 }
+        Encoder { codec: self, owner, seed, count: 0, queue: None }
     }
 
     /// As [`Self::encode`]. It records the engine as the owner of an object.
@@ -66,6 +72,39 @@ fn malformed(error: impl std::fmt::Display) -> EngineError {
 }
 
 impl Encoder<'_> {
+    /// Uploads objects in parallel. The encoded values may be used only after [`Self::flush`].
+    pub(crate) fn parallel(mut self) -> Self {
+        self.queue = Some(Vec::new());
+        self
+    }
+
+    /// Sends the queued uploads.
+    pub(crate) async fn flush(&mut self) -> EngineResult<()> {
+        let queue = self.queue.as_mut().map(std::mem::take).unwrap_or_default();
+        let mut uploads = Vec::new();
+        for Large { store, name, data } in &queue {
+            uploads.push(notes::put(*store, self.owner, name, data.clone()));
+        }
+        try_join_all(uploads).await.map(drop).map_err(|cause| refused(&cause))
+    }
+
+    /// Returns true if all values so far are in the store, or have failed.
+    pub(crate) fn is_flushed(&self) -> bool {
+        self.queue.as_ref().is_none_or(Vec::is_empty)
+    }
+
+    async fn place(&mut self, data: Bytes, salt: &[u8]) -> EngineResult<Bytes> {
+        let Some(queue) = &mut self.queue else { return self.codec.encode_for(self.owner, data, salt).await };
+        let (encoded, large) = self.codec.split(data, salt)?;
+        queue.extend(large);
+
+        let bytes: usize = queue.iter().map(|large| large.data.len()).sum();
+        if queue.len() >= TRANSFERS_MAX || bytes >= QUEUED_BYTES_MAX {
+            self.flush().await?;
+        }
+        Ok(encoded)
+    }
+
     fn salt(&mut self) -> Vec<u8> {
         self.count += 1;
         format!("{} {}", self.seed, self.count).into_bytes()
@@ -80,7 +119,7 @@ impl Encoder<'_> {
             Role::Value => self.salt(),
             Role::Inline => return codec.inline(data, &self.salt()).map(Some),
         };
-        let encoded = Box::pin(codec.encode_for(self.owner, data.clone(), &salt)).await?;
+        let encoded = Box::pin(self.place(data.clone(), &salt)).await?;
         Ok(Some(if matches!(role, Role::Payload(_)) { codec.with_digests(encoded, &data, &salt) } else { encoded }))
     }
 
@@ -139,6 +178,7 @@ impl Encoder<'_> {
         parent: ExecutionId,
         mut entries: Vec<NewEntry>,
     ) -> EngineResult<Vec<NewEntry>> {
+        self = self.parallel();
         for entry in &mut entries {
             self.json(&mut entry.value, Role::Value).await?;
             self.binary(&mut entry.value_base64, Role::Value).await?;
@@ -150,6 +190,7 @@ impl Encoder<'_> {
                 self.reason(reason)?;
             }
         }
+        self.flush().await?;
         Ok(entries)
     }
 
@@ -165,6 +206,7 @@ impl Encoder<'_> {
     }
 
     pub(crate) async fn finish(mut self, actor: &str, mut finish: FinishMessages) -> EngineResult<FinishMessages> {
+        self = self.parallel();
         if let Some(plain) = finish.state.take() {
             finish.state = Some(self.state(actor, plain).await?);
         }
@@ -180,6 +222,7 @@ impl Encoder<'_> {
                 self.reason(&mut rejected.reason)?;
             }
         }
+        self.flush().await?;
         Ok(finish)
     }
 }

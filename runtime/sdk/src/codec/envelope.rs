@@ -23,6 +23,9 @@ pub(super) const NAME_BYTES: usize = 81;
 /// Begins the envelope of a large value.
 pub(super) const STORED: &[u8] = br#"{"$leasehold":{"codec":"stored""#;
 
+/// The most objects that one call moves at once.
+pub(super) const TRANSFERS_MAX: usize = 16;
+
 const REMEDY: &str = "give this program the codec of its writer";
 const INLINE_BYTES_MAX: usize = 32 << 10;
 const LAYER_BYTES: usize = 256;
@@ -57,7 +60,7 @@ pub trait Layer: Send + Sync + 'static {
     }
 }
 
-/// Objects by name. Implement it with `#[async_trait]`.
+/// Objects by name. Implement it with `#[async_trait]`. A call is dropped at its deadline.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Returns once the whole object is durable. It renews the time of one that exists.
@@ -120,7 +123,7 @@ fn envelope(codec: &str, members: impl Into<Members>) -> Bytes {
 }
 
 #[cfg(feature = "codecs")]
-fn hex_digest(data: &[u8]) -> String {
+pub(super) fn hex_digest(data: &[u8]) -> String {
     let digits = |byte: &u8| [byte >> 4, byte & 15].map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]));
     ring::digest::digest(&ring::digest::SHA256, data).as_ref().iter().flat_map(digits).collect()
 }
@@ -158,7 +161,7 @@ pub(crate) fn undecoded(error: &EngineError) -> Option<&str> {
     detail.starts_with(UNDECODED).then_some(detail)
 }
 
-pub(super) fn unreadable(cause: impl std::fmt::Display) -> EngineError {
+pub(crate) fn unreadable(cause: impl std::fmt::Display) -> EngineError {
     EngineError::invalid_input(format!("{UNDECODED}{cause}"))
 }
 
@@ -177,14 +180,6 @@ impl Codec {
     #[must_use]
     pub fn layer(mut self, layer: impl Layer) -> Self {
         Arc::make_mut(&mut self.0).layers.push(Arc::new(layer));
-        self
-    }
-
-    /// Sets the store of large values.
-    #[cfg(feature = "codecs")]
-    #[must_use]
-    pub fn store(mut self, store: impl Store) -> Self {
-        Arc::make_mut(&mut self.0).store = Some((Arc::new(store), hex_digest));
         self
     }
 
@@ -319,8 +314,12 @@ impl Codec {
         !self.0.layers.is_empty()
     }
 
+    pub(crate) fn has_store(&self) -> bool {
+        self.0.store.is_some()
+    }
+
     pub(crate) fn is_set(&self) -> bool {
-        self.has_layers() || self.0.store.is_some()
+        self.has_layers() || self.has_store()
     }
 
     /// Returns false if encoding leaves this value as it is.

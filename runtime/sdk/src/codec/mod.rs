@@ -18,6 +18,8 @@
 
 #![cfg_attr(not(any(feature = "engine", feature = "remote")), allow(dead_code, reason = "no client or worker exists"))]
 
+#[cfg(feature = "codecs")]
+mod deadline;
 mod decoder;
 mod encoder;
 #[cfg(feature = "codecs")]
@@ -35,8 +37,8 @@ mod walk;
 
 #[doc(hidden)]
 pub use encoder::{Encoder, Role};
-pub(crate) use envelope::undecoded;
 pub use envelope::{BoxError, Codec, Layer, Members, Store};
+pub(crate) use envelope::{undecoded, unreadable};
 #[cfg(feature = "s3")]
 pub use s3::S3;
 #[cfg(any(feature = "engine", feature = "remote"))]

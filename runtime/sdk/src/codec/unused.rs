@@ -149,8 +149,11 @@ impl Sweeper<'_> {
             return Ok(false);
         }
         let data = store.get(name).await.map_err(|cause| outage("store does not return a value", &cause))?;
-        store.delete(name).await.map_err(|cause| outage("store removes nothing", &cause))?;
-        let is_still_marked = self.notes.is_marked(name).await;
+        let is_still_marked = match store.delete(name).await {
+            Ok(()) => self.notes.is_marked(name).await,
+            // A delete that timed out may still have happened.
+            Err(cause) => Err(outage("store removes nothing", &cause)),
+        };
         if is_still_marked == Ok(true) {
             self.notes.remove(name).await?;
         } else {

@@ -55,7 +55,7 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
 /// Decodes only the needed entries of a claim, because each may be a large value.
 async fn since(context: &Coded, items: &[StepEntry], seq: u64) -> EngineResult<Vec<StepEntry>> {
     let mut items = items[items.partition_point(|entry| entry.seq < seq)..].to_vec();
-    context.codec.open_entries(&mut items).await?;
+    context.while_leased(|| context.codec.open_entries(&mut items)).await?;
     Ok(items)
 }
 

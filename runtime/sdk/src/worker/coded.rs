@@ -1,6 +1,6 @@
 //! Passes the calls under a lease through the worker's codec. The SDK reaches the fleet only through this context.
 
-use crate::codec::{Codec, Role};
+use crate::codec::{Codec, Role, unreadable};
 use leasehold_contract::{
     AppendFrameOutcome, EngineResult, FinishMessages, Frame, MessagesFinished, NewEntry, StepPage, StepPark,
     StepsWritten,
@@ -16,6 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 /// The time between two tries at an absent store.
 const STORE_PAUSE: Duration = Duration::from_secs(2);
+
+/// The time between two looks at the lease of a cancelled task that waits for the store.
+const LEASE_CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 /// A handler's context. Its own methods hide those that carry values.
 #[derive(Clone, Debug)]
@@ -57,6 +60,29 @@ impl Coded {
     pub async fn leave_if_lost(&self) {
         if self.codec.is_set() && self.is_lease_lost() {
             match self.leave().await {}
+        }
+    }
+
+    /// Fails a transfer once the lease is lost. Writes of steps do not use it, since their undos outlive a cancel.
+    pub async fn while_leased<T, F: Future<Output = EngineResult<T>>>(
+        &self,
+        transfer: impl FnOnce() -> F,
+    ) -> EngineResult<T> {
+        if !self.codec.has_store() {
+            return transfer().await;
+        }
+        tokio::select! {
+            biased;
+            done = transfer() => done,
+            () = Box::pin(self.lease_lost()) => Err(unreadable("the lease has ended")),
+        }
+    }
+
+    async fn lease_lost(&self) {
+        // A shutdown cancels the token too, and the lease then still holds.
+        self.token().cancelled().await;
+        while !self.is_lease_lost() {
+            self.engine().clock().sleep(LEASE_CHECK_PAUSE).await;
         }
     }
 
@@ -111,7 +137,7 @@ impl Coded {
 
     pub async fn list_steps(&self, after: u64) -> EngineResult<StepPage> {
         let mut page = self.plain.list_steps(after).await?;
-        self.codec.open_entries(&mut page.items).await?;
+        self.while_leased(|| self.codec.open_entries(&mut page.items)).await?;
         Ok(page)
     }
 
@@ -127,13 +153,12 @@ impl Coded {
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
         self.note_return();
         let actor = self.actor().map_or("", |actor| actor.name.as_str());
-        let args = self
-            .patiently(|| self.codec.encoder(self.engine().engine(), || self.fence()).finish(actor, args.clone()))
-            .await?;
+        let encode = || self.codec.encoder(self.engine().engine(), || self.fence()).finish(actor, args.clone());
+        let args = self.patiently(|| self.while_leased(encode)).await?;
         let mut answer = self.plain.finish_messages(&args).await?;
         if let Some(newer) = answer.stored.take() {
             // Without a state the task is given back, and its next claim meets the error.
-            answer.stored = self.codec.open_state(newer).await.ok();
+            answer.stored = self.while_leased(|| self.codec.open_state(newer)).await.ok();
         }
         Ok(answer)
     }
@@ -154,7 +179,7 @@ impl Coded {
             }
             EngineResult::Ok(ended)
         };
-        match self.patiently(encode).await {
+        match self.patiently(|| self.while_leased(encode)).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(panic)) => std::panic::resume_unwind(Box::new(panic)),
             Err(_) => match self.leave().await {},

@@ -124,8 +124,9 @@ impl Handlers {
         async move {
             let context = call.erased();
             if let Some(takes_steps) = this.takes_steps(&call.task.execution_kind)
-                && let Err(error) = this.codec.open_task(&mut call.task).await
+                && let Err(error) = context.while_leased(|| this.codec.open_task(&mut call.task)).await
             {
+                context.leave_if_lost().await;
                 return Box::pin(steps::unreadable(&context, &call.task, &error, takes_steps)).await;
             }
             context.leave_if_lost().await;
@@ -163,11 +164,12 @@ impl Handlers {
         let Some((actor, method)) = context.actor().zip(methods.get(&call.task.execution_kind)) else {
             return without_handler(call, self.patience.unwrap_or(PATIENCE)).await;
         };
-        let (actor, is_stale) = match self.codec.open_actor(actor.clone()).await {
+        let opened = context.while_leased(|| self.codec.open_actor(actor.clone())).await;
+        context.leave_if_lost().await;
+        let (actor, is_stale) = match opened {
             Ok(opened) => opened,
             Err(error) => return Box::pin(steps::unreadable(context, &call.task, &error, true)).await,
         };
-        context.leave_if_lost().await;
         let step_options = self.step_options(&method.options, &call);
         let call = Arc::new(call);
         Serving { context, actor: &actor, is_stale, call, method, methods, middleware, journals, step_options }

@@ -5,6 +5,7 @@ import { canonical, isSame, releasedSpelling } from "./canonical.js";
 import { type Codec, escaped, hasMark, isSet, MARK, MARK_BASE64, sha256, toText, UNDECODED } from "./envelope.js";
 import type { Owner } from "./notes.js";
 import { type Found, type Holder, type Places, REQUESTS, valuesIn } from "./places.js";
+import { inParallel, type IsAbandoned } from "./transfers.js";
 
 export const STORED = `${MARK}"codec":"stored"`;
 
@@ -21,14 +22,15 @@ export async function encodeRequest<T = Holder>(
   operation: string,
   body: string,
   actor = "",
+  isAbandoned?: IsAbandoned,
 ): Promise<T> {
   const args = JSON.parse(body) as Record<string, string | undefined>;
   const { flow_id, execution_id, handle, sequence, idempotency_key, key } = args;
-  for (const [at, found] of valuesIn(args, REQUESTS[operation]).entries()) {
+  const encode = async (found: Found, at: number) => {
     const { holder } = found;
     const [, role] = found.place;
     const data = read(found);
-    if (holder.mode === "summary") continue;
+    if (holder.mode === "summary") return;
     // An imported state has its own address. Its salt must not depend on its place in the request.
     const isImport = operation === "import_actors";
     const origin = isImport
@@ -43,13 +45,18 @@ export async function encodeRequest<T = Holder>(
         : JSON.stringify(origin);
     const encoded = await (role === "reason"
       ? encodeReason(codec, data, salt)
-      : codec.encode(data, salt, { inline: role === "inline", owner }));
-    if (encoded === data) continue;
+      : codec.encode(data, salt, { inline: role === "inline", owner, isAbandoned }));
+    if (encoded === data) return;
     const state = holder.state as Holder;
     // The payload of a schedule has no salt, and is compared with no repeat.
     write(found, role === "payload" && salt ? await withDigests(codec, encoded, data, salt) : encoded);
     if (role === "state") addPublic(codec, isImport ? String(holder.name) : actor, state, holder.state as Holder);
-  }
+  };
+
+  const values = valuesIn(args, REQUESTS[operation]);
+  const sizes = codec.store && values.length > 1 ? values.map((found) => read(found).length) : [];
+  const largestBytes = sizes.reduce((a, b) => Math.max(a, b), 0);
+  await inParallel(values, encode, largestBytes);
   return args as T;
 }
 
@@ -90,17 +97,26 @@ async function encodeReason(codec: Codec, data: Uint8Array, salt: string): Promi
 }
 
 /** Changes the answer itself. Unless it is for a worker, an unreadable reason is replaced by the cause. */
-export async function decodeAnswer<T>(codec: Codec, answer: T, places?: Places, isForWorker = false): Promise<T> {
-  for (const found of valuesIn(answer, places).filter(isMarked)) {
+export async function decodeAnswer<T>(
+  codec: Codec,
+  answer: T,
+  places?: Places,
+  isForWorker = false,
+  isAbandoned?: IsAbandoned,
+): Promise<T> {
+  const marked = valuesIn(answer, places).filter(isMarked);
+  if (marked.length === 0) return answer;
+
+  await inParallel(marked, async (found) => {
     try {
-      write(found, await codec.decode(read(found)));
+      write(found, await codec.decode(read(found), isAbandoned));
     } catch (error) {
       // An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
-      if (found.name === "reason" && (found.holder.kind === "kept" || found.holder.outcome === "cancelled")) continue;
+      if (found.name === "reason" && (found.holder.kind === "kept" || found.holder.outcome === "cancelled")) return;
       if (isForWorker || found.place[1] !== "reason") throw error;
       found.holder[found.name] = messageOf(error);
     }
-  }
+  });
   return answer;
 }
 

@@ -6,16 +6,19 @@ export const NAME = /[0-9a-f]{64}-[0-9a-f]{16}/g;
 
 export const isName = (name: string): boolean => name.match(NAME)?.[0] === name;
 
-/** Objects by name. A name has up to 128 lower-case letters, digits, dashes and dots. */
+/**
+ * Objects by name. A name has up to 128 lower-case letters, digits, dashes and dots.
+ * `signal` aborts when the codec stops waiting for a call.
+ */
 export interface Store {
   /** Resolves once the whole object is durable. It renews the time of one that exists. */
-  put(name: string, data: Uint8Array): Promise<void>;
+  put(name: string, data: Uint8Array, options?: { signal: AbortSignal }): Promise<void>;
   /** Returns an object, and rejects if it is missing. */
-  get(name: string): Promise<Uint8Array>;
+  get(name: string, options?: { signal: AbortSignal }): Promise<Uint8Array>;
   /** Yields each name with the time of its last `put`. */
   list(): AsyncIterable<{ name: string; time: Date }>;
   /** Removes an object, if it exists. */
-  delete(name: string): Promise<void>;
+  delete(name: string, options?: { signal: AbortSignal }): Promise<void>;
 }
 
 /** A folder that all clients and workers share. It must exist, so that a missing mount is noticed. */
@@ -48,6 +51,10 @@ export function folderStore(path: string): Store {
   };
 }
 
+interface Abortable {
+  abortSignal?: AbortSignal;
+}
+
 interface Located {
   Bucket: string;
   Key: string;
@@ -55,9 +62,9 @@ interface Located {
 
 /** The part of the class `S3` of `@aws-sdk/client-s3` that a store calls. */
 export interface S3Calls {
-  putObject(input: Located & { Body: Uint8Array }): Promise<unknown>;
-  getObject(input: Located): Promise<{ Body?: { transformToByteArray(): Promise<Uint8Array> } }>;
-  deleteObject(input: Located): Promise<unknown>;
+  putObject(input: Located & { Body: Uint8Array }, options?: Abortable): Promise<unknown>;
+  getObject(input: Located, options?: Abortable): Promise<{ Body?: { transformToByteArray(): Promise<Uint8Array> } }>;
+  deleteObject(input: Located, options?: Abortable): Promise<unknown>;
   listObjectsV2(input: {
     Bucket: string;
     Prefix: string;
@@ -69,9 +76,11 @@ export interface S3Calls {
 export function s3Store(client: S3Calls, bucket: string, prefix = ""): Store {
   if (!client.putObject) throw new TypeError("s3Store takes a new S3(...) of @aws-sdk/client-s3, not an S3Client");
   const at = (name: string) => ({ Bucket: bucket, Key: prefix + name });
+  // An unanswered request would keep one of the client's connections for ever.
+  const abortable = (options?: { signal: AbortSignal }) => ({ abortSignal: options?.signal });
   return {
-    put: async (name, Body) => void (await client.putObject({ ...at(name), Body })),
-    get: async (name) => (await client.getObject(at(name))).Body!.transformToByteArray(),
+    put: async (name, Body, options) => void (await client.putObject({ ...at(name), Body }, abortable(options))),
+    get: async (name, options) => (await client.getObject(at(name), abortable(options))).Body!.transformToByteArray(),
     async *list() {
       let ContinuationToken: string | undefined;
       do {
@@ -80,6 +89,6 @@ export function s3Store(client: S3Calls, bucket: string, prefix = ""): Store {
         ContinuationToken = page.NextContinuationToken;
       } while (ContinuationToken);
     },
-    delete: async (name) => void (await client.deleteObject(at(name))),
+    delete: async (name, options) => void (await client.deleteObject(at(name), abortable(options))),
   };
 }

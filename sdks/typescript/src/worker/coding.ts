@@ -5,6 +5,7 @@ import { decodeAnswer, encodeRequest, needsEncoding, STORED } from "../codec/cal
 import { type Codec, hasMark, isSet, MARK, toText } from "../codec/envelope.js";
 import { ownerOf } from "../codec/notes.js";
 import { type Holder, type Places, WORKERS_ENTRY, WORKERS_SUSPENSION } from "../codec/places.js";
+import type { IsAbandoned } from "../codec/transfers.js";
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
 import { CodecError, hasFault, messageOf, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
@@ -15,10 +16,22 @@ const VALUE: Places = { value: ["json", "value"] };
 /** Unlike the error of a handler's own client, it fails no step. */
 export class UndecodedSignal extends CodecError {}
 
+/** After a cancel, the server still takes the result of a step, whose undo must run. */
+function endOf(lease: Lease, operation?: string): IsAbandoned {
+  return () => lease.isDropped || (lease.isLost && !(lease.mayLinger && operation === "write_steps"));
+}
+
 /** Sends the JSON of a call with its values encoded, and decodes those of the answer. */
 export async function coded<T>(lease: Lease, operation: string, body: string, send: (body: string) => Promise<T>) {
   const encode = () =>
-    encodeRequest(lease.codec, ownerOf(lease.host.connection), operation, body, lease.task.actor?.name);
+    encodeRequest(
+      lease.codec,
+      ownerOf(lease.host.connection),
+      operation,
+      body,
+      lease.task.actor?.name,
+      endOf(lease, operation),
+    );
   const answer = await send(
     needsEncoding(lease.codec, operation, body) ? JSON.stringify(await patiently(lease, encode)) : body,
   );
@@ -43,7 +56,9 @@ export function complete(lease: Lease, result: Encoded): Promise<unknown> {
   }
   const data = isText ? utf8(result) : result;
   const owner = ownerOf(lease.host.connection);
-  const encoding = patiently(lease, () => lease.codec.encode(data, lease.task.handle, { owner }));
+  const encoding = patiently(lease, () =>
+    lease.codec.encode(data, lease.task.handle, { owner, isAbandoned: endOf(lease) }),
+  );
   return encoding.then((encoded) => lease.complete(isText ? toText(encoded) : encoded));
 }
 
@@ -58,7 +73,7 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
       lease.mayHaveNoticed ||= lease.hasLapsed;
       // The server may still accept a report, so this must not look like a value that can never be stored.
       if (lease.hasLapsed) throw new Unreachable(messageOf(error), { cause: error });
-      if (lease.isLost || lease.reason === "shutdown") throw error;
+      if (lease.isLost || lease.isDropped || lease.reason === "shutdown") throw error;
       if (failures > 0) continue;
       lease.log.warn(`It waits: ${messageOf(error)}`);
       await show(lease, error);
@@ -67,7 +82,7 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
 }
 
 export const decodeEntries = <T>(lease: Lease, entries: T[]): Promise<T[]> =>
-  decodeAnswer(lease.codec, entries, WORKERS_ENTRY, true);
+  decodeAnswer(lease.codec, entries, WORKERS_ENTRY, true, endOf(lease));
 
 /** Returns true if the engine has put the payload together from other values. */
 const isComposed = ({ payload_encoding, tags }: Assignment) =>
@@ -83,8 +98,8 @@ export async function openTask(lease: Lease): Promise<void> {
   lease.isDecoded = true;
   if (!isDecoded) {
     let opened = payload;
-    if (hasMark(payload)) opened = await codec.decode(payload);
-    else if (isComposed(task) && Buffer.from(payload).includes("$leasehold")) opened = await openParts(codec, payload);
+    if (hasMark(payload)) opened = await codec.decode(payload, endOf(lease));
+    else if (isComposed(task) && Buffer.from(payload).includes("$leasehold")) opened = await openParts(lease, payload);
     Object.assign(task, { payload: opened });
     if (task.suspension) await decodeAnswer(codec, task.suspension, WORKERS_SUSPENSION);
   }
@@ -94,7 +109,7 @@ export async function openTask(lease: Lease): Promise<void> {
     const { state, ...rest } = JSON.parse(actor.stored) as Holder;
     const data = utf8(JSON.stringify(state));
     // The state stays text, so that a number beyond JavaScript's range is noticed.
-    const opened = await codec.open(data);
+    const opened = await codec.open(data, endOf(lease));
     lease.hasStaleState = opened.isStale;
     if (opened.data !== data) actor.stored = withValue(rest, toText(opened.data), "state", "");
   }
@@ -102,12 +117,16 @@ export async function openTask(lease: Lease): Promise<void> {
 }
 
 /** Decodes the values that the engine has put together: the results of upstreams, or the reason of a failure. */
-async function openParts(codec: Codec, payload: Uint8Array): Promise<Uint8Array> {
+async function openParts(lease: Lease, payload: Uint8Array): Promise<Uint8Array> {
+  const { codec } = lease;
   const whole = JSON.parse(toText(payload)) as Record<string, Holder | null | undefined>;
-  await decodeAnswer(codec, whole, { payload: ["json", "value"], reason: ["text", "reason"] }, true);
+  await decodeAnswer(codec, whole, { payload: ["json", "value"], reason: ["text", "reason"] }, true, endOf(lease));
   if (whole.payload_base64) whole.payload = null;
-  for (const [name, value] of Object.entries(whole.results ?? {})) {
-    const opened = await decodeAnswer<Holder>(codec, { value }, VALUE);
+  const results = Object.entries(whole.results ?? {}).map(([name, value]): Holder & { name: string } => ({
+    name,
+    value,
+  }));
+  for (const { name, ...opened } of await decodeAnswer(codec, results, VALUE, true, endOf(lease))) {
     whole.results![name] = opened.value;
     if (opened.value_base64) (whole.results_base64 ??= {})[name] = opened.value_base64;
   }

@@ -3,6 +3,7 @@
 mod keys;
 mod repeats;
 mod shelf;
+mod transfers;
 mod unused;
 
 use crate::engine::rig::Rig;

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from .. import _older
 from .._values import Json, Misfit, Verbatim, decode, dumps, fitted, members_of
@@ -19,6 +21,8 @@ from ..errors import CodecError, LeaseholdError, Refused, Unreachable
 if TYPE_CHECKING:
     from .lease import Lease
 
+T = TypeVar("T")
+
 DOUBLINGS_MAX = 12
 """The parks in a row after which their time has reached an hour."""
 
@@ -29,10 +33,15 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
         return arguments
     if lease.codec._layers and any(frame.get("mode") == "summary" for frame in arguments.get("frames", ())):
         lease.warn_once("", "%s writes a summary, which stays readable because the server merges it")
+
+    def is_abandoned() -> bool:
+        # After a cancel, the server still takes the result of a step, whose undo must run.
+        return lease.is_lost and not (lease.lingers and operation == "write_steps")
+
     pause, actor = 0.0, lease.mailbox.get("name")
     while True:
         try:
-            request = await encode_request(lease.codec, lease.store_id, operation, arguments, actor)
+            request = await encode_request(lease.codec, lease.store_id, operation, arguments, actor, is_abandoned)
         except Unreachable as error:
             if lease.is_lost or lease.has_lapsed:
                 error._lease_call = operation
@@ -47,8 +56,12 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
         await asyncio.sleep(pause := min(pause * 2 or 0.05, 5))
 
 
+def _decode(lease: Lease, work: Callable[[Coder], T]) -> Awaitable[T]:
+    return Coder.run(lease.codec, work, is_abandoned=lambda: lease.is_lost)
+
+
 async def entries(lease: Lease, items: list[Json]) -> list[Json]:
-    return await Coder.run(lease.codec, lambda coder: list(coder.answer(items, ENTRY, for_worker=True)))
+    return await _decode(lease, lambda coder: list(coder.answer(items, ENTRY, for_worker=True)))
 
 
 async def decoded(lease: Lease, operation: str, answer: Any) -> Any:
@@ -56,7 +69,7 @@ async def decoded(lease: Lease, operation: str, answer: Any) -> Any:
         if operation in ("list_steps", "write_steps"):
             return answer | {"items": await entries(lease, answer["items"])}
         if operation == "read_suspension":
-            return await Coder.run(lease.codec, lambda coder: coder.answer(answer, SUSPENSION))
+            return await _decode(lease, lambda coder: coder.answer(answer, SUSPENSION))
     except CodecError as error:
         if operation == "write_steps":  # It is stored. The run meets the error when it reads the missing entries.
             return answer | {"items": []}
@@ -68,10 +81,10 @@ async def decoded(lease: Lease, operation: str, answer: Any) -> Any:
 async def open_task(lease: Lease) -> None:
     """Decodes all but the journal, of which the cache may have most. A further run brings only a new state."""
     if not lease.is_decoded:
-        lease.task |= await Coder.run(lease.codec, lambda coder: _task(coder, lease.task, lease.payload))
+        lease.task |= await _decode(lease, lambda coder: _task(coder, lease.task, lease.payload))
         lease.is_decoded = True
     if lease.mailbox:
-        lease.mailbox |= await Coder.run(lease.codec, lambda coder: _mailbox(coder, lease))
+        lease.mailbox |= await _decode(lease, lambda coder: _mailbox(coder, lease))
 
 
 def _task(coder: Coder, task: Json, data: bytes) -> Json:
@@ -100,8 +113,9 @@ def _results(coder: Coder, data: bytes) -> bytes:
             return False, Verbatim(b'"%s"' % base64.b64encode(plain))
         return True, Verbatim(plain)
 
-    for name in list(results):
-        is_json, value = opened(results.pop(name))
+    names = list(results)
+    values = coder.each([partial(opened, results.pop(name)) for name in names])
+    for name, (is_json, value) in zip(names, values, strict=True):
         (results if is_json else binary)[name] = value
     is_json, value = opened(whole.get("payload", Verbatim(b"null")))
     whole |= {"payload": value} if is_json else {"payload": None, "payload_base64": value}

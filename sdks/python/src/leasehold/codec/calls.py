@@ -7,10 +7,12 @@ import base64
 import json
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any, TypeVar
 
 from .._values import Json, Verbatim, dumps, fitted, members_of
 from ..errors import CodecError
+from . import transfers
 from .envelope import INLINE_BYTES_MAX, MARK, MARK_BASE64, UNDECODED, Codec
 from .places import REQUESTS, Place, changed
 
@@ -20,6 +22,8 @@ Owner = Callable[[], Awaitable[str | None]]
 """Returns the id of the engine's store, which owns the objects that a call writes."""
 
 STORED = MARK + b'"codec":"stored"'
+
+_Job = Callable[[], Json | None]
 
 _MARK_TEXT = MARK.decode()
 _REASON_BYTES_MAX = 4096
@@ -38,27 +42,75 @@ class Coder:
 
     @classmethod
     async def run(
-        cls, codec: Codec, work: Callable[[Coder], T], *, owner: Owner | None = None, may_block: bool = False
+        cls,
+        codec: Codec,
+        work: Callable[[Coder], T],
+        *,
+        owner: Owner | None = None,
+        may_block: bool = False,
+        is_abandoned: Callable[[], bool] = lambda: False,
     ) -> T:
         """Begins again when it meets a large value: with the owner of new objects, and off the event loop."""
         with suppress(_Slow):
             return work(cls(codec, may_block=False))
         coder = cls(codec, may_block=True, owner=await owner() if owner and codec._store is not None else None)
-        return work(coder) if may_block else await asyncio.to_thread(work, coder)
+        if may_block:
+            return work(coder)
+
+        has_left = False
+
+        def in_thread() -> T:
+            transfers.is_abandoned.set(lambda: has_left or is_abandoned())
+            return work(coder)
+
+        try:
+            return await asyncio.to_thread(in_thread)
+        finally:
+            has_left = True  # After a cancellation, this frees the executor's thread.
+
+    @property
+    def _is_parallel(self) -> bool:
+        return self._may_block and self._codec._store is not None
+
+    def each(self, jobs: list[Callable[[], T]]) -> list[T]:
+        """Runs jobs that may each download an object."""
+        return transfers.in_parallel(jobs) if self._is_parallel else [job() for job in jobs]
+
+    def _changed_in_parallel(self, node: Any, places: Json, job_for: Callable[[Json, str, Place], _Job]) -> Any:
+        """Collects the values in one pass, and puts the results in their places in a second one."""
+        jobs: list[_Job] = []
+        sizes = [0]
+
+        def collect(holder: Json, name: str, place: Place) -> None:
+            jobs.append(job_for(holder, name, place))
+            value = holder[name]
+            sizes.append(len(value if isinstance(value, str | bytes) else read(holder, name, place)))
+
+        changed(node, places, collect)
+        results = iter(transfers.in_parallel(jobs, max(sizes)))
+        return changed(node, places, lambda *_: next(results))
 
     def request(self, arguments: Json, places: Json, actor: str | None = None) -> Json:
-        def encode(holder: Json, name: str, place: Place) -> Json | None:
+        def encode(holder: Json, name: str, place: Place, salt: bytes | None = None) -> Json | None:
             if not (self._codec._is_set or _is_marked(holder[name])) or holder.get("mode") == "summary":
                 return None
             data = read(holder, name, place)
-            if (new := self._encode(data, place, self._salt(arguments, holder, place))) is data:
+            salt = self._salt(arguments, holder, place) if salt is None else salt
+            if (new := self._encode(data, place, salt)) is data:
                 return None
             if place.role == "state" and (public := self._codec._public.get(actor or holder.get("name", ""))):
                 shown = {name: value for name, value in members_of(data).items() if name in public}
                 new = dumps(members_of(new) | shown)
             return {name: Verbatim(new)} if place.form == "json" else _spelled(name, place, new)
 
-        encoded: Json = changed(arguments, places, encode)
+        def job_for(holder: Json, name: str, place: Place) -> _Job:
+            # A salt depends on the order of the values, so the threads must not choose it.
+            return partial(encode, holder, name, place, self._salt(arguments, holder, place))
+
+        if self._is_parallel:
+            encoded: Json = self._changed_in_parallel(arguments, places, job_for)
+        else:
+            encoded = changed(arguments, places, encode)
         return encoded
 
     def _salt(self, arguments: Json, holder: Json, place: Place) -> bytes:
@@ -119,11 +171,25 @@ class Coder:
                 return {name: str(error)}
             return _spelled(name, place, new)
 
+        if self._is_parallel:
+            return self._changed_in_parallel(answer, places, lambda *found: partial(decode, *found))
         return changed(answer, places, decode)
 
 
-async def encode_request(codec: Codec, owner: Owner, operation: str, arguments: Json, actor: str | None = None) -> Json:
-    return await Coder.run(codec, lambda coder: coder.request(arguments, REQUESTS[operation], actor), owner=owner)
+async def encode_request(
+    codec: Codec,
+    owner: Owner,
+    operation: str,
+    arguments: Json,
+    actor: str | None = None,
+    is_abandoned: Callable[[], bool] = lambda: False,
+) -> Json:
+    return await Coder.run(
+        codec,
+        lambda coder: coder.request(arguments, REQUESTS[operation], actor),
+        owner=owner,
+        is_abandoned=is_abandoned,
+    )
 
 
 def _is_marked(value: object) -> bool:

@@ -14,6 +14,7 @@ from ..errors import CodecError, Unreachable
 from .canonical import canonical, released_spelling
 from .notes import USED, note_of
 from .stores import NAME, Store
+from .transfers import WithDeadlines
 
 MARK = b'{"$leasehold":{'
 MARK_BASE64 = base64.b64encode(MARK).decode()
@@ -62,7 +63,9 @@ class Codec:
     ) -> None:
         if not all(isinstance(getattr(layer, "name", None), str) for layer in layers):
             raise TypeError("a codec takes layers such as Encryption first, and its store as store=")
-        self._layers, self._store, self._reasons = layers, store, reasons
+        self._layers = layers
+        self._store = None if store is None else WithDeadlines(store)
+        self._reasons = reasons
         self._public = {name: [one] if isinstance(one, str) else [*one] for name, one in (public or {}).items()}
         self._is_set = bool(layers) or store is not None
 
