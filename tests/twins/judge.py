@@ -8,7 +8,7 @@ from typing import Any
 from replies import Json
 from table import Case
 
-COMPARED = ("answer", "error", "effects", "asked", "paid", "requests", "read")
+COMPARED = ("answer", "error", "effects", "asked", "paid", "requests", "read", "usage")
 DURABLE_ONLY = ("text", "tokens", "category", "reason", "subjects", "replays", "steps")
 
 
@@ -21,7 +21,7 @@ class Judge:
 
     def faults(self, mode: str, observed: Json, report: Json) -> list[str]:
         """Takes what the runner has observed and what the provider reports. Returns each broken promise."""
-        seen = {"answer": None, "error": None, **report, **observed}
+        seen = {"answer": None, "error": None, "usage": None, **report, **observed}
         seen["effects"] = sorted(text for text, _ in observed["effects"])
         if mode == "plain":
             self._plain = seen
@@ -48,11 +48,14 @@ class Judge:
         case = self._case
         apart = {*case.plain, *case.durable, *case.differs}
         twin = {name: self._plain[name] for name in COMPARED if name not in apart}
+        if "paid" in apart:
+            twin.pop("usage", None)  # The two plays got different responses.
         if "error" in twin:
             twin["error"] = twin["error"][0] if twin["error"] else False
         if bool(seen["error"]) != bool(self._plain["error"]):
             # The play that has failed has no answer, and has sent only the first of the other's requests.
             twin.pop("answer", None)
+            twin.pop("usage", None)
             shorter, longer = (seen, self._plain) if seen["error"] else (self._plain, seen)
             if set(shorter["read"]) <= set(longer["read"]):
                 twin.pop("read", None)

@@ -10,4 +10,11 @@ ruff format --no-cache --check ../../tests/twins
 MYPYPATH=../../tests/twins mypy --strict ../../tests/twins/*.py
 PYDANTIC_AI_REQUIRE_CONFORMANCE_EXTRAS=1 pytest -q interop
 pytest -q -m interop tests/test_agents.py tests/test_openai_agents.py tests/test_twins.py tests/test_supervisor.py
+pytest -q -m interop tests/test_parallel_agents.py
 pytest -q -p no:cacheprovider ../../examples/chat
+
+# The adapters use private names of their libraries, so try the newest releases too. They go into a folder of their own.
+newest=$(mktemp -d)
+trap 'rm -r "$newest"' EXIT
+pip install --quiet --disable-pip-version-check --no-compile --target "$newest" openai-agents 'pydantic-ai-slim[openai]'
+PYTHONPATH="$newest${PYTHONPATH:+:$PYTHONPATH}" pytest -q tests/test_twins.py tests/test_agent_usage.py

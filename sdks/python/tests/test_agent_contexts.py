@@ -6,6 +6,7 @@ import json
 from collections import deque
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import count
 from types import SimpleNamespace
 
 import agents
@@ -92,7 +93,7 @@ def test_a_failed_try_leaves_no_change(leasehold, agent, errors, expected):
 
 
 @pytest.mark.parametrize("fails_first", [True, False])
-def test_a_failed_try_takes_nothing_from_a_parallel_tool(leasehold, agent, fails_first):
+def test_a_tool_that_only_reads_is_retried_beside_one_that_writes(leasehold, agent, fails_first):
     errors, has_added, has_failed = [ConnectionError()], asyncio.Event(), asyncio.Event()
 
     def tools_of(account, steps):
@@ -107,16 +108,84 @@ def test_a_failed_try_takes_nothing_from_a_parallel_tool(leasehold, agent, fails
             await has_added.wait()
             while not fails_first and len(steps._run.bodies) > 1:
                 await asyncio.sleep(0)
-            if not (fails_first and errors):
-                account.add(5)
             if errors:
                 has_failed.set()
                 raise errors.pop()
-            return "added"
+            return "read"
 
         return one, flaky
 
-    assert played(leasehold, agent, tools_of, [calls("flaky", "one")]) == [(6, [1, 5])] * 2
+    assert played(leasehold, agent, tools_of, [calls("flaky", "one")]) == [(1, [1])] * 2
+
+
+@pytest.mark.parametrize("fault", ["fails first", "fails last", "loses its lease"])
+def test_a_change_that_a_parallel_tool_stored_is_not_made_twice(leasehold, agent, fault):
+    errors = [ConnectionError()]
+    both = asyncio.Barrier(2)
+
+    async def handler(steps):
+        account = Account()
+
+        async def jam() -> str:
+            account.add(1)
+            await both.wait()
+            while fault == "fails first" and len(steps._run.bodies) > 1:
+                await asyncio.sleep(0)
+            return "added"
+
+        async def tea() -> str:
+            account.add(5)
+            if not errors:
+                return "added"
+            error = errors.pop()
+            await both.wait()
+            while fault != "fails first" and "shop/jam/c1" not in steps._run.journal.records:
+                await asyncio.sleep(0)
+            if fault == "loses its lease":
+                id = steps._run.lease.task["execution_id"]
+                await asyncio.to_thread(leasehold.client.call, "revoke_lease", execution_id=id)
+            raise error
+
+        await agent(tea, jam, context=account)([calls("tea", "jam")])
+        return account.cents
+
+    with pytest.raises(ExecutionFailed, match=r"tea may have changed its context twice \('cents', 'notes'\)"):
+        start(leasehold, handler).result()
+
+
+def test_parallel_tools_that_all_fail_are_undone_and_retried(leasehold, agent):
+    errors = [ConnectionError(), ConnectionError()]
+    both = asyncio.Barrier(2)
+
+    def tools_of(account, steps):
+        async def flaky() -> str:
+            account.add(5)
+            if errors:
+                await both.wait()
+                raise errors.pop()
+            return "added"
+
+        return [flaky]
+
+    assert played(leasehold, agent, tools_of, [calls("flaky", "flaky")]) == [(10, [5, 5])] * 2
+
+
+def test_a_stored_change_that_does_not_apply_fails_the_agent(leasehold, agent):
+    clock = count()
+
+    async def handler(steps):
+        context = {"due": next(clock)}
+
+        async def postpone() -> str:
+            context["due"] = 100
+            return "postponed"
+
+        await agent(postpone, context=context)([calls("postpone")])
+        await steps.sleep("later", 60)
+        return context
+
+    with pytest.raises(ExecutionFailed, match=r"postpone changed 'due' .* starts from a different value"):
+        start(leasehold, handler).result()
 
 
 def test_a_hook_beside_a_tool_shares_its_changes(leasehold, url):

@@ -1,5 +1,7 @@
 """Plays each row of `tests/twins` plain, durable, and durable with a new run after each step."""
 
+from dataclasses import replace
+
 import agents
 import pytest
 from judge import Judge
@@ -60,4 +62,5 @@ def test_the_twins_agree(case, judge):
     "id", sorted(path.stem for path in parked.FOLDER.glob("*.json") if not path.name.startswith("ai-"))
 )
 def test_an_agent_that_a_released_sdk_has_parked_ends_and_repeats_no_call(id, judge):
-    judge(CASES[id], upgraded=lambda engine, twin, play: parked.plant(engine, twin, play, CASES[id]))
+    case = replace(CASES[id], differs=[*CASES[id].differs, "usage"], why="Earlier releases stored no usage of tools.")
+    judge(case, upgraded=lambda engine, twin, play: parked.plant(engine, twin, play, case))

@@ -14,6 +14,11 @@ type Timeout = number | { firstChunkMs?: number; chunkMs?: number };
 /** The settings of a call that are read or replaced here. */
 interface Settings {
   id?: string;
+  model?: Model | string;
+  runtimeContext?: unknown;
+  providerOptions?: unknown;
+  temperature?: number;
+  seed?: number;
   prompt?: unknown;
   messages?: unknown;
   instructions?: unknown;
@@ -101,6 +106,8 @@ function begin(call: Settings, options: AgentOptions): Calls | undefined {
     prompt: digest(JSON.stringify(call.prompt ?? call.messages ?? null)),
     settings: digest(dataOf([call.instructions ?? call.system, call.options])),
     context: call.toolsContext === undefined ? undefined : digest(dataOf(call.toolsContext)),
+    model: digest(typeof call.model === "object" ? `${call.model.provider}/${call.model.modelId}` : String(call.model)),
+    options: digest(dataOf([call.options, call.runtimeContext, call.providerOptions, call.temperature, call.seed])),
   }));
 }
 

@@ -42,8 +42,11 @@ def tools_of(twin):
     async def refund(cents: int) -> str:
         return twin.note(f"refund:{cents}")
 
-    async def consult(question: str) -> str:
-        return await ask(twin, agent_of(twin, "inner", model="inner", tools=[tools["look"], tools["pay"]]), question)
+    async def consult(context: RunContextWrapper, question: str) -> str:
+        inner = agent_of(twin, "inner", model="inner", tools=[tools["look"], tools["pay"]])
+        result = await result_of(twin, inner, question)
+        context.usage.add(result.context_wrapper.usage)
+        return result.final_output
 
     async def busy() -> str:
         if twin.is_durable and not twin.kept.get("was busy"):
@@ -75,7 +78,9 @@ async def result_of(twin, agent, prompt=None, **options):
 
 
 async def ask(twin, agent, prompt=None, **options):
-    return (await result_of(twin, agent, prompt, **options)).final_output
+    result = await result_of(twin, agent, prompt, **options)
+    twin.usage = result.context_wrapper.usage
+    return result.final_output
 
 
 def verdict(is_bad, info=None):

@@ -52,9 +52,9 @@ def tools_of(twin):
 
 
 async def shop(twin):
-    async def consult(question: str) -> str:
+    async def consult(ctx: RunContext, question: str) -> str:
         inner = agent_of(twin, name="inner", model=model_of(twin, "inner"), tools=tools_of(twin)[:2])
-        return (await inner.run(question)).output
+        return (await inner.run(question, usage=ctx.usage)).output
 
     async def busy() -> str:
         if twin.is_durable and not twin.kept:
@@ -62,7 +62,9 @@ async def shop(twin):
             raise Delay(60) if twin.given["raises"] == "Delay" else Transient("busy")
         return twin.note("busy")
 
-    return (await agent_of(twin, tools=[*tools_of(twin), consult, busy]).run(twin.prompt)).output
+    result = await agent_of(twin, tools=[*tools_of(twin), consult, busy]).run(twin.prompt)
+    twin.usage = result.usage
+    return result.output
 
 
 async def structured(twin):

@@ -148,6 +148,14 @@ class Till(AbstractToolset):
         return self._twin.note(f"pay:{tool_args['cents']}")
 
 
+class CountingTill(Till):
+    _total = 0
+
+    async def call_tool(self, name, tool_args, ctx, tool):
+        self._total += tool_args["cents"]
+        return f"total:{self._total}"
+
+
 @dataclass
 class Adding(AbstractCapability):
     toolset: AbstractToolset
@@ -163,6 +171,7 @@ async def toolsets(twin):
     sources = {
         "function": {"toolsets": [functions.filtered(lambda ctx, tool: True)]},
         "custom": {"toolsets": [Till(twin)]},
+        "stateful": {"toolsets": [CountingTill(twin)]},
         "dynamic": {"toolsets": [DynamicToolset(lambda ctx: Till(twin), id="dynamic")]},
         "wrapper": {"capabilities": [Adding(functions)]},
         "deferred": {"capabilities": [Capability(id="till", description="Pays", tools=[pay], defer_loading=True)]},

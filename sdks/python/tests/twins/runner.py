@@ -37,6 +37,7 @@ class Twin:
         self.runs = 0
         self.asked = 0
         self.effects = []
+        self.usage = None
         self.error = None
         self._agent = agent_of(case.framework, case.agent)
         self._votes = iter(case.votes)
@@ -72,7 +73,7 @@ class Twin:
             raise
 
     def observed(self):
-        return {"effects": self.effects, "asked": self.asked}
+        return {"effects": self.effects, "asked": self.asked, "usage": to_jsonable_python(self.usage)}
 
 
 @cache
@@ -129,5 +130,7 @@ def finish(engine, twin, run):
     seen["text"] = leasehold.Transcript(items).text  # The SDK that records a parked journal lacks it.
     seen["frames"] = [item.text for item in items]
     seen["tokens"] = engine.client.call("get_budget_status", **budget)["usage"].get("tokens", 0)
-    seen["steps"] = sorted({entry["name"] for entry in run.steps() if entry["kind"] in ("result", "error")})
+    ended = {entry["name"] for entry in run.steps() if entry["kind"] in ("result", "error")}
+    # Whether a run has a start step depends on which branches were running at that moment.
+    seen["steps"] = sorted(name for name in ended if not name.endswith("/start"))
     return seen | twin.observed()

@@ -51,7 +51,7 @@ export function checkOptions(options: AgentOptions): void {
 export type Ask<T> = (count: (tokens: number) => void, words?: Words) => Promise<T>;
 
 /** The state that all agents in one run of a handler share. An execution suspends for one approval at a time. */
-const shared = new WeakMap<Context, { runs: Runs; asking: Promise<unknown> }>();
+const shared = new WeakMap<Context, { runs: Map<string, Runs>; asking: Promise<unknown> }>();
 
 /** One run of an agent. */
 export class Calls {
@@ -65,6 +65,7 @@ export class Calls {
   readonly #state: State;
   readonly #steps?: Steps;
   readonly #inner?: Inner;
+  readonly #runs: Runs;
   #name: string;
   /** True if the text of the latest response has not been written, because it must pass a check first. */
   #isHeld = false;
@@ -77,9 +78,12 @@ export class Calls {
     this.#state = handler.lease.parking as State;
     this.#name = labelOf(options.name ?? "agent");
     this.#steps = currentSteps();
-    if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Runs(this.#state), asking: Promise.resolve() });
+    if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Map(), asking: Promise.resolve() });
     const { runs } = shared.get(handler.ctx)!;
-    if (this.#steps) this.claimed = runs.claim(this.#name, input).then((name) => (this.#name = name));
+    this.#runs = runs.get(this.#name) ?? new Runs(this.#state, this.#name, (message) => this.warnOnce(message));
+    runs.set(this.#name, this.#runs);
+
+    if (this.#steps) this.claimed = this.#runs.claim(input).then((name) => (this.#name = name));
     else this.#inner = new Inner(this.#state, currentStep()!, this.#name, input);
   }
 
@@ -111,7 +115,8 @@ export class Calls {
     const name = this.#names.take(label);
     if (this.#inner) return this.#inner.run(name, body);
     await this.claimed;
-    return (await this.#steps!.run<unknown>([this.#name, name], body, options)) as T;
+    const step = () => this.#steps!.run<unknown>([this.#name, name], body, options);
+    return (await this.#runs.during(this.input, step)) as T;
   }
 
   /** Begins to watch the context of one call of a tool. */
@@ -131,6 +136,13 @@ export class Calls {
     const { stream } = this.options;
     const isShown = !!this.#steps && stream !== false;
     const isHeld = isShown && isChecked && !stream;
+    if (isHeld) {
+      const remedy = "set stream: true if the transform blocks nothing, as with smoothStream";
+      this.warnOnce(
+        `has an agent with a stream transform, so readers get each text only once it is complete; ${remedy}`,
+      );
+    }
+
     const body = async () => {
       const words = isShown && !isHeld ? new Words(this.handler.lease) : undefined;
       return { ...this.input, isHeld: isHeld || undefined, response: await this.#counted(ask, words) };

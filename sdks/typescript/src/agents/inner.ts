@@ -7,10 +7,10 @@ import { type Step, stepKey } from "../steps/run.js";
 import type { State } from "../steps/state.js";
 import { asStep, currentStep } from "../worker/current.js";
 import { digest, labelOf, Names, numbered } from "./names.js";
-import type { Input } from "./runs.js";
+import { type Input, mixedUp } from "./runs.js";
 
-/** The names of tools and of runs that all agents have used in one try of a step. */
-const used = new WeakMap<Step, { names: Names; runs: Set<string> }>();
+/** The names of tools, and the runs with their contexts, that all agents have used in one try of a step. */
+const used = new WeakMap<Step, { names: Names; runs: Map<string, string | undefined> }>();
 
 const tools = new WeakSet<Step>();
 
@@ -29,31 +29,48 @@ export class Inner {
   constructor(
     private readonly state: State,
     readonly outer: Step,
-    name: string,
-    { prompt, settings, context }: Input,
+    private readonly name: string,
+    { prompt, settings, context, model, options }: Input,
   ) {
-    if (!used.has(outer)) used.set(outer, { names: new Names(), runs: new Set() });
+    if (!used.has(outer)) used.set(outer, { names: new Names(), runs: new Map() });
     const { names, runs } = used.get(outer)!;
     this.#names = names;
-    this.#run = this.#choose(digest(JSON.stringify([name, prompt, settings])), runs, context);
-    runs.add(this.#run);
-    const start = this.#nameOf("start");
-    if (context && tools.has(outer) && !state.journal.steps.has(start)) {
-      state.push({ kind: "result", name: start, value: JSON.stringify(context) });
+    const variant = digest(JSON.stringify([model, options]));
+    this.#run = this.#choose(digest(JSON.stringify([name, prompt, settings])), runs, variant, context);
+    runs.set(this.#run, context);
+
+    for (const [label, value] of Object.entries({ variant, start: context })) {
+      if (value && tools.has(outer) && !this.#stored(label, this.#run)) {
+        state.push({ kind: "result", name: this.#nameOf(label), value: JSON.stringify(value) });
+      }
     }
   }
 
   /** Prefers the stored run that has begun with this context. Other tools may have changed that since the last try. */
-  #choose(identity: string, taken: Set<string>, context?: string): string {
+  #choose(identity: string, taken: Map<string, string | undefined>, variant: string, context?: string): string {
     let first: string | undefined;
+    let isReassigned = false;
     for (let count = 1; ; count++) {
       const run = numbered(identity, count);
-      if (taken.has(run)) continue;
-      const start = this.state.journal.steps.get(this.#nameOf("start", run));
-      if (start?.kind !== "result") return first ?? run;
-      if (start.value === JSON.stringify(context)) return run;
-      first ??= run;
+      if ((this.#stored("variant", run) ?? variant) !== variant) continue;
+
+      const start = this.#stored("start", run);
+      if (taken.has(run)) {
+        isReassigned ||= !!start && start === context && taken.get(run) !== context;
+      } else if (!start) {
+        if (isReassigned) throw mixedUp(this.name);
+        return first ?? run;
+      } else if (start === context) {
+        return run;
+      } else {
+        first ??= run;
+      }
     }
+  }
+
+  #stored(label: string, run: string): string | undefined {
+    const step = this.state.journal.steps.get(this.#nameOf(label, run));
+    return step?.kind === "result" ? (JSON.parse(step.value as string) as string) : undefined;
   }
 
   #nameOf(label: string, run = this.#run): string {

@@ -1,78 +1,207 @@
 // Gives each run of an agent the steps that it has stored, in whatever order the handler's branches start.
-import { deferred, within } from "../core/time.js";
-import type { Step } from "../steps/journal.js";
+//
+// Runs are numbered in the order in which they first started. A run takes the stored run with the same input. If there
+// is none, it is either new or its input has changed, so it first lets the other branches claim their runs.
+import { Permanent } from "../core/errors.js";
+import { deferred, type Deferred, within } from "../core/time.js";
+import { INNER, type Step } from "../steps/journal.js";
 import { PATIENCE_MS } from "../steps/order.js";
 import type { State } from "../steps/state.js";
 import { detailOf } from "./failures.js";
 import { numbered } from "./names.js";
 
-/** The digests that tell runs apart. Each call of a model stores them, and those of 0.3.0 only `prompt`. */
-export interface Input {
-  prompt?: string;
-  settings?: string;
-  context?: string;
+/** How long a run with a known prompt waits for other branches, unless one of them is in `steps.busy`. */
+const SHORT_WAIT_MS = 1000;
+
+const DIGESTS = ["prompt", "settings", "context", "model", "options"] as const;
+
+/** The digests that tell runs apart. Each model call stores them. 0.3.0 stored the first, and 0.4.0 the first three. */
+export type Input = Partial<Record<(typeof DIGESTS)[number], string>>;
+
+interface Claim {
+  input: Input;
+  resolve(name: string): void;
 }
 
-function inputOf(step: Step): Input | undefined {
-  if (step.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
-  if (step.kind !== "result" || typeof step.value !== "string") return undefined;
-  const { prompt, settings, context } = Object(JSON.parse(step.value)) as Input;
-  return { prompt, settings, context };
+function inputOf(step: Step | undefined): Input | undefined {
+  if (step?.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
+  if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
+  const stored = Object(JSON.parse(step.value)) as Input;
+  return Object.fromEntries(DIGESTS.filter((key) => key in stored).map((key) => [key, stored[key]]));
 }
 
-/** The runs of all agents in one run of a handler. */
+function matches(stored: Input, input: Input): boolean {
+  if (stored.prompt !== input.prompt) return false;
+  if (stored.settings && stored.context !== input.context) return false;
+  return DIGESTS.every((key) => stored[key] === undefined || stored[key] === input[key]);
+}
+
+export function mixedUp(agent: string): Permanent {
+  const fault = `the stored calls of the agent "${agent}" went to a run with different input that started earlier`;
+  return new Permanent(`${fault}; give each run its own name`, { category: "step_refused" });
+}
+
+/** The runs of the agents with one name, in one run of a handler. */
 export class Runs {
-  readonly #claimed = new Set<string>();
-  /** The stored runs that nobody has claimed, by their label and in the order of their numbers. */
-  readonly #stored = new Map<string, Map<string, Input>>();
-  #claim = deferred();
-  #isPatient = true;
+  /** The stored runs that nobody has claimed, in the order of their numbers. */
+  readonly #stored = new Map<number, Input>();
+  readonly #claimed = new Set<number>();
+  /** The stored inputs of the runs that were claimed with a different input. */
+  readonly #reassigned: Input[] = [];
+  readonly #waiting = new Set<Claim>();
+  /** The runs that have a call in progress, by their input. */
+  readonly #active = new Map<string, Input>();
+  #previous?: { number: number; input: Input };
+  #allAssigned?: Deferred<void>;
+  #hasTimedOut = false;
 
-  constructor(private readonly state: State) {}
+  constructor(
+    private readonly state: State,
+    private readonly label: string,
+    private readonly warn: (message: string) => void,
+  ) {
+    const numbers = new Set<number>();
+    for (const step of state.journal.steps.keys()) {
+      const name = step.startsWith(INNER) ? step.slice(INNER.length) : step;
+      const match = name.startsWith(label) && /^(?:#(\d+))?\/(model|start)$/.exec(name.slice(label.length));
+      if (match) numbers.add(Number(match[1] ?? 1));
+    }
 
-  /**
-   * Returns the name of the stored run with this input, or else the next in order.
-   *
-   * If that has another input, the branch that it belongs to may be on its way. So it goes to this run only after a
-   * wait, as the run of a handler whose prompts change.
-   */
-  async claim(label: string, { prompt, settings, context }: Input): Promise<string> {
-    const stored = this.#storedAs(label);
-    const find = (fits: (input: Input) => boolean) => [...stored].find(([, input]) => fits(input))?.[0];
-    for (;;) {
-      const match =
-        find((input) => input.prompt === prompt && input.settings === settings && input.context === context) ??
-        find((input) => input.prompt === prompt && input.settings === settings) ??
-        find((input) => input.prompt === prompt);
-      const name = match ?? this.#next(label);
-      if (match || !stored.get(name)?.prompt || !this.#isPatient) {
-        stored.delete(name);
-        this.#claimed.add(name);
-        this.#claim.resolve();
-        this.#claim = deferred();
-        return name;
-      }
-      if (!(await this.state.hold(within(PATIENCE_MS, this.#claim.promise)))) this.#isPatient = false;
+    for (const number of [...numbers].sort((a, b) => a - b)) {
+      const input = this.#storedInput(number);
+      if (input) this.#stored.set(number, input);
     }
   }
 
-  #next(label: string): string {
-    let count = 1;
-    while (this.#claimed.has(numbered(label, count))) count++;
-    return numbered(label, count);
+  /** Returns the name that the steps of a run with this input begin with. */
+  claim(input: Input): Promise<string> {
+    const isTaken = this.#reassigned.some((stored) => matches(stored, input));
+    if (isTaken && this.#matching(input).length === 0) throw mixedUp(this.label);
+
+    return new Promise((resolve) => {
+      this.#waiting.add({ input, resolve });
+      this.#assignCertain();
+      if (this.#hasTimedOut) this.#assignRest();
+      if (this.#waiting.size > 0 && !this.#allAssigned) void this.state.hold(this.#waitForBranches());
+    });
   }
 
-  #storedAs(label: string): Map<string, Input> {
-    if (!this.#stored.has(label)) {
-      const found: [number, Input][] = [];
-      for (const [name, step] of this.state.journal.steps) {
-        const match = name.startsWith(label) && /^(?:#(\d+))?\/model$/.exec(name.slice(label.length));
-        const input = match && inputOf(step);
-        if (input) found.push([Number(match[1] ?? 1), input]);
-      }
-      found.sort(([a], [b]) => a - b);
-      this.#stored.set(label, new Map(found.map(([count, input]) => [numbered(label, count), input])));
+  /** Surrounds a call. Warns about parallel runs that only their starting order tells apart. */
+  async during<T>(input: Input, call: () => PromiseLike<T>): Promise<T> {
+    const key = JSON.stringify(input);
+    if ((this.#active.get(key) ?? input) !== input) {
+      const risk = "they swap answers if they start in a different order after a wait";
+      this.warn(`has parallel runs of the agent "${this.label}" with equal input, so ${risk}; give each its own name`);
     }
-    return this.#stored.get(label)!;
+
+    this.#active.set(key, input);
+    try {
+      return await call();
+    } finally {
+      this.#active.delete(key);
+    }
+  }
+
+  async #waitForBranches(): Promise<void> {
+    const assigned = (this.#allAssigned = deferred());
+    if (await within(SHORT_WAIT_MS, assigned.promise)) return;
+
+    const hasNewPrompt = [...this.#waiting].some(({ input }) => this.#closest(input).score === 0);
+    if (hasNewPrompt || this.state.holds > 1) await within(PATIENCE_MS - SHORT_WAIT_MS, assigned.promise);
+    if (this.#allAssigned !== assigned) return;
+
+    this.#hasTimedOut = true;
+    this.#assignRest();
+  }
+
+  #assignCertain(): void {
+    for (const claim of this.#waiting) {
+      const number = this.#certain(claim.input);
+      if (number === undefined) continue;
+      this.#assign(claim, number);
+      // That may have decided an earlier claim.
+      return this.#assignCertain();
+    }
+  }
+
+  /** Returns the number of a run, unless that depends on branches that have not started yet. */
+  #certain(input: Input): number | undefined {
+    const next = this.#next();
+    const matching = this.#matching(input);
+    const [match] = matching;
+    if (this.#stored.get(next)?.prompt) return match;
+    if (match === undefined) return next;
+
+    // An older SDK stored no input for the next run. That run is this one if the matches are too few for everyone.
+    const rivals = [...this.#waiting].filter((claim) => matches(this.#stored.get(match)!, claim.input));
+    if (rivals.length > matching.length) return next;
+    // If it has failed, the match may be a later run of the same branch.
+    if (this.#hasTimedOut) return this.#stored.has(next) ? next : match;
+    return undefined;
+  }
+
+  /** No other branch has come for the stored runs, so the inputs have changed. The most similar pair goes first. */
+  #assignRest(): void {
+    for (this.#assignCertain(); this.#waiting.size > 0; this.#assignCertain()) {
+      const choices = Array.from(this.#waiting, (claim) => ({ claim, ...this.#closest(claim.input) }));
+      const { claim, number, score } = choices.reduce((best, choice) => (choice.score > best.score ? choice : best));
+      // A changed prompt has its own warning.
+      if (score > 0) {
+        const remedy = "unless a deploy changed them, compute them in steps and give each parallel run its own name";
+        this.warn(`resumes the agent "${this.label}" with different settings or context; ${remedy}`);
+      }
+      this.#reassigned.push(this.#stored.get(number)!);
+      this.#assign(claim, number);
+    }
+  }
+
+  #closest(input: Input): { number: number; score: number } {
+    let best = { number: this.#next(), score: 0 };
+    for (const [number, stored] of this.#stored) {
+      const score = DIGESTS.filter((key) => stored[key] === input[key]).length;
+      if (stored.prompt === input.prompt && score > best.score) best = { number, score };
+    }
+    return best;
+  }
+
+  #assign(claim: Claim, number: number): void {
+    // This run may get a response before the previous one, whose input must be in the journal by then.
+    const previous = this.#previous;
+    if (previous && !this.state.stop && !this.#storedInput(previous.number)?.prompt) {
+      const name = this.#startName(previous.number);
+      this.state.push({ kind: "result", name, value: JSON.stringify(previous.input) });
+    }
+    this.#previous = { number, input: claim.input };
+
+    this.#stored.delete(number);
+    this.#claimed.add(number);
+    this.#waiting.delete(claim);
+    claim.resolve(numbered(this.label, number));
+
+    if (this.#waiting.size === 0) {
+      this.#allAssigned?.resolve();
+      this.#allAssigned = undefined;
+    }
+  }
+
+  #matching(input: Input): number[] {
+    return [...this.#stored].filter(([, stored]) => matches(stored, input)).map(([number]) => number);
+  }
+
+  #next(): number {
+    let number = 1;
+    while (this.#claimed.has(number)) number++;
+    return number;
+  }
+
+  #startName(number: number): string {
+    return `${INNER}${numbered(this.label, number)}/start`;
+  }
+
+  /** The response counts first, because a run with a different input may have taken over since the start. */
+  #storedInput(number: number): Input | undefined {
+    const { steps } = this.state.journal;
+    const answered = inputOf(steps.get(`${numbered(this.label, number)}/model`));
+    return answered?.prompt ? answered : (inputOf(steps.get(this.#startName(number))) ?? answered);
   }
 }

@@ -43,7 +43,7 @@ export async function table() {
   /** Plays a row in one mode, and returns the judge's faults. */
   async function judged(row: Case, mode: string, play: (twin: Twin) => Promise<object>, clock?: Engine) {
     const twin = new Twin(row, await start({ case: row.id, mode, clock: clock?.url }), clock && sdk);
-    const observed = { ...(await play(twin)), effects: twin.effects, asked: twin.asked };
+    const observed = { ...(await play(twin)), effects: twin.effects, asked: twin.asked, usage: twin.usage };
     return (await call<{ faults: string[] }>(`${twin.url}/verdict`, observed)).faults;
   }
 

@@ -50,12 +50,17 @@ export function agent(twin: Twin, settings: Settings = {}) {
 /** Runs an agent as `given.way` says. A plain one returns its requests for approval, and is called again. */
 export async function converse(twin: Twin, make: () => ReturnType<typeof agent>, more: object = {}) {
   const messages: ModelMessage[] = [{ role: "user", content: twin.row.prompt }];
+  let tokens = 0;
   for (;;) {
     const call = { messages: [...messages], ...(twin.row.given.call as object), ...more };
     const result = await make()[twin.row.given.way === "stream" ? "stream" : "generate"](call);
     const asked = (await result.content).filter((part) => part.type === "tool-approval-request");
     const open = asked.filter(({ isAutomatic, toolCall }) => !isAutomatic && !toolCall.providerExecuted);
-    if (twin.sdk || open.length === 0) return result;
+    tokens += (await result.totalUsage).totalTokens ?? 0;
+    if (twin.sdk || open.length === 0) {
+      twin.usage = tokens;
+      return result;
+    }
     const content = open.map(({ approvalId }) => {
       const approved = twin.vote();
       const reason = approved ? undefined : "A person has not approved this call.";

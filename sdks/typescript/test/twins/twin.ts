@@ -28,6 +28,8 @@ export class Twin {
   readonly #counts = new Map<string, number>();
   runs = 0;
   asked = 0;
+  /** The tokens that the library reports for the last conversation. */
+  usage?: number;
   /** The error with which the last run has ended. */
   error?: unknown;
 

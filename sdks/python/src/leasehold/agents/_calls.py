@@ -23,9 +23,11 @@ from ._context import Watch, is_stored
 from ._errors import is_of_engine, judged, note_class, restored, tokens_of
 from ._loans import Loans
 from ._names import Names, digest_of
+from ._overlaps import Overlaps
 from ._runs import Runs
 from ._streams import Doubtful, streams
 from ._typed import UNSTORABLE, loaded, lossless
+from ._usage import Meter, measuring
 
 REJECTION = "A person has not approved this call."
 SUBJECT_BYTES_MAX = 4096
@@ -80,6 +82,7 @@ class Shared:
     """The calls of inner agents, by the name and the try of the step that runs them."""
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     """An execution suspends for one approval at a time."""
+    overlaps: Overlaps = field(default_factory=Overlaps)
     loans: Loans = field(default_factory=Loans)
 
     def inner_step(self, outer: Step, tool: str, arguments: object) -> Step:
@@ -124,7 +127,7 @@ class Calls:
         self._ctx, self._shared, self._options, self._name, self.names = ctx, shared, options, name, Names()
         self._steps: Steps | None = None
         self._budget = budget(deps) if callable(budget) else budget
-        self._watch = shared.watches.setdefault(id(deps), Watch(deps))
+        self._watch = shared.watches.setdefault(id(deps), Watch(deps, shared))
         self._digests: dict[str, str] = {}
         self.holds_text = False
         """Set it while the agent has a check of its output. Only `publish` then shows text."""
@@ -133,14 +136,24 @@ class Calls:
 
     @classmethod
     async def start(
-        cls, shared: Shared, name: str, options: AgentOptions, deps: object, prompt: object, history: object = None
+        cls,
+        shared: Shared,
+        name: str,
+        options: AgentOptions,
+        deps: object,
+        prompt: object,
+        history: object,
+        settings: object,
     ) -> Self:
-        """Finds the run's steps. `deps` and `history` tell runs with the same prompt apart."""
+        """Finds the run's steps. `deps`, `history` and `settings` tell runs with the same prompt apart."""
         calls = cls(shared, name, options, deps)
         if steps := Steps.current():
-            calls._name, calls._digests = await shared.finder.claim(
-                steps, name, digest_of(prompt), lambda: digest_of([calls._watch.digest(), history])
-            )
+            calls._digests = {
+                "prompt": digest_of(prompt),
+                "context": digest_of([calls._watch.digest(), history]),
+                "settings": digest_of(settings),
+            }
+            calls._name = await shared.finder.claim(steps, name, calls._digests)
             calls._steps = steps.scope(calls._name)
         return calls
 
@@ -160,7 +173,7 @@ class Calls:
         run = self._steps._run
         return any(name.startswith(self._steps._prefix) and name not in run.named for name in run.journal.records)
 
-    async def run(self, label: str, body: Body, options: StepOptions | None = None) -> Any:
+    async def run(self, label: str, body: Body, options: StepOptions | None = None, meter: Meter | None = None) -> Any:
         """Runs a step. Its final error is a `StepFailed` that also has the class which the body has raised."""
 
         async def noted(_: Step) -> object:
@@ -168,6 +181,8 @@ class Calls:
                 return await body()
             except Exception as error:
                 note_class(error)
+                if meter:
+                    meter.attach(error)
                 raise
 
         if not self.steps:
@@ -175,9 +190,11 @@ class Calls:
         try:
             return await self.steps.run(self.names.take(label), noted, **options or {})
         except StepFailed as failure:
+            if meter:
+                meter.detach(failure)
             raise restored(failure) from None
 
-    async def tool(self, label: str, name: str, arguments: object, body: Body) -> Any:
+    async def tool(self, label: str, name: str, arguments: object, body: Body, meter: Meter | None = None) -> Any:
         """Runs the application's code, which may have effects and may change the context."""
         if step := Step.current():
             outer = _current.step.set(self._shared.inner_step(step, name, arguments))
@@ -185,23 +202,44 @@ class Calls:
                 return await body()
             finally:
                 _current.step.reset(outer)
-        watch, has_run = self._watch, False
+
+        watch = self._watch
+        step_name = f"{self._name}/{self.names.peek(label)}"
+        has_run = False
+        if meter:
+            watch.ignore(meter.total)
 
         async def watched() -> object:
             nonlocal has_run
             self.require_context(name)
-            with watch.body():
+            with measuring(meter), self._shared.overlaps.attempt(watch, step_name, name):
                 result = await body()
-                changes, has_run = self._changes(name), True
-            return {_CHANGES: changes, "result": result} if changes or _has_changes(result) else result
+            has_run = True
+            effects = self._effects(self._changes(name), meter)
+            return {**effects, "result": result} if any(effects.values()) or _has_changes(result) else result
 
         with self._shared.loans.lend(self.steps, watch):
-            stored = await self.run(label, watched)
+            stored = await self.run(label, watched, meter=meter)
         if not _has_changes(stored):
             return stored
         if not has_run:
-            watch.repeat(stored[_CHANGES], name)
+            self._repeat(stored, name, meter)
         return stored["result"]
+
+    def _effects(self, changes: list[Json], meter: Meter | None) -> Json:
+        """Returns what a step stores besides its result."""
+        effects: Json = {_CHANGES: changes}
+        if changes and (unfinished := self._shared.overlaps.unfinished(self._watch)):
+            effects["unfinished"] = unfinished
+        if meter and (usage := meter.dump()):
+            effects["usage"] = usage
+        return effects
+
+    def _repeat(self, stored: Json, name: str, meter: Meter | None) -> None:
+        self._watch.repeat(stored[_CHANGES], name)
+        self._shared.overlaps.restore(stored.get("unfinished", {}))
+        if meter:
+            meter.restore(stored.get("usage"))
 
     async def once(
         self,
@@ -212,6 +250,7 @@ class Calls:
         state: Callable[[], object] = lambda: None,
         pack: Callable[[Any], object] = lossless,
         unpack: Callable[[Any], object] = loaded,
+        meter: Meter | None = None,
     ) -> Any:
         """Runs the application's code between steps, and stores its result and its changes of the context.
 
@@ -221,12 +260,14 @@ class Calls:
             return await work()
         # A parallel call of the same code must not take this name meanwhile.
         watch, is_old, step = self._watch, self.has_step(label), self.names.take(label)
+        if meter:
+            watch.ignore(meter.total)
         if is_old:
             stored = await steps.run(step, lambda _: None)
-            watch.repeat(stored[_CHANGES], name)
+            self._repeat(stored, name, meter)
             return unpack(stored["result"])
         own, before, stored = CallbackSteps(current._run, current._prefix), state(), None
-        with watch.callback(lambda: not own.is_used):
+        with measuring(meter), watch.callback(lambda: not own.is_used):
             outer = _current.steps.set(own)
             try:
                 result = await work()
@@ -234,7 +275,7 @@ class Calls:
                 _current.steps.reset(outer)
             if not own.is_used and state() == before:
                 with suppress(*UNSTORABLE):
-                    stored = {"result": pack(result), _CHANGES: watch.changes(all_or_none=True)}
+                    stored = {"result": pack(result), **self._effects(watch.changes(all_or_none=True), meter)}
                 if not stored:
                     fault = "returns or sets a value that cannot be stored, so each run repeats it"
                     self._ctx._lease.warn_once(name, f"%s has an agent whose %s {fault}", name)
@@ -246,6 +287,17 @@ class Calls:
         if lost := self._watch.lost:
             reason = f"{name} would run on a context that has lost a change: {lost}, which cannot be stored"
             raise Permanent(f"{reason}; return it from that tool, or set it in the handler", category="step_refused")
+        self.require_changes()
+
+    def require_changes(self) -> None:
+        """Fails if a stored change could not be applied to this run's context."""
+        if change := self._watch.unapplied:
+            reason = f"{change} of the context before a wait or a crash, but it now starts from a different value"
+            remedy = "compute its first value in a step, or begin its name with an underscore if it is shared"
+            raise Permanent(f"{reason}; {remedy}", category="step_refused")
+
+    def warn_once(self, text: str, subject: str) -> None:
+        self._ctx._lease.warn_once(subject, text, subject)
 
     def _changes(self, name: str) -> list[Json]:
         changes = self._watch.changes()
@@ -277,13 +329,15 @@ class Calls:
         self._last_model = steps._full(self.names.peek(label))
 
         async def body() -> object:
-            words, shows = Words(lease), self._options.get("stream", not self.holds_text)
+            shows = self._options.get("stream", not self.holds_text)
+            words = Words(lease) if shows else None
             if shows and replaces_last and last:
                 lease.frames.mark(Output(steps._run.journal.label(last), owes_mark=False))
             try:
-                response = await self._asked(ask, model, words if shows else None, needs_stream=needs_stream)
+                response = await self._asked(ask, model, words, needs_stream=needs_stream)
             except Exception as error:
-                words.withdraw()  # A plain agent returns no text of a call that fails.
+                if words:
+                    words.withdraw()  # A plain agent returns no text of a call that fails.
                 step = Step.current()
                 if is_of_engine(error) or "retries" in defaults or (step and step.retry_count < STEP_RETRIES):
                     raise

@@ -25,6 +25,8 @@ _BUFFERS = (set, deque, bytearray)
 """They change in place and have no keys, so they are compared with a copy."""
 
 Path = tuple[Any, ...]
+Touched = set[tuple[int, str]]
+"""The ids of changed objects, each with the name of the context's member that leads to it."""
 Parts = dict[int, object]
 """Objects by their ids, which stay theirs while this holds them."""
 
@@ -46,8 +48,15 @@ class Watch:
     and only the last to end may undo the rest.
     """
 
-    def __init__(self, context: object) -> None:
+    def __init__(self, context: object, owner: object = None) -> None:
         self._context = context
+        self._owner = owner
+        """Is the same for all watches in one run of a handler."""
+        self._ignored: Parts = {}
+        self.undone: object = None
+        """The state that the last failed try went back to, if it could undo everything."""
+        self._foreign: set[int] = set()
+        """The ids of the objects that other executions have in their contexts too."""
         self._stored = self._kept = _Node(context, None)
         """The state that later runs get from steps, and the one that a failed try goes back to."""
         self._bodies: list[Callable[[], bool]] = []
@@ -58,11 +67,15 @@ class Watch:
         self.lost: str | None = None
         """Names a change that an earlier run has made, and that this one lacks."""
 
+    def ignore(self, part: object) -> None:
+        """Leaves out an object whose changes are stored in another way."""
+        self._ignored[id(part)] = part
+
     def digest(self) -> str:
         return _digest(self._snapshot())
 
     def _snapshot(self) -> _Node:
-        return _snapshot(self._context, set(), is_root=True)
+        return _snapshot(self._context, set(self._ignored), is_root=True)
 
     @property
     def _is_idle(self) -> bool:
@@ -74,9 +87,14 @@ class Watch:
             self._stored = self._kept = self._snapshot()
         if self._kept.members:
             _busy.add(self)
+            own = set(map(id, _parts(self._kept)))
             for other in _busy - {self}:
                 other._beside.add(self)
                 self._beside.add(other)
+                if other._owner is not self._owner:
+                    common = own.intersection(map(id, _parts(other._kept)))
+                    self._foreign |= common
+                    other._foreign |= common
         self._bodies.append(counts)
         try:
             yield
@@ -89,7 +107,6 @@ class Watch:
     @contextmanager
     def body(self) -> Iterator[None]:
         """Surrounds one try of a tool. No later run sees the changes of a failed one, so they are undone."""
-        self._waiting = []  # What still does not fit is outdated by now.
         with self._running(lambda: True):
             try:
                 yield
@@ -97,6 +114,8 @@ class Watch:
                 if sum(counts() for counts in self._bodies) == 1:
                     shared = {id(part) for other in list(self._beside) for part in _parts(other._kept)}
                     _restore(self._kept, shared, is_root=True)
+                    if (shared - self._foreign).isdisjoint(map(id, _parts(self._kept))):
+                        self.undone = self._kept
                 raise
 
     @contextmanager
@@ -129,7 +148,7 @@ class Watch:
     def _catch_up(self) -> None:
         """Applies each change whose member has the value that it began with.
 
-        Any other waits. Parallel steps may return in another order, or the member belongs to someone else by now.
+        Any other waits, because parallel steps may return in another order.
         """
         count = len(self._waiting)
         while waiting := self._waiting:
@@ -157,10 +176,53 @@ class Watch:
             self.lost = self.lost or f"{tool} has changed {change['name']}"
         return False
 
+    @property
+    def unapplied(self) -> str | None:
+        """Names a stored change whose member had a different value before it in this run."""
+        changes = (f"{tool} changed {change['name']}" for change, tool in self._waiting if is_stored(change))
+        return next(changes, None)
+
+    def part_ids(self) -> set[int]:
+        return set(map(id, _parts(self._snapshot())))
+
     def parts_in(self, state: object) -> Parts:
         """Returns the objects that the context shares with `state`."""
+        own = _parts(_snapshot(self._context, set(), is_root=True))
         theirs = {id(part) for part in _parts(_snapshot(state, set()))}
-        return {id(part): part for part in _parts(self._snapshot()) if id(part) in theirs}
+        return {id(part): part for part in own if id(part) in theirs}
+
+
+class Mark:
+    """The state of a context at one moment."""
+
+    def __init__(self, watch: Watch) -> None:
+        self._watch = watch
+        self._before = watch._snapshot()
+        self._kept = watch._kept
+
+    @property
+    def is_undone(self) -> bool:
+        """True if a failed try has just put the context back to this state, or to an earlier one."""
+        return self._watch.undone is self._kept
+
+    def touched(self) -> Touched:
+        """Returns what has changed since, apart from the objects that other executions change too."""
+        changes = _touched(self._before, self._watch._snapshot(), None)
+        return {(part, name) for part, name in changes if part not in self._watch._foreign}
+
+
+def _touched(before: _Node, after: _Node, member: str | None) -> Iterator[tuple[int, str]]:
+    old = before.members or {}
+    new = after.members or {}
+    if before.contents != after.contents or old.keys() != new.keys():
+        yield id(after.value), member or "its items"
+
+    for key, now in new.items():
+        was = old.get(key)
+        if was and was.value is now.value:
+            yield from _touched(was, now, member or repr(key))
+        elif not was or _digest(was) != _digest(now):
+            yield id(after.value), member or repr(key)
 
 
 def digest_without(parts: Parts, state: object) -> bytes:

@@ -144,7 +144,9 @@ class Copies:
                 return None
 
             # No step can store an agent, so a handoff that chooses another one runs again.
-            if (message := await scope.once(f"{handoff.tool_name}/handoff", work, lambda: id(chosen))) is not None:
+            if (
+                message := await scope.once(f"{handoff.tool_name}/handoff", work, lambda: id(chosen), [context])
+            ) is not None:
                 raise _FailedHandoff(message)
             return self.agent(chosen)
 
@@ -169,7 +171,7 @@ class Copies:
             values = [*arguments, *named.values()]
             # Parallel tools end in any order.
             place = f"/{getattr(values[0], 'tool_call_id', '')}" if name.startswith("on_tool") else ""
-            await self.scope.once(f"{group}/{name}{place}", work, state)
+            await self.scope.once(f"{group}/{name}{place}", work, state, values)
 
         own = copy.copy(hooks)
         vars(own)[ORIGINAL] = hooks

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any, TypeVar
@@ -18,6 +18,7 @@ from pydantic_core import to_jsonable_python
 from .._values import Json
 from ..steps.api import Steps
 from ._calls import Calls
+from ._openai_usage import UsageMeter
 from ._typed import UNSTORABLE, dumped, loaded
 
 T = TypeVar("T")
@@ -120,15 +121,29 @@ class Scope:
 
         async def call(*arguments: Any, **named: Any) -> Any:
             return await self.once(
-                text, lambda: called(callback, *arguments, **named), lambda: state and state(*arguments, **named)
+                text,
+                lambda: called(callback, *arguments, **named),
+                lambda: state and state(*arguments, **named),
+                [*arguments, *named.values()],
             )
 
         vars(call)[ORIGINAL] = callback
         return call
 
-    async def once(self, text: str, work: Callable[[], Awaitable[Any]], state: Callable[[], object]) -> Any:
+    async def once(
+        self, text: str, work: Callable[[], Awaitable[Any]], state: Callable[[], object], arguments: Sequence[object]
+    ) -> Any:
         """As `Calls.once`, and in the body of a step as a call of a tool."""
         calls, label = self.calls, self.label(text)
         if not (calls.steps and Steps.current()):
             return await calls.tool(label, text, None, work)
-        return await calls.once(label, text, work, state=state, pack=packed, unpack=unpacked)
+        return await calls.once(label, text, work, state=state, pack=packed, unpack=unpacked, meter=_meter(arguments))
+
+
+def _meter(arguments: Sequence[object]) -> UsageMeter | None:
+    """Finds the run's usage. A callback gets the context itself, or an object that has it."""
+    for argument in arguments:
+        for context in argument, getattr(argument, "context", None):
+            if isinstance(context, agents.RunContextWrapper):
+                return UsageMeter(context.usage)
+    return None

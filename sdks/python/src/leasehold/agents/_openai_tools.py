@@ -27,6 +27,7 @@ from ..errors import Permanent
 from ._calls import nested_approval
 from ._openai_errors import steering
 from ._openai_scope import ORIGINAL, Scope, as_json, called, original, packed, unpacked
+from ._openai_usage import UsageMeter
 
 _LOCAL_TOOLS = (agents.ComputerTool, agents.CustomTool, agents.ApplyPatchTool, agents.LocalShellTool)
 _OUTPUT = "leasehold.output"
@@ -111,7 +112,7 @@ class _Function:
             async def check(data: Any) -> Any:
                 label = f"{self._tool.name}/{data.context.tool_call_id}/{kind}/{guardrail.get_name()}"
                 return await self._scope.once(
-                    label, lambda: guardrail.run(data), lambda: repr(vars(data).get("output"))
+                    label, lambda: guardrail.run(data), lambda: repr(vars(data).get("output")), [data]
                 )
 
             own = copy.copy(guardrail)
@@ -153,7 +154,7 @@ class _Function:
                     raise nested_approval(str(waiting.name))
             return self._dumped(context, result.output, is_error=result.is_sdk_generated_error)
 
-        stored = await calls.tool(label, name, arguments, body)
+        stored = await calls.tool(label, name, arguments, body, UsageMeter(context.usage))
         if not (isinstance(stored, dict) and _OUTPUT in stored):
             return stored
         context._custom_data = stored.get("data")

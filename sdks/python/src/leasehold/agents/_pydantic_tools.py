@@ -8,13 +8,14 @@ from typing import Any
 
 from pydantic_ai import AbstractToolset, FunctionToolset, RunContext, ToolsetTool, WrapperToolset
 from pydantic_ai._run_context import get_current_run_context
+from pydantic_ai.exceptions import ModelRetry, ToolFailed
 from pydantic_ai.messages import ModelResponse
 
 from .. import _current
-from ..errors import Permanent
-from ..steps.api import Steps
 from ..steps.tries import Step
-from ._calls import Shared
+from ._calls import Shared, shared
+from ._context import Watch
+from ._pydantic_usage import UsageMeter
 
 
 @dataclass(frozen=True)
@@ -51,18 +52,41 @@ async def with_inner_keys(shared: Shared, ctx: RunContext[Any], body: Callable[[
         _current.step.reset(outer)
 
 
-class _Refused(WrapperToolset[Any]):
+class _Custom(WrapperToolset[Any]):
+    """Stores the outcomes of a custom toolset. Its tools run between steps, because they may call steps."""
+
     async def call_tool(
         self, name: str, tool_args: dict[str, Any], ctx: RunContext[Any], tool: ToolsetTool[Any]
     ) -> Any:
-        if Steps.current() and tool.tool_def.durable is not False:
-            fault = f"each run would repeat the tool {name} of a {type(self.wrapped).__name__}"
-            remedy = 'give the agent DynamicToolset(lambda ctx: toolset, id="...") in its place'
-            raise Permanent(f"{fault}; {remedy}", category="step_refused")
-        return await super().call_tool(name, tool_args, ctx, tool)
+        state = shared()
+        run = state.runs.get(ctx.run_id) if state else None
+        if not (run and run.calls.steps) or tool.tool_def.durable is False:
+            return await self.wrapped.call_tool(name, tool_args, ctx, tool)
+
+        def unstored() -> object:
+            return Watch(vars(self.wrapped)).digest(), len(ctx.pending_messages or ())
+
+        async def work() -> tuple[str, object]:
+            run.calls.require_context(name)
+            before = unstored()
+            try:
+                return "result", await self.wrapped.call_tool(name, tool_args, ctx, tool)
+            except (ModelRetry, ToolFailed) as error:
+                return "retry" if isinstance(error, ModelRetry) else "failed", error.message
+            finally:
+                if unstored() != before:
+                    fault = "%s repeats the tool %r after each wait, because it changes its toolset or adds a message"
+                    run.calls.warn_once(f"{fault}; return the toolset from a DynamicToolset to run it once", name)
+
+        # The label differs from a tool step's, whose value has another format.
+        label = f"{name}/{ctx.tool_call_id}/outcome"
+        kind, value = await run.calls.once(label, name, work, state=unstored, meter=UsageMeter(ctx.usage))
+        if kind == "result":
+            return value
+        raise ModelRetry(value) if kind == "retry" else ToolFailed(value)
 
 
-def refusing(leaf: AbstractToolset[Any]) -> AbstractToolset[Any]:
-    """Refuses the calls of a toolset that the library would run outside any step."""
+def storing(leaf: AbstractToolset[Any]) -> AbstractToolset[Any]:
+    """Wraps a toolset that the library would call again in each run of the handler."""
     is_known = isinstance(leaf, FunctionToolset) or type(leaf).call_tool.__module__.startswith("pydantic_ai.")
-    return leaf if is_known else _Refused(leaf)
+    return leaf if is_known else _Custom(leaf)

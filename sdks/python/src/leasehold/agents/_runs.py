@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -17,6 +17,7 @@ from itertools import count
 from typing import Any
 
 from .._values import Json, decode
+from ..errors import Permanent
 from ..steps.api import Steps
 from ..steps.awaits import _chain, _module
 from ..steps.order import START
@@ -46,7 +47,21 @@ def named(name: object) -> Iterator[None]:
 class _Stored:
     prompt: str | None = None
     context: str | None = None
+    settings: str | None = None
     was_beside: bool = False
+    seq: int = 0
+    """The position of its first step in the journal."""
+
+    def differences(self, digests: Json) -> tuple[bool, ...]:
+        """Compares the digests, the most telling first. Older SDKs stored only some of them."""
+        return (
+            self.prompt != digests["prompt"],
+            self.context not in (None, digests["context"]),
+            self.settings not in (None, digests["settings"]),
+        )
+
+    def matches(self, digests: Json) -> bool:
+        return not any(self.differences(digests))
 
 
 class Runs:
@@ -56,30 +71,93 @@ class Runs:
         self._unclaimed: dict[str, dict[int, _Stored]] = {}
         self._claimed: dict[str, set[int]] = defaultdict(set)
         self._waiting: dict[asyncio.Task[Any] | None, bool | None] = {}
+        self._reassigned: dict[str, list[_Stored]] = defaultdict(list)
+        """The stored runs that were claimed with a different input."""
+        self._starters: dict[tuple[str, ...], asyncio.Task[Any] | None] = {}
+        """The branch that first started a run, by its name and input."""
 
-    async def claim(self, steps: Steps, agent: str, prompt: str, context: Callable[[], str]) -> tuple[str, Json]:
-        """Takes the digests of a run's input. Returns the name of its scope, and the digests to store."""
-        run, own = steps._run, _name.get()
+    async def claim(self, steps: Steps, agent: str, digests: Json) -> str:
+        """Takes the digests of a run's input, and returns the name of its scope."""
+        run = steps._run
+        own = _name.get()
         name = clean(agent if own is None else f"{agent}:{own}")
         if name not in self._unclaimed:
             self._unclaimed[name] = _stored_runs(run, name)
-        stored, claimed = self._unclaimed[name], self._claimed[name]
-        is_beside, taken = _is_beside(run), set[int]()
-        has_no_order = is_beside or any(one.was_beside for one in stored.values())
-        digests = {"prompt": prompt} | ({"context": context()} if has_no_order else {})
-        number = _match(stored, digests)
-        if not number and own is None and stored and has_no_order:
-            if await self._may_others_come(run):
-                taken = {number for number, one in stored.items() if one.prompt}
-            if taken:
-                remedy = "if its prompt has only changed, its calls are repeated; start it in `with named(...)`"
-                run.lease.warn_once(name, f"%s starts agent %r beside a stored run of another prompt; {remedy}", name)
-        number = number or next(free for free in count(1) if free not in claimed and free not in taken)
-        claimed.add(number)
-        scope, is_new = numbered(name, number), stored.pop(number, None) is None
-        if (is_new and is_beside and own is None) or f"{scope}/{FIRST}" in run.journal.records:
+        stored = self._unclaimed[name]
+
+        if is_beside := _is_beside(run):
+            self._warn_if_equal(run, name, digests)
+        if is_beside or self._reassigned[name] or any(one.was_beside for one in stored.values()):
+            number = self._exact(name, digests, is_beside=is_beside) or await self._changed(run, name, digests)
+            if number in stored and not stored[number].matches(digests):
+                self._reassigned[name].append(stored[number])
+        else:
+            number = self._in_order(name, digests)
+
+        self._claimed[name].add(number)
+        scope = numbered(name, number)
+        is_new = stored.pop(number, None) is None
+        if (is_new and is_beside) or f"{scope}/{FIRST}" in run.journal.records:
             await steps.run(f"{scope}/{FIRST}", lambda _: digests)
-        return scope, digests
+        return scope
+
+    def _next(self, name: str, skipped: Container[int] = ()) -> int:
+        return next(free for free in count(1) if free not in self._claimed[name] and free not in skipped)
+
+    def _unanswered(self, name: str) -> int | None:
+        """Returns the next number in order if no input is stored for it."""
+        number = self._next(name)
+        return None if self._unclaimed[name].get(number, _Stored()).prompt else number
+
+    def _in_order(self, name: str, digests: Json) -> int:
+        """Runs in a row keep their order, so their context may hold a time or a random id."""
+        alike = (number for number, one in self._unclaimed[name].items() if one.prompt == digests["prompt"])
+        return self._unanswered(name) or next(alike, self._next(name))
+
+    def _exact(self, name: str, digests: Json, *, is_beside: bool) -> int | None:
+        stored = self._unclaimed[name]
+        matching = [number for number, one in stored.items() if one.matches(digests)]
+        if not matching:
+            if any(one.matches(digests) for one in self._reassigned[name]):
+                fault = f"the stored calls of agent {name!r} went to a run with different input that started earlier"
+                raise Permanent(f"{fault}; start each run in its own `with named(...)`", category="step_refused")
+            return None
+
+        number = min(matching, key=lambda number: stored[number].context is None)
+        if is_beside and stored[number].context:
+            return number
+        # Version 0.3.0 and the handler's own task store no input before the first response, and rely on their order.
+        return self._unanswered(name) or matching[0]
+
+    async def _changed(self, run: Run, name: str, digests: Json) -> int:
+        """Finds the number of a run that is either new or has a changed input."""
+        stored = self._unclaimed[name]
+        while alike := [number for number, one in stored.items() if one.prompt == digests["prompt"]]:
+            if number := self._unanswered(name):
+                return number
+            number = min(alike, key=lambda number: stored[number].differences(digests))
+            await _let_branches_reach(run, stored[number].seq)
+            if number in stored:
+                if _name.get() is None:
+                    fault = "%s resumes a parallel run of agent %r with a different context or model"
+                    run.lease.warn_once(name, f"{fault}; start it in `with named(...)` to rule out a mix-up", name)
+                return number
+
+        taken = set[int]()
+        if _name.get() is None and stored and await self._may_others_come(run):
+            taken = {number for number, one in stored.items() if one.prompt}
+        if taken:
+            remedy = "if its prompt has only changed, its calls are repeated; start it in `with named(...)`"
+            run.lease.warn_once(name, f"%s starts agent %r beside a stored run of another prompt; {remedy}", name)
+        return self._next(name, taken)
+
+    def _warn_if_equal(self, run: Run, name: str, digests: Json) -> None:
+        branches = _branches(run)
+        branch = next((task for task in _line(run, asyncio.current_task()) if task in branches), None)
+        if self._starters.setdefault((name, *digests.values()), branch) is not branch:
+            risk = "they swap answers if they start in a different order after a wait"
+            text = f"%s has parallel runs of agent %r with equal input, so {risk}; start each in `with named(...)`"
+            run.lease.warn_once(name, text, name)
 
     async def _may_others_come(self, run: Run) -> bool:
         """Lets the other branches catch up. Returns true if one may still be on its way to its run."""
@@ -93,6 +171,11 @@ class Runs:
             return bool(self._waiting[task])
         finally:
             del self._waiting[task]
+
+
+async def _let_branches_reach(run: Run, seq: int) -> None:
+    """Waits until the branch that stored this entry has had time to claim it. Later outcomes keep their order."""
+    await run.order.turn(0, lambda: (seq + 0.5, 0))
 
 
 def _branches(run: Run) -> set[asyncio.Task[Any]]:
@@ -125,17 +208,11 @@ def _stored_runs(run: Run, name: str) -> dict[int, _Stored]:
         # Another input may have taken the run over before its first response.
         value = decode(record.value) if (record := model if model and model.value else first) else None
         digests = value if isinstance(value, dict) else {}
-        stored[number] = _Stored(digests.get("prompt"), digests.get("context"), was_beside=first is not None)
+        stored[number] = _Stored(
+            digests.get("prompt"),
+            digests.get("context"),
+            digests.get("settings"),
+            was_beside=first is not None,
+            seq=earliest.seq if (earliest := first or model) else 0,
+        )
     return stored
-
-
-def _match(stored: dict[int, _Stored], digests: Json) -> int | None:
-    """The context only decides among equal prompts, because it may hold a time or a random id."""
-    alike = [number for number, one in stored.items() if one.prompt == digests["prompt"]]
-    if alike and not stored[alike[0]].was_beside:
-        # Runs in a row keep their order. An earlier one without digests has failed, maybe on this very prompt.
-        first = next(iter(stored))
-        return first if stored[first] == _Stored() else alike[0]
-    # The last branch to start has had no sibling, and so has stored no context.
-    ranks = {None: 1, digests.get("context"): 0}
-    return min(alike, key=lambda number: ranks.get(stored[number].context, 2), default=None)

@@ -1,9 +1,15 @@
-"""Makes an agent of the OpenAI Agents SDK durable: `DurableRunner().run(agent, input)` in place of `Runner.run`."""
+"""Makes an agent of the OpenAI Agents SDK durable: `DurableRunner().run(agent, input)` in place of `Runner.run`.
+
+This adapter is experimental. It relies on private parts of that library, and supports only its version 0.30.
+"""
 
 from __future__ import annotations
 
 from typing import Any, NoReturn, Unpack
 
+from . import _openai_version  # noqa: F401
+
+# isort: split
 import agents
 from agents import Agent, Runner
 from agents.run_config import RunOptions
@@ -69,7 +75,9 @@ class DurableRunner:
             options = {"stream": False, **options}
         if isinstance(context, agents.RunContextWrapper):
             context = context.context
-        calls = await Calls.start(state, agent.name, options, context, input, id_of(given.get("session")))
+        model = given["run_config"].model or getattr(agent, "model", None)  # A realtime agent has none.
+        settings = [part for part in (getattr(model, "model", model), agent.instructions) if isinstance(part, str)]
+        calls = await Calls.start(state, agent.name, options, context, input, id_of(given.get("session")), settings)
         return Copies(Scope(calls))
 
 
@@ -79,6 +87,7 @@ async def _finished(copies: Copies, agent: Agent[Any], input: Input, options: Js
     options.pop("context", None)  # The state carries it, with the usage and the approvals.
     while result.interruptions:
         result = await Runner.run(agent, await _decided(calls, result), **options)
+    calls.require_changes()
     if not result.checkpoint_reason:
         output = result.final_output
         await calls.publish(output if isinstance(output, str) else to_json(as_json(output)).decode())

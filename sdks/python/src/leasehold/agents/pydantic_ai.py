@@ -35,7 +35,8 @@ from ._calls import REJECTION, AgentOptions, Calls, Shared, Write, checked, shar
 from ._pydantic_checks import checks_output, filters_events, has_validators
 from ._pydantic_models import Operation, Request, as_model_error, classified, has_fallback, with_words, without_retries
 from ._pydantic_refusals import refuse_background_work
-from ._pydantic_tools import refusing, with_inner_keys
+from ._pydantic_tools import storing, with_inner_keys
+from ._pydantic_usage import UsageMeter
 
 __all__ = ["AgentOptions", "Durable"]
 
@@ -122,15 +123,17 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
         return durable_exec.conversation_id_from_run_id(run_id) if self.in_durable_context else None
 
     def get_wrapper_toolset(self, toolset: AbstractToolset[Any]) -> AbstractToolset[Any] | None:
-        """Makes the calls of tools steps, and refuses those that cannot be."""
+        """Stores the outcome of each tool call."""
         durable = super().get_wrapper_toolset(toolset) or toolset
-        return durable.visit_and_replace(refusing) if self.in_durable_context else durable
+        return durable.visit_and_replace(storing) if self.in_durable_context else durable
 
     async def for_run(self, ctx: RunContext[Any]) -> Self:
         """Finds the steps of one run of the agent."""
         if (state := shared()) and ctx.run_id not in state.runs:
             history = [len(ctx.messages), ctx.messages[-1].run_id if ctx.messages else None]
-            calls = await Calls.start(state, self.name, self._options, ctx.deps, ctx.prompt, history)
+            calls = await Calls.start(
+                state, self.name, self._options, ctx.deps, ctx.prompt, history, ctx.model.model_name
+            )
             state.runs[ctx.run_id] = _Run(calls, state, is_inner=get_current_run_context() is not None)
         return self
 
@@ -199,7 +202,7 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
 
         label = f"{output_context.tool_call.tool_call_id}/output" if output_context.tool_call else "output"
         runs = len(run.shared.runs)
-        retry, result = await calls.once(label, name, work)
+        retry, result = await calls.once(label, name, work, meter=UsageMeter(ctx.usage))
         run.has_handed_off = output_context.tool_call is not None and len(run.shared.runs) > runs
         if retry is not None:
             raise raised[0] if raised else ModelRetry(retry)
@@ -222,6 +225,8 @@ class _Publisher(AbstractCapability[Any]):
         if (run := _run_of(ctx)) and run.calls.steps:
             refuse_background_work(ctx)
         result = await handler()
+        if run:
+            run.calls.require_changes()
         if (run := _run_of(ctx)) and isinstance(result.output, str) and not (run.is_inner or filters_events(ctx)):
             await run.calls.publish(result.output, is_held=run.has_handed_off)
         return result
@@ -266,7 +271,11 @@ class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
         if isinstance(operation_id, durable_exec.ToolsetCallToolId):
             label = f"{_branch.get()}{params.name}/{ctx.tool_call_id}"
             return await run.calls.tool(
-                label, params.name, params.tool_args, lambda: with_inner_keys(run.shared, ctx, lambda: classified(body))
+                label,
+                params.name,
+                params.tool_args,
+                lambda: with_inner_keys(run.shared, ctx, lambda: classified(body)),
+                UsageMeter(ctx.usage),
             )
         prefix = f"{_branch.get()}{ctx.tool_name}/{ctx.tool_call_id}/" if ctx.tool_call_id else _branch.get()
         if not isinstance(operation_id, durable_exec.ModelRequestId | durable_exec.ModelCompactMessagesId):
