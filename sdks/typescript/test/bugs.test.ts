@@ -1,16 +1,6 @@
 // The failures of steps for which `onBug: "park"` waits for new code.
 import { runInNewContext } from "node:vm";
-import {
-  child,
-  Client,
-  type Execution,
-  Permanent,
-  type Step,
-  type StepFailed,
-  type Steps,
-  task,
-  Transient,
-} from "leasehold";
+import { Client, type Execution, Permanent, type Step, type StepFailed, task, Transient } from "leasehold";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { engine, until, worker } from "./rig.js";
@@ -25,9 +15,9 @@ async function setUp() {
 }
 
 /** Waits until the execution has parked for new code, or has failed. */
-function parks(run: Execution, times = 1): Promise<boolean> {
+function parks(run: Execution): Promise<boolean> {
   return until(async () => {
-    if ((await run.steps()).filter(({ category }) => category === "step_misused").length >= times) return true;
+    if ((await run.steps()).some(({ category }) => category === "step_misused")) return true;
     expect((await run.status()).public_state).toBe("failed");
     return false;
   });
@@ -101,100 +91,3 @@ test("first parks for an undecodable message", async () => {
   await e.advance({ seconds: 2 });
   expect(await run.result()).toEqual({ name: "paid", value: "card" });
 });
-
-/** Records the bodies that run. `ship` has a bug until `isFixed` is set. */
-class Order {
-  readonly effects: string[] = [];
-  readonly shipKeys = new Set<string>();
-  isFixed = false;
-
-  readonly effect = ({ name }: Step): string => {
-    this.effects.push(name);
-    return name;
-  };
-
-  ship(steps: Steps): Promise<string> {
-    return steps.run("ship", (step) => {
-      this.shipKeys.add(step.key());
-      if (!this.isFixed) throw new ReferenceError("adress");
-      return this.effect(step);
-    });
-  }
-
-  /** Ships beside a branch that calls `label` after a message. */
-  async join(steps: Steps): Promise<string> {
-    const packing = steps.receive("packed", "packed").then(() => steps.run("label", this.effect));
-    const [shipped, label] = await Promise.allSettled([this.ship(steps), packing]);
-    expect(label).toEqual({ status: "fulfilled", value: "label" });
-    if (shipped.status === "rejected") throw shipped.reason;
-    return shipped.value;
-  }
-}
-
-const undo = () => child(task<null, void>("undo"), null);
-
-async function sendAfterBug(run: Execution): Promise<void> {
-  await until(async () => expect(JSON.stringify(await run.steps())).toContain("[programming error]"));
-  await run.send("packed");
-}
-
-test.each([
-  ["finally", ["charge", "audit", "ship"]],
-  ["log", ["charge", "log", "ship"]],
-  ["join", ["charge", "load", "label", "audit", "ship"]],
-])("a bug parks although other steps follow it: %s", async (shape, effects) => {
-  const { e, w, client } = await setUp();
-  const order = new Order();
-  w.on(job, async (_, steps) => {
-    await steps.run("charge", order.effect, { undo });
-    try {
-      if (shape !== "join") return await order.ship(steps);
-      await steps.run("load", order.effect);
-      return await order.join(steps);
-    } catch (failure) {
-      if (shape === "log") await steps.run("log", order.effect);
-      throw failure;
-    } finally {
-      if (shape !== "log") expect(await steps.run("audit", order.effect)).toBe("audit");
-    }
-  });
-  await w.start();
-
-  const run = await client.submit(job, "");
-  if (shape === "join") await sendAfterBug(run);
-  expect(await parks(run)).toBe(true);
-  await e.advance({ seconds: 3 });
-  expect(await parks(run, 2)).toBe(true);
-
-  order.isFixed = true;
-  await e.advance({ seconds: 3 });
-  expect(await run.result()).toBe("ship");
-  expect(order.effects).toEqual(effects);
-  expect(order.shipKeys.size).toBe(1);
-});
-
-test.each(["undoes", "mixed", "join with undoes", "join without undos", "message"])(
-  "a handler that may have refunded never ships: %s",
-  async (shape) => {
-    const { w, client } = await setUp();
-    const order = new Order();
-    w.on(job, async (_, steps) => {
-      const options = shape === "join without undos" ? {} : { undo };
-      await steps.run("reserve", order.effect, options);
-      await steps.run("charge", order.effect, shape === "mixed" ? {} : options);
-      try {
-        return await (shape.includes("join") ? order.join(steps) : order.ship(steps));
-      } catch (failure) {
-        if (shape === "message") await steps.receive("decision", "packed");
-        await steps.run("refund", order.effect, shape.includes("undoes") ? { undoes: "charge" } : {});
-        throw failure;
-      }
-    });
-    await w.start();
-
-    const run = await client.submit(job, "");
-    if (/join|message/.test(shape)) await sendAfterBug(run);
-    expect(await parks(run)).toBe(false);
-    expect(order.effects.at(-1)).toBe("refund");
-  },
-);

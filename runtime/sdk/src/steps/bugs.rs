@@ -1,4 +1,4 @@
-//! Decides what an execution forgets when it parks for the bug of a step under `OnBug::Park`.
+//! Decides which failures of steps park their execution under `OnBug::Park`, and what that park forgets.
 //!
 //! A handler may catch any failure, so the failure is stored and returned first. The journal marks it as a bug, which
 //! lets any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
@@ -8,6 +8,13 @@ use super::state::State;
 use leasehold_core::steps::NewEntry;
 
 impl State {
+    /// Returns true if the failure of this step, which the handler has returned, is a bug that it has not handled.
+    ///
+    /// A handler that has called a step since the failure may have compensated for it, and must not succeed later.
+    pub fn is_uncaught_bug(&self, step: &str) -> bool {
+        self.journal.bugs.contains(step) && self.failed.iter().any(|name| name == step)
+    }
+
     /// Queues the entries that let the steps go on which were dropped only because of these failed steps.
     pub fn resume_siblings(&mut self, failed: &[String]) {
         let siblings = self.dropped.iter().filter(|step| step.cause.as_ref().is_some_and(|name| failed.contains(name)));

@@ -1,6 +1,5 @@
 //! Turns the end of a handler into the end of its run, and logs what a completion leaves behind.
 
-use super::journal::Stored;
 use super::options::OnBug;
 use super::reaction::note_delay;
 use super::site::Shared;
@@ -25,16 +24,14 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
     let has_steps = state.journal.is_begun || !state.queue.is_empty();
     let may_park = run.on_bug == OnBug::Park && has_steps;
     let parks = |category: &str| may_park && !is_retried(&run, category);
-    let is_step_bug =
-        raised.uncaught_step().is_some_and(|step| state.compensation.allows_retry(&state.journal, step, &state.named));
+    let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
 
     let stop = match ended {
         Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => {
             Stop::Misuse(format!("the handler's arguments no longer fit: {reason}"))
         }
         Ok(HandlerOutcome::Fail { reason, .. }) if may_park && is_step_bug => {
-            let failed = [state.failed.as_slice(), &raised.steps].concat();
-            Stop::StepBug { reason: format!("a step needs new code: {reason}"), failed }
+            Stop::StepBug { reason: format!("a step needs new code: {reason}"), failed: state.failed.clone() }
         }
         Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_converted() && parks(&category) => bug(&reason),
         Err(panic) if parks(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
@@ -86,8 +83,7 @@ pub(super) fn warn_of_leftovers(run: &Shared) {
         tracing::warn!(%execution, topic, count, "the handler returns with untaken messages; Steps::close takes them");
     }
     for step in state.dropped.iter().map(|dropped| &*dropped.name) {
-        let result = journal.record(step).filter(|record| matches!(record.stored, Stored::Result { .. }));
-        if result.is_some_and(|record| journal.undoable.contains(&record.seq)) {
+        if journal.record(step).is_some_and(|record| journal.undoable.contains(&record.seq)) {
             tracing::warn!(%execution, step, "a step that was given up has had its effect, and success undoes nothing");
         }
     }

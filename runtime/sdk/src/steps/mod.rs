@@ -62,7 +62,6 @@ mod child_tasks;
 mod children;
 mod choice;
 mod close;
-mod compensation;
 mod current;
 mod driver;
 mod ending;

@@ -181,11 +181,6 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     mut undo: Option<Undo<'a, T>>,
 ) -> Result<T, StepFailed> {
     let RunOptions { tries, is_shielded, undoes } = options;
-    if !undoes.is_empty() {
-        let state = &mut *site.run.state();
-        state.compensation.note_reversal(&state.journal, &site.name);
-    }
-
     let mut queued = None;
     loop {
         let step = match site.next_try(queued, *is_shielded).await? {

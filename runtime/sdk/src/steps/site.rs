@@ -135,8 +135,6 @@ impl Site {
         self.check_place(&mut state);
         state.give_up();
         state.failed.clear();
-        let State { compensation, journal, .. } = &mut *state;
-        compensation.note_call(journal, name);
         if let Some(defaults) = state.defaults.take() {
             state.queue.push_back(defaults);
             state.must_write = true;
@@ -183,8 +181,6 @@ impl Site {
         outcome.map_err(|mut failed| {
             let mut state = self.run.state();
             state.failed.extend(failed.names());
-            let State { compensation, journal, .. } = &mut *state;
-            compensation.note_failure(journal, &failed.name);
             if state.meets_mailboxes {
                 failed.read_rejection();
             }
@@ -213,9 +209,6 @@ impl Site {
                 return Poll::Pending;
             }
             (queueing.1, state.bodies.may_have_stalled) = (None, true);
-            if !is_failure && place != Place::START {
-                state.compensation.note_success();
-            }
             Poll::Ready(Ok(()))
         })
     }

@@ -2,7 +2,6 @@
 
 use super::Name;
 use super::bodies::Bodies;
-use super::compensation::Compensation;
 use super::journal::Journal;
 use super::order::{Order, Place};
 use crate::worker::category;
@@ -64,7 +63,7 @@ pub(super) enum Stop {
     Report(HandlerOutcome),
     Panic(Box<dyn Any + Send>),
     Misuse(String),
-    /// Parks for the uncaught bug of a step. `failed` has the failed steps that the handler has returned or just seen.
+    /// Parks for the uncaught bug of a step. `failed` has the failed steps that the handler has just seen.
     StepBug {
         reason: String,
         failed: Vec<String>,
@@ -141,7 +140,6 @@ pub(super) struct State {
     pub bodies: Bodies,
     /// The failed steps that the handler has seen since it last called a step.
     pub failed: Vec<String>,
-    pub compensation: Compensation,
     /// True if the step that needs a suspension may begin it.
     pub may_suspend: bool,
     /// Once this is set, no step returns or begins.

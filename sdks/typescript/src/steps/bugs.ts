@@ -30,10 +30,11 @@ export function isProgrammingError(thrown: unknown): boolean {
 /**
  * Returns true if the handler has thrown the bug of one of its own steps, and no deliberate failure beside it.
  *
- * A bug for which the handler may have compensated does not count.
+ * A handler that has called another step since the failure may have compensated for it, and must not succeed later.
  */
-export function isUncaughtStepBug({ compensation, named }: State, thrown: unknown): boolean {
-  const isStepBug = (error: unknown) => error instanceof StepFailed && compensation.allowsRetry(error.step, named);
+export function isUncaughtStepBug({ journal, failed }: State, thrown: unknown): boolean {
+  const isStepBug = (error: unknown) =>
+    error instanceof StepFailed && failed.includes(error.step) && journal.hasBug(error.step);
   const deliberate = leaves(thrown).filter(isDeliberate);
   return deliberate.length > 0 && deliberate.every(isStepBug);
 }

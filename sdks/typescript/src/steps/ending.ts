@@ -24,9 +24,7 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
 
     const mayPark = state.settings.onBug === "park" && state.journal.isBegun;
     if (mayPark && isUncaughtStepBug(state, error)) {
-      const thrown = leaves(error).flatMap((leaf) => (leaf instanceof StepFailed ? leaf.forgets : []));
-      const failed = [...state.failed, ...thrown];
-      return state.end({ type: "misuse", reason: `a step needs new code: ${outcome.reason}`, failed });
+      return state.end({ type: "misuse", reason: `a step needs new code: ${outcome.reason}`, failed: state.failed });
     }
     if (mayPark && !leaves(error).every(isDeliberate) && isLast(state, outcome)) {
       return state.end({ type: "misuse", reason: `the handler, which has thrown outside a step: ${outcome.reason}` });

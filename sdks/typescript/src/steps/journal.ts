@@ -85,8 +85,6 @@ export class Journal {
   readonly givenUp = new Map<string, { seq: number; error?: Step }>();
   /** The forgotten spawn of each name whose child a new spawn may adopt. */
   readonly adoptable = new Map<string, number>();
-  /** The `seq` of each step with an undo that no `undoes` has dropped. */
-  readonly undoable = new Set<number>();
   readonly closedTopics = new Set<string>();
   /** The time of the last restart or forgotten result. */
   forgotAt = 0;
@@ -261,8 +259,6 @@ export class Journal {
     const errors = (this.#remove(name)?.errors ?? 0) + Number(kind === "error");
     const step: Step = Object.assign(stored, { seq, errors, isBug: recordsBug(entry) });
     if (step.kind === "result" && step.of) this.#untaken.get(this.messages.get(step.of)?.topic ?? "")?.delete(step.of);
-    if (entry.undo) this.undoable.add(seq);
-    for (const undone of entry.names ?? []) this.undoable.delete(this.steps.get(undone)?.seq ?? 0);
     if (step.kind === "child") this.#spawns.set(seq, name);
     if (step.kind === "child") this.adoptable.delete(name);
     if (step.kind === "close") this.closedTopics.add(step.topic);
@@ -337,7 +333,6 @@ export class Journal {
       map.clear();
     for (const map of [this.givenUp, this.adoptable, this.closedTopics, this.#undoing, this.#bodiesForgotten])
       map.clear();
-    this.undoable.clear();
     this.forgotAt = entry.at;
     this.isBegun = true;
     this.misuses = 0;

@@ -59,7 +59,6 @@ export function run<T>(site: Site, options: RunOptions<T>, work: Work, isTransac
   const { returns, undo, undoes, ...own } = options;
   if (!site.hasEnded) checkStep(own, "A step");
   if (!site.hasEnded && undoes !== undefined) checkReversal(site, String(undoes), !!undo);
-  if (undoes !== undefined) site.state.compensation.noteReversal(site.name);
   site.state.hasUndo ||= !!undo;
   const stored = site.state.journal.steps.get(site.name);
   if (stored?.kind === "result" && !stored.of && !site.state.journal.givenUp.has(site.name)) {

@@ -114,7 +114,6 @@ export class Site implements Delivery {
   /** Reserves a name for this call. */
   claim(name = this.name): this {
     this.state.failed = [];
-    this.state.compensation.noteCall(name);
     this.state.keepDefaults();
     if (this.state.bodies.size > 0) this.state.activation?.mark();
     if (!isName(name)) {
@@ -175,7 +174,6 @@ export class Site implements Delivery {
     const { state } = this;
     const outcome = this.#outcome!;
     state.activation?.unmark();
-    state.compensation.noteOutcome(this.name, "error" in outcome);
     if ("value" in outcome) return this.#awaited!.resolve(outcome.value);
     for (const name of this.forgets ?? []) state.failed.push(name);
     state.unraised.delete(this.name);

@@ -9,7 +9,6 @@ import type { Output } from "../worker/frames.js";
 import type { Lease } from "../worker/lease.js";
 import type { Outcome } from "../worker/outcome.js";
 import { Rejections } from "../worker/rejections.js";
-import { Compensation } from "./compensation.js";
 import { DEFAULTS, type Entry, type Journal } from "./journal.js";
 import { Order } from "./order.js";
 import type { Step } from "./run.js";
@@ -60,7 +59,7 @@ export interface Waiter {
 /** The way in which a run ends, once its bodies have ended and its entries are stored. */
 export type Stop =
   | Outcome
-  /** After a bug in a step, `failed` has the failed steps that the handler has thrown or just seen. */
+  /** After a bug in a step, `failed` has the failed steps that the handler has just seen. */
   | { type: "misuse"; reason: string; failed?: string[] }
   | { type: "restart"; value: Encoded }
   | { type: "rerun" };
@@ -108,7 +107,6 @@ export class State {
   readonly backoffs = new Map<string, number>();
   readonly rejections: Rejections;
   readonly order: Order;
-  readonly compensation: Compensation;
   queue: NewEntry[] = [];
   /** The final errors of bodies. They are stored once no body runs, which is when the handler may see them. */
   readonly finalErrors = new Map<string, NewEntry>();
@@ -154,7 +152,6 @@ export class State {
   ) {
     this.rejections = new Rejections(lease);
     this.order = new Order(this);
-    this.compensation = new Compensation(journal);
   }
 
   /** True if the handler has returned or restarted. The bodies that it has called still run. */

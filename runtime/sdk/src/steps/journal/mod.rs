@@ -98,7 +98,7 @@ pub(super) struct Journal {
     pub closed: HashMap<Name, u64>,
     /// The `seq` of each forgotten spawn whose child a new spawn may adopt.
     pub orphans: HashMap<Name, u64>,
-    /// The `seq` of each step with an undo that no `undoes` has dropped.
+    /// The `seq` of each result that has an undo.
     pub undoable: BTreeSet<u64>,
     /// The time of the last restart, or of the last replay from a step.
     pub reset_at: Option<TimestampMs>,
@@ -155,10 +155,6 @@ impl Journal {
 
     pub fn record(&self, name: &str) -> Option<&Record> {
         self.records.get(name)
-    }
-
-    pub fn records(&self) -> impl Iterator<Item = (&Name, &Record)> {
-        self.records.iter()
     }
 
     pub fn stored(&self, name: &str) -> Option<&Stored> {
@@ -255,6 +251,7 @@ impl Journal {
         }
         match (entry.kind, entry.name.as_deref()) {
             (EntryKind::Result, Some(name)) => {
+                self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
                 for reversed in entry.names.iter().flatten().filter_map(|name| self.records.get(name.as_str())) {
                     self.undoable.remove(&reversed.seq);
                 }
@@ -356,7 +353,6 @@ impl Journal {
             Stored::Result { .. } | Stored::Failed(_) | Stored::Closed => {}
         }
 
-        self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
         self.bugs.store(&name, entry, errors);
         if entry.kind != EntryKind::Error && !self.bugs.contains(&name) {
             self.misuses = 0;

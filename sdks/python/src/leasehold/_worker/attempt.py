@@ -80,7 +80,7 @@ def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retrie
 
     reason = report.arguments["failure_reason"]
     if is_uncaught_step_bug(run, error):
-        return StepBug(reason, [*run.outcomes.failed, *raised_steps(error)])
+        return StepBug(reason, run.outcomes.failed)
     has_steps = run.journal.is_begun or run.queue or run.late
     if has_steps and not any(map(is_deliberate, leaves(error))):
         return Misuse(f"the handler has a bug: {reason}")

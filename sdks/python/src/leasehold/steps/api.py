@@ -74,8 +74,6 @@ class Steps(ChildSteps, CurrentSteps):
         """
         self._check_body(name, body)
         run, full = self._run, self._claim(name)
-        if options.get("undoes") is not None:
-            run.compensation.note_reversal(full)
         if record := run.plain_result(full):
             if run.has_branches:
                 await run.outcomes.deliver(full, _at_once, partial(run.journal.place, full))
@@ -121,8 +119,6 @@ class Steps(ChildSteps, CurrentSteps):
         """
         self._check_body(name, body)
         merged = self._with_defaults(options)
-        if "undoes" in merged:
-            self._run.compensation.note_reversal(self._full(name))
         tries = Tries(self._run, self._claim(name), returns, merged, is_shielded=True)
         return await tries.outcome(Transaction(self._run, tries, database, body, returns).tried)
 

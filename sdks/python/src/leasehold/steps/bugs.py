@@ -34,9 +34,10 @@ def marked_as_bug(reason: str, error: BaseException) -> str:
 def is_uncaught_step_bug(run: Run, error: BaseException) -> bool:
     """Returns true if the handler has raised the bug of one of its own steps, and no deliberate failure beside it.
 
-    A bug for which the handler may have compensated does not count.
+    A handler that has called another step since the failure may have compensated for it, and must not succeed later.
     """
     deliberate = [leaf for leaf in leaves(error) if is_deliberate(leaf)]
     return bool(deliberate) and all(
-        isinstance(leaf, StepFailed) and run.compensation.allows_retry(leaf.name, run.named) for leaf in deliberate
+        isinstance(leaf, StepFailed) and leaf.name in run.outcomes.failed and run.journal.has_bug(leaf.name)
+        for leaf in deliberate
     )

@@ -84,7 +84,7 @@ class Misuse(BaseException):
 
 
 class StepBug(Misuse):
-    """An uncaught bug of a step. `failed` has the failed steps that the handler has raised or just seen."""
+    """An uncaught bug of a step. `failed` has the failed steps that the handler has just seen."""
 
     def __init__(self, reason: str, failed: Sequence[str]) -> None:
         super().__init__(f"a step needs new code: {reason}")

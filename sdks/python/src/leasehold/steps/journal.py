@@ -91,8 +91,6 @@ class Journal:
         """The steps whose bug has parked the execution, with their failed tries up to the last park."""
         self._forgotten_bugs: dict[str, int] = {}
         """The same for bugs that are forgotten. Only a park right after that tells them from those of a replay."""
-        self.undoable: set[int] = set()
-        """The `seq` of each step with an undo that no `undoes` has dropped."""
         self.given_up: dict[str, GivenUp] = {}
         self.former_children: dict[str, int] = {}
         """The forgotten spawns whose children a new spawn of the same name may adopt."""
@@ -175,13 +173,8 @@ class Journal:
 
     def _apply(self, entry: Json, value: bytes | None) -> str | None:
         seq, name = entry["seq"], entry.get("name")
-        if "undo" in entry:
-            self.undoable.add(seq)
-
         match entry["kind"]:
             case "result" if name:
-                if undone := entry.get("names"):
-                    self.undoable -= {self.records[step].seq for step in undone if step in self.records}
                 self._store(name, _result(entry, value))
             case "error" if name and entry.get("wake_at") is None:
                 self._store(name, _final_error(entry))

@@ -64,7 +64,6 @@ class Outcomes:
                 await self.turn(name, locate, is_failure=True)
                 self.last_failure = failure._names()
                 self.failed += self.last_failure
-                run.compensation.note_failure(name)
                 self._undelivered.pop(name, None)
                 raise
             if len(run.branches.tasks) > 1:

@@ -15,7 +15,6 @@ from .._worker.outcome import GIVE_BACK, failed
 from .._worker.threads import in_thread, users_line
 from ..errors import REJECTED, StepFailed
 from .branches import Branches, current_body
-from .compensation import Compensation
 from .entries import CALM, Ending, Entry, Misuse, Need, error_entry
 from .journal import NAME_BYTES_MAX, Journal, Record
 from .order import Order
@@ -75,7 +74,6 @@ class Run:
         self.has_checked_adoption = False
         self.activation: Activation | None = None
         self.branches = Branches(self.changed)
-        self.compensation = Compensation(journal)
         self.order, self.outcomes = Order(self), Outcomes(self)
         self._blocked: dict[str | None, dict[asyncio.Future[None], Need]] = {}
         self._counts: Counter[str] = Counter()
@@ -135,7 +133,6 @@ class Run:
         self._check_place(name)
         self.branches.moves += 1
         self.outcomes.failed.clear()
-        self.compensation.note_call(name, follows_failure=bool(self.outcomes.last_failure))
         if self.activation:
             self.activation.keep_defaults(self)
             if self.bodies:
