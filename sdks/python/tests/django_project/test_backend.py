@@ -10,6 +10,7 @@ from functools import partial
 import django
 import pytest
 from asgiref.sync import async_to_sync
+from django.apps import apps
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, connections, transaction
@@ -351,10 +352,23 @@ def test_the_default_slots_fit_the_database(monkeypatch, vendor, pool, slots):
 
 
 @pytest.mark.parametrize(("options", "mode"), [({}, "IMMEDIATE"), ({"transaction_mode": "DEFERRED"}, "DEFERRED")])
-def test_tasks_wait_for_other_writers_on_sqlite(monkeypatch, options, mode):
+def test_every_process_waits_for_other_writers_on_sqlite(monkeypatch, options, mode):
     monkeypatch.setitem(connections.settings["other"], "OPTIONS", options)
-    _workers.load("", queues=None, slots=None)
-    assert options == {"transaction_mode": mode}
+    apps.get_app_config("leasehold").ready()
+    assert connections.settings["other"]["OPTIONS"] == {"transaction_mode": mode}
+
+
+@pytest.mark.parametrize("reason", ["no backend", "two aliases"])
+def test_sqlite_keeps_its_transaction_mode(monkeypatch, settings, reason):
+    other = connections.settings["other"]
+    with monkeypatch.context() as patch:
+        patch.setitem(other, "OPTIONS", {})
+        if reason == "no backend":
+            settings.TASKS = {}
+        else:
+            patch.setitem(connections.settings, "replica", dict(other))
+        apps.get_app_config("leasehold").ready()
+        assert other["OPTIONS"] == {}
 
 
 def test_a_waiting_result_equals_the_one_that_enqueue_returned(leasehold):

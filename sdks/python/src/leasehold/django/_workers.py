@@ -19,7 +19,7 @@ from django.utils.module_loading import autodiscover_modules, import_string
 from .. import _cli
 from .._values import present
 from ..worker import Worker
-from . import _table, fresh_connections
+from . import fresh_connections
 
 if TYPE_CHECKING:
     from .backend import LeaseholdBackend
@@ -32,12 +32,16 @@ POOL_SIZE = 4
 
 def backends() -> dict[str, LeaseholdBackend]:
     """Returns our backends and their subclasses, by alias."""
+    return {alias: kind(alias=alias, params=settings.TASKS[alias]) for alias, kind in backend_classes().items()}
+
+
+def backend_classes() -> dict[str, type[LeaseholdBackend]]:
     found = {}
     for alias, params in getattr(settings, "TASKS", {}).items():
         if isinstance(params, dict) and "BACKEND" in params:  # Before Django 6, the setting may mean anything.
             kind = import_string(params["BACKEND"])
             if any(f"{base.__module__}.{base.__name__}" == BACKEND for base in kind.__mro__):
-                found[alias] = kind(alias=alias, params=params)
+                found[alias] = kind
     return found
 
 
@@ -104,22 +108,12 @@ def _default_worker() -> Worker:
     return worker
 
 
-def _wait_for_sqlite_writers() -> None:
-    """A task starts just as its outbox row is deleted, and that write would fail the task's deferred transaction."""
-    if not backends() or django.VERSION < (5, 1):
-        return
-    for alias in _table.databases():
-        if connections[alias].vendor == "sqlite":
-            connections.settings[alias]["OPTIONS"].setdefault("transaction_mode", "IMMEDIATE")
-
-
 def load(target: str, *, queues: Sequence[str] | None, slots: int | None) -> Worker:
     """Returns the worker of `leasehold_worker`. An empty target stands for the project's."""
     if not apps.ready:  # A spawned process starts without Django.
         django.setup()
     worker = _cli.load(target) if target else named_worker() or _default_worker()
     _connect(worker)
-    _wait_for_sqlite_writers()
     add_tasks(worker)
     if not (target or worker._handlers):
         remedy = "declare a @task in an installed app's tasks.py" if backends() else f"give TASKS the backend {BACKEND}"
