@@ -13,19 +13,21 @@ const usage = { inputTokens: { total: 7 }, outputTokens: { total: 3 } };
 const finish = { usage, finishReason: { unified: "stop" }, warnings: [] };
 
 interface Variant {
+  question?: string;
   modelId?: string;
   options?: unknown;
   toolsContext?: unknown;
   isLimited?: boolean;
 }
 
-async function ask(text: string, { modelId, options, toolsContext, isLimited }: Variant): Promise<string> {
+async function ask(text: string, variant: Variant): Promise<string> {
+  const { question = prompt, modelId, options, toolsContext, isLimited } = variant;
   const limit = new APICallError({ message: "Slow down", url: "", requestBodyValues: {}, statusCode: 429 });
   const response = { ...finish, content: [{ type: "text", text }] } as never;
   const doGenerate = () => (isLimited ? Promise.reject(limit) : Promise.resolve(response));
   const model = new MockLanguageModelV4({ modelId, doGenerate });
   const agent = new ToolLoopAgent({ model, toolsContext: toolsContext as never });
-  return (await durable(agent, { stream: false }).generate({ prompt, options: options as never })).text;
+  return (await durable(agent, { stream: false }).generate({ prompt: question, options: options as never })).text;
 }
 
 async function play(handler: (run: number, steps: Steps) => PromiseLike<unknown>) {
@@ -55,15 +57,27 @@ test.for(["options", "modelId"])("a new run that starts first lets the others cl
   expect(result).toEqual(["ann2", "bob1", "cy1"]);
 });
 
-test("a deploy that changes the model keeps each answer with its customer", async () => {
+test.for(["modelId", "question"])("a deploy of a new %s keeps each answer with its customer", async (changed) => {
   const { result, log } = await play(async (run, steps) => {
     const names = run === 1 ? ["cy", "bob"] : CUSTOMERS;
-    const answers = await Promise.all(names.map((name) => ask(name + run, { options: name, modelId: `v${run}` })));
+    const answers = await Promise.all(names.map((name) => ask(name + run, { options: name, [changed]: `v${run}` })));
     await steps.sleep("later", { minutes: 1 });
     return answers;
   });
   expect(result).toEqual(["ann2", "bob1", "cy1"]);
-  expect(log).toContain("different settings or context");
+  expect(log).toContain(changed === "modelId" ? "different settings or context" : "prompt");
+});
+
+test("a deploy in the middle of a loop keeps the order of its answers", async () => {
+  const { result } = await play(async (run, steps) => {
+    const answers = [];
+    for (const day of ["monday", "tuesday"]) {
+      answers.push(await ask(day, { modelId: run === 1 ? "old" : "new" }));
+      await steps.sleep(day, { minutes: 1 });
+    }
+    return answers;
+  });
+  expect(result).toEqual(["monday", "tuesday"]);
 });
 
 test("a run whose calls went to another run fails the handler", async () => {

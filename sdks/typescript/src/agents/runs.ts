@@ -16,7 +16,10 @@ const SHORT_WAIT_MS = 1000;
 const DIGESTS = ["prompt", "settings", "context", "model", "options"] as const;
 
 /** The digests that tell runs apart. Each model call stores them. 0.3.0 stored the first, and 0.4.0 the first three. */
-export type Input = Partial<Record<(typeof DIGESTS)[number], string>>;
+export interface Input extends Partial<Record<(typeof DIGESTS)[number], string>> {
+  /** The earlier runs whose input has changed to this one. They would otherwise take this run's steps after a resume. */
+  sameAs?: number[];
+}
 
 interface Claim {
   input: Input;
@@ -27,7 +30,8 @@ function inputOf(step: Step | undefined): Input | undefined {
   if (step?.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
   if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
   const stored = Object(JSON.parse(step.value)) as Input;
-  return Object.fromEntries(DIGESTS.filter((key) => key in stored).map((key) => [key, stored[key]]));
+  const keys = [...DIGESTS, "sameAs"] as const;
+  return Object.fromEntries(keys.filter((key) => key in stored).map((key) => [key, stored[key]]));
 }
 
 function matches(stored: Input, input: Input): boolean {
@@ -46,14 +50,15 @@ export class Runs {
   /** The stored runs that nobody has claimed, in the order of their numbers. */
   readonly #stored = new Map<number, Input>();
   readonly #claimed = new Set<number>();
-  /** The stored inputs of the runs that were claimed with a different input. */
-  readonly #reassigned: Input[] = [];
+  /** The runs that were claimed with a different input than the stored one. */
+  readonly #reassigned: { number: number; stored: Input; input: Input }[] = [];
   readonly #waiting = new Set<Claim>();
   /** The runs that have a call in progress, by their input. */
   readonly #active = new Map<string, Input>();
   #previous?: { number: number; input: Input };
   #allAssigned?: Deferred<void>;
   #hasTimedOut = false;
+  #isParallel = false;
 
   constructor(
     private readonly state: State,
@@ -69,18 +74,20 @@ export class Runs {
 
     for (const number of [...numbers].sort((a, b) => a - b)) {
       const input = this.#storedInput(number);
-      if (input) this.#stored.set(number, input);
+      if (!input) continue;
+      for (const same of [number, ...(input.sameAs ?? [])]) this.#stored.set(same, input);
     }
   }
 
-  /** Returns the name that the steps of a run with this input begin with. */
+  /** Returns the name that the steps of a run with this input begin with. It may set `input.sameAs`. */
   claim(input: Input): Promise<string> {
-    const isTaken = this.#reassigned.some((stored) => matches(stored, input));
+    const isTaken = this.#reassigned.some(({ stored }) => matches(stored, input));
     if (isTaken && this.#matching(input).length === 0) throw mixedUp(this.label);
 
     return new Promise((resolve) => {
       this.#waiting.add({ input, resolve });
       this.#assignCertain();
+      this.#isParallel ||= this.#waiting.size > 1;
       if (this.#hasTimedOut) this.#assignRest();
       if (this.#waiting.size > 0 && !this.#allAssigned) void this.state.hold(this.#waitForBranches());
     });
@@ -88,7 +95,7 @@ export class Runs {
 
   /** Surrounds a call. Warns about parallel runs that only their starting order tells apart. */
   async during<T>(input: Input, call: () => PromiseLike<T>): Promise<T> {
-    const key = JSON.stringify(input);
+    const key = JSON.stringify(input, [...DIGESTS]);
     if ((this.#active.get(key) ?? input) !== input) {
       const risk = "they swap answers if they start in a different order after a wait";
       this.warn(`has parallel runs of the agent "${this.label}" with equal input, so ${risk}; give each its own name`);
@@ -106,7 +113,7 @@ export class Runs {
     const assigned = (this.#allAssigned = deferred());
     if (await within(SHORT_WAIT_MS, assigned.promise)) return;
 
-    const hasNewPrompt = [...this.#waiting].some(({ input }) => this.#closest(input).score === 0);
+    const hasNewPrompt = [...this.#waiting].some(({ input }) => this.#closest(input).score <= 0);
     if (hasNewPrompt || this.state.holds > 1) await within(PATIENCE_MS - SHORT_WAIT_MS, assigned.promise);
     if (this.#allAssigned !== assigned) return;
 
@@ -150,13 +157,18 @@ export class Runs {
         const remedy = "unless a deploy changed them, compute them in steps and give each parallel run its own name";
         this.warn(`resumes the agent "${this.label}" with different settings or context; ${remedy}`);
       }
-      this.#reassigned.push(this.#stored.get(number)!);
+      this.#reassigned.push({ number, stored: this.#stored.get(number)!, input: claim.input });
       this.#assign(claim, number);
     }
   }
 
+  /** The score is positive for the same prompt, 0 for a parallel run with the same context and options, or else -1. */
   #closest(input: Input): { number: number; score: number } {
-    let best = { number: this.#next(), score: 0 };
+    const own = [...this.#stored].find(([, { context, options = input.options }]) => {
+      return this.#isParallel && context === input.context && options === input.options;
+    });
+
+    let best = own ? { number: own[0], score: 0 } : { number: this.#next(), score: -1 };
     for (const [number, stored] of this.#stored) {
       const score = DIGESTS.filter((key) => stored[key] === input[key]).length;
       if (stored.prompt === input.prompt && score > best.score) best = { number, score };
@@ -165,6 +177,9 @@ export class Runs {
   }
 
   #assign(claim: Claim, number: number): void {
+    const same = this.#reassigned.filter((run) => run.number < number && matches(run.input, claim.input));
+    if (same.length > 0) claim.input.sameAs = same.map((run) => run.number);
+
     // This run may get a response before the previous one, whose input must be in the journal by then.
     const previous = this.#previous;
     if (previous && !this.state.stop && !this.#storedInput(previous.number)?.prompt) {

@@ -128,7 +128,7 @@ class Calls:
         self._steps: Steps | None = None
         self._budget = budget(deps) if callable(budget) else budget
         self._watch = shared.watches.setdefault(id(deps), Watch(deps, shared))
-        self._digests: dict[str, str] = {}
+        self._digests: Json = {}
         self.holds_text = False
         """Set it while the agent has a check of its output. Only `publish` then shows text."""
         self._is_held = False

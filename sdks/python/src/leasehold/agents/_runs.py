@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from typing import Any
 
@@ -26,6 +26,9 @@ from ._names import clean, numbered
 
 FIRST = "start"
 """The step that stores the input's digests for a run beside other branches. Each model step has them too."""
+
+SAME_AS = "same_as"
+"""Lists the earlier runs whose input has changed to this run's. They would otherwise take its steps after a resume."""
 
 _HELPERS = "pydantic_ai."
 """Begins the names of the tasks that this library makes for its own hooks."""
@@ -73,11 +76,13 @@ class Runs:
         self._waiting: dict[asyncio.Task[Any] | None, bool | None] = {}
         self._reassigned: dict[str, list[_Stored]] = defaultdict(list)
         """The stored runs that were claimed with a different input."""
+        self._changed_to: dict[tuple[str, ...], list[int]] = defaultdict(list)
+        """The numbers of those runs, by their name and new input."""
         self._starters: dict[tuple[str, ...], asyncio.Task[Any] | None] = {}
         """The branch that first started a run, by its name and input."""
 
     async def claim(self, steps: Steps, agent: str, digests: Json) -> str:
-        """Takes the digests of a run's input, and returns the name of its scope."""
+        """Takes the digests of a run's input, and returns the name of its scope. It may add `SAME_AS` to them."""
         run = steps._run
         own = _name.get()
         name = clean(agent if own is None else f"{agent}:{own}")
@@ -89,7 +94,11 @@ class Runs:
             self._warn_if_equal(run, name, digests)
         if is_beside or self._reassigned[name] or any(one.was_beside for one in stored.values()):
             number = self._exact(name, digests, is_beside=is_beside) or await self._changed(run, name, digests)
+            same = self._changed_to[name, *digests.values()]
+            if same:
+                digests[SAME_AS] = list(same)
             if number in stored and not stored[number].matches(digests):
+                same.append(number)
                 self._reassigned[name].append(stored[number])
         else:
             number = self._in_order(name, digests)
@@ -136,7 +145,7 @@ class Runs:
             if number := self._unanswered(name):
                 return number
             number = min(alike, key=lambda number: stored[number].differences(digests))
-            await _let_branches_reach(run, stored[number].seq)
+            await _let_branches_reach(run, stored[number], digests)
             if number in stored:
                 if _name.get() is None:
                     fault = "%s resumes a parallel run of agent %r with a different context or model"
@@ -149,7 +158,18 @@ class Runs:
         if taken:
             remedy = "if its prompt has only changed, its calls are repeated; start it in `with named(...)`"
             run.lease.warn_once(name, f"%s starts agent %r beside a stored run of another prompt; {remedy}", name)
-        return self._next(name, taken)
+            return self._next(name, taken)
+
+        # The prompt has changed, but the context may still tell the runs apart.
+        while not self._unanswered(name):
+            for number, one in stored.items():
+                if one.prompt and one.context in (None, digests["context"]):
+                    return number
+            number = self._next(name)
+            await _let_branches_reach(run, stored[number], digests)
+            if number in stored:
+                break
+        return self._next(name)
 
     def _warn_if_equal(self, run: Run, name: str, digests: Json) -> None:
         branches = _branches(run)
@@ -173,9 +193,10 @@ class Runs:
             del self._waiting[task]
 
 
-async def _let_branches_reach(run: Run, seq: int) -> None:
-    """Waits until the branch that stored this entry has had time to claim it. Later outcomes keep their order."""
-    await run.order.turn(0, lambda: (seq + 0.5, 0))
+async def _let_branches_reach(run: Run, stored: _Stored, digests: Json) -> None:
+    """Waits until branches with a closer input have had time to claim this run. Later outcomes keep their order."""
+    distance = sum(stored.differences(digests))
+    await run.order.turn(0, lambda: (stored.seq + 0.5, distance))
 
 
 def _branches(run: Run) -> set[asyncio.Task[Any]]:
@@ -215,4 +236,6 @@ def _stored_runs(run: Run, name: str) -> dict[int, _Stored]:
             was_beside=first is not None,
             seq=earliest.seq if (earliest := first or model) else 0,
         )
+        for earlier in stored.keys() & digests.get(SAME_AS, ()):
+            stored[earlier] = replace(stored[number], seq=stored[earlier].seq)
     return stored

@@ -131,9 +131,7 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
         """Finds the steps of one run of the agent."""
         if (state := shared()) and ctx.run_id not in state.runs:
             history = [len(ctx.messages), ctx.messages[-1].run_id if ctx.messages else None]
-            calls = await Calls.start(
-                state, self.name, self._options, ctx.deps, ctx.prompt, history, ctx.model.model_name
-            )
+            calls = await Calls.start(state, self.name, self._options, ctx.deps, ctx.prompt, history, _settings(ctx))
             state.runs[ctx.run_id] = _Run(calls, state, is_inner=get_current_run_context() is not None)
         return self
 
@@ -315,3 +313,10 @@ async def _compact(run: _Run, label: str, body: Callable[[], Awaitable[Any]]) ->
         return result, _USAGE.validate_python(result["usage"]).total_tokens, ""
 
     return await run.calls.model(label, ask, model=None)
+
+
+def _settings(ctx: RunContext[Any]) -> list[str]:
+    """Returns the model's name and the agent's literal instructions, which the library does not expose publicly."""
+    instructions = [getattr(part, "instruction", part) for part in getattr(ctx.agent, "_instructions", ())]
+    parts = [ctx.model.model_name, *instructions, *getattr(ctx.agent, "_system_prompts", ())]
+    return [part for part in parts if isinstance(part, str)]
