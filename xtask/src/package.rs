@@ -108,7 +108,9 @@ mod tests {
     fn a_program_keeps_the_features_of_its_page() {
         let page = include_str!("../../docs/embedding.md");
         let found = dependencies(page, "git = \"x\"").unwrap();
-        assert!(found.contains(r#"leasehold = { git = "x", default-features = false, features = ["anyhow", "sqlite"] }"#));
+        assert!(
+            found.contains(r#"leasehold = { git = "x", default-features = false, features = ["anyhow", "sqlite"] }"#)
+        );
         assert_eq!(programs(page).count(), 1);
         assert!(dependencies("```toml\nleasehold = \"1\"\n```", "").is_err());
     }
