@@ -1,5 +1,6 @@
 """What the SDK computes without a server."""
 
+import asyncio
 import base64
 import json
 import pickle
@@ -62,7 +63,11 @@ def test_rows_keys_partitions_and_lanes_equal_those_of_rust():
 @pytest.mark.parametrize("case", vectors("prefetch"))
 def test_these_tasks_may_wait_in_an_earned_prefetch(case):
     task = {"id": "", "handle": "", "lease_expires_at": 0, "lease_ttl_ms": 0, "tags": {}} | case["task"]
-    assert may_wait(Lease(task, None, None, None, None)) is case["may_wait"]
+
+    async def judge():  # A lease belongs to an event loop.
+        return may_wait(Lease(task, None, None, None, None))
+
+    assert asyncio.run(judge()) is case["may_wait"]
 
 
 @pytest.mark.parametrize(
