@@ -12,6 +12,8 @@ export interface Change {
   id?: string;
   /** The number that `value` has replaced. */
   from?: number;
+  /** That number before any tool changed it. */
+  initial?: number;
   /** True if `value` has the new last items of the array at `path`. */
   appends?: true;
 }
@@ -22,6 +24,8 @@ export interface Snapshot {
   members?: Map<string, Snapshot>;
   content?: string;
 }
+
+export const OTHER_INITIAL_VALUE = "its initial value is different in this run";
 
 const FROZEN = "this run's context is frozen";
 
@@ -35,7 +39,7 @@ export function fieldsOf(object: object): Map<string, unknown> {
 
 const isField = (field: PropertyDescriptor = {}) => "value" in field || isWatched(field);
 
-const fieldOf = (holder: unknown, key: string): unknown =>
+export const fieldOf = (holder: unknown, key: string): unknown =>
   isField(Object.getOwnPropertyDescriptor(Object(holder), key)) ? Reflect.get(Object(holder), key) : undefined;
 
 /** Returns false if the object is frozen. */

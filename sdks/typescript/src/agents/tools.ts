@@ -3,7 +3,7 @@ import { messageOf, Permanent, StepFailed } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import { currentStep } from "../worker/current.js";
 import type { Calls } from "./calls.js";
-import type { Change } from "./context.js";
+import { type Change, holderOf, OTHER_INITIAL_VALUE } from "./context.js";
 import { isOfEngine } from "./failures.js";
 import { noteTool } from "./inner.js";
 import type { Response } from "./responses.js";
@@ -106,6 +106,8 @@ export class Tools {
   /** What the library gets. */
   readonly all: Record<string, Tool> = {};
   readonly #repaired = new Set<string>();
+  /** The stored changes that could not be made in this turn of the agent. */
+  readonly #unapplied: { tool: string; context: unknown; change: Change }[] = [];
 
   constructor(
     private readonly calls: Calls,
@@ -234,12 +236,21 @@ export class Tools {
     const toModelOutput = (result: Result) => {
       const { shown, failure } = ends.get(result.toolCallId, result.input) ?? {};
       if (failure) throw failure;
+      this.#refuseUnapplied();
       if (shown) return unpack(shown);
       if (tool.toModelOutput) return tool.toModelOutput(result);
       if (typeof result.output === "string") return { type: "text", value: result.output };
       return { type: "json", value: JSON.parse(JSON.stringify(result.output) ?? "null") as unknown };
     };
     return { ...tool, execute, toModelOutput };
+  }
+
+  /** Runs after all parallel tools, because a slower one may restore the object that a faster one changed. */
+  #refuseUnapplied(): void {
+    for (const { tool, context, change } of this.#unapplied.splice(0)) {
+      if (change.lost !== OTHER_INITIAL_VALUE && holderOf(context, change)) continue;
+      throw new Permanent(lossOf(tool, change, "compute the initial value in a step"), { category: "step_refused" });
+    }
   }
 
   async #call(name: string, tool: Tool, input: unknown, call: Call): Promise<Outcome> {
@@ -265,8 +276,11 @@ export class Tools {
     };
     try {
       const outcome = await calls.tool(name, toolCallId, () => JSON.stringify(pack(input)), body);
-      for (const change of tries.first ? [] : tries.repeat(outcome))
+      for (const change of tries.first ? [] : tries.repeat(outcome)) {
+        // After a value that could not be stored, changes inside that value are expected to be lost too.
+        if (change.value && !losses.has(calls.handler.ctx)) this.#unapplied.push({ tool: name, context, change });
         losses.set(calls.handler.ctx, lossOf(name, change));
+      }
       return outcome;
     } finally {
       tries.abandon();
@@ -281,7 +295,7 @@ async function shownOf({ toModelOutput }: Tool, result: Result): Promise<Packed 
   return error === undefined ? packed(output, "the result of toModelOutput") : undefined;
 }
 
-function lossOf(tool: string, { path, lost }: Change): string {
+function lossOf(tool: string, { path, lost }: Change, remedy = "keep only plain data there"): string {
   const change = `the tool "${tool}" has changed "${path.join(".")}" of its context`;
-  return `${change}, which cannot be restored because ${lost}; keep only plain data there`;
+  return `${change}, which cannot be restored because ${lost}; ${remedy}`;
 }
