@@ -130,6 +130,15 @@ pub struct RetentionSettings {
     pub would_remove: Option<RetentionPreview>,
 }
 
+impl RetentionSettings {
+    /// Returns true if no rule can remove an execution within `window_ms`, so that its id makes a resend safe.
+    #[doc(hidden)]
+    pub fn covers_resends(&self, window_ms: u64) -> bool {
+        let lanes = self.lanes.iter().map(|lane| Keep { max_age_ms: lane.max_age_ms, max_count: lane.max_count });
+        lanes.chain([self.executions]).all(|rule| rule.lasts(window_ms))
+    }
+}
+
 /// The rule of one lane.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LaneRetention {

@@ -44,6 +44,12 @@ impl Keep {
         }
         check_age("max_age_ms", self.max_age_ms)
     }
+
+    /// Returns true if an entry certainly stays for this long. A limit by count can remove it at once.
+    #[doc(hidden)]
+    pub fn lasts(&self, time_ms: u64) -> bool {
+        self.max_count.is_none() && self.max_age_ms.is_none_or(|ms| ms >= time_ms)
+    }
 }
 
 impl fmt::Display for Keep {
