@@ -60,9 +60,9 @@ def test_the_backend_and_the_kit_on_postgres(database):
 
 
 @pytest.mark.interop
-def test_the_kit_on_sqlite(monkeypatch):
+def test_the_kit_and_the_outbox_on_sqlite(monkeypatch):
     monkeypatch.delenv("PGDATABASE", raising=False)
-    run(*PYTEST, "test_kit.py")
+    run(*PYTEST, "test_kit.py", "test_outbox.py")
 
 
 def test_the_command_finds_the_tasks_and_runs_only_committed_ones(database, tmp_path, monkeypatch):

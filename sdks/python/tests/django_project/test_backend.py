@@ -10,10 +10,9 @@ from functools import partial
 import django
 import pytest
 from asgiref.sync import async_to_sync
-from django.apps import apps
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connection, connections, transaction
+from django.db import connection, transaction
 from django.utils import timezone
 from library.framework import InvalidTask, default_task_backend, exceptions, signals, task, task_backends
 from library.models import Book, titles
@@ -171,6 +170,13 @@ def test_any_thread_gets_a_result_but_no_other_task(ran):
         assert pool.submit(echo.get_result, result.id).result() == result
     with pytest.raises(exceptions.TaskResultMismatch):
         add.get_result(result.id)
+
+
+def test_an_erased_task_has_no_result(leasehold, ran):
+    result = ran(echo.enqueue())
+    leasehold.client.call("erase_executions", execution_ids=[result.id])
+    with pytest.raises(exceptions.TaskResultDoesNotExist, match="was erased"):
+        result.refresh()
 
 
 def test_an_unknown_id_has_no_result():
@@ -349,26 +355,6 @@ def test_the_default_slots_fit_the_database(monkeypatch, vendor, pool, slots):
         patch.setitem(connection.settings_dict, "OPTIONS", {"pool": pool})
         assert _workers.load("", queues=None, slots=None)._slots == slots
         assert _workers.load("", queues=None, slots=50)._slots == 50
-
-
-@pytest.mark.parametrize(("options", "mode"), [({}, "IMMEDIATE"), ({"transaction_mode": "DEFERRED"}, "DEFERRED")])
-def test_every_process_waits_for_other_writers_on_sqlite(monkeypatch, options, mode):
-    monkeypatch.setitem(connections.settings["other"], "OPTIONS", options)
-    apps.get_app_config("leasehold").ready()
-    assert connections.settings["other"]["OPTIONS"] == {"transaction_mode": mode}
-
-
-@pytest.mark.parametrize("reason", ["no backend", "two aliases"])
-def test_sqlite_keeps_its_transaction_mode(monkeypatch, settings, reason):
-    other = connections.settings["other"]
-    with monkeypatch.context() as patch:
-        patch.setitem(other, "OPTIONS", {})
-        if reason == "no backend":
-            settings.TASKS = {}
-        else:
-            patch.setitem(connections.settings, "replica", dict(other))
-        apps.get_app_config("leasehold").ready()
-        assert other["OPTIONS"] == {}
 
 
 def test_a_waiting_result_equals_the_one_that_enqueue_returned(leasehold):

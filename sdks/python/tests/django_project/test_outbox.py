@@ -1,10 +1,9 @@
 """The outbox, with real commits and a real server. The Django test kit would bypass it."""
 
 import asyncio
-import sqlite3
 import threading
 import time
-from contextlib import closing, suppress
+from contextlib import suppress
 from datetime import timedelta
 from types import SimpleNamespace
 from uuid import uuid4
@@ -15,12 +14,13 @@ from django.core.management import CommandError, call_command
 from django.db import DatabaseError, connection, connections, transaction
 from django.db.models.signals import post_delete, post_save
 from library.framework import exceptions, task_backends
+from library.models import Book
 from library.tasks import echo
 from proxy import Proxy
 
 from leasehold import Unreachable
 from leasehold.codec import Codec, Encryption
-from leasehold.django import _delivery, _table, backend
+from leasehold.django import _delivery, _enqueue, _handled, _table
 from leasehold.django.models import OutboxTask
 from leasehold.testing import Engine
 
@@ -71,6 +71,7 @@ def site(engine, settings, monkeypatch):
             monkeypatch.setattr(_delivery, name, 100)
         monkeypatch.setattr(_table, "now_ms", lambda: time.time_ns() // 1_000_000 + site.skipped_ms)
         yield site
+    _handled._due_ms.clear()
 
 
 def migrate(*target, database="default"):
@@ -86,15 +87,21 @@ def unmigrated():
         migrate(database=database)
 
 
+def write(database="default"):
+    Book.objects.using(database).create(title=uuid4().hex)
+
+
 def enqueue_and_crash(*args, database="default"):
     with transaction.atomic(database):
+        write(database)
         result = echo.enqueue(*args)
         connections[database].run_on_commit.clear()
     return result
 
 
 def waiting(database="default"):
-    return set(OutboxTask.objects.using(database).values_list("id", flat=True))
+    ids = OutboxTask.objects.using(database).values_list("id", flat=True)
+    return {id for id in ids if not _handled.is_sent(database, id)}
 
 
 def warnings():
@@ -106,6 +113,7 @@ def test_a_task_commits_with_its_transaction_and_is_sent_afterwards(site, databa
     requests = []
     site.proxy.before = requests.append
     with transaction.atomic(database):
+        write(database)
         result = echo.enqueue()
         with suppress(KeyError), transaction.atomic(database):
             echo.enqueue()
@@ -118,6 +126,7 @@ def test_a_task_commits_with_its_transaction_and_is_sent_afterwards(site, databa
 
 def test_a_commit_that_postgres_turns_into_a_rollback_sends_nothing(site):
     with transaction.atomic(), connection.cursor() as cursor, suppress(DatabaseError):
+        write()
         echo.enqueue()
         cursor.execute("SELECT 1 / 0" if connection.vendor == "postgresql" else "ROLLBACK")
     assert not waiting() | site.created()
@@ -164,7 +173,7 @@ def test_a_hanging_server_delays_only_one_enqueue(site, monkeypatch, caplog):
     ids = {echo.enqueue().id for _ in range(5)}
     released.set()
     assert waiting() == ids
-    assert caplog.text.count("stays in the outbox") == 1
+    assert caplog.text.count("and will retry") == 1
 
 
 def test_a_lost_response_repeats_no_task_that_retention_has_removed(site, engine):
@@ -249,7 +258,7 @@ def test_a_process_works_before_the_migration_and_notices_it(site, unmigrated, d
 
 
 def test_without_the_table_a_long_outage_fails_before_the_commit(site, unmigrated, monkeypatch):
-    monkeypatch.setattr(backend, "PATIENCE", 0)
+    monkeypatch.setattr(_enqueue, "PATIENCE", 0)
     site.proxy.before = lambda body: 503
     with transaction.atomic(), pytest.raises(Unreachable):
         echo.enqueue()
@@ -258,7 +267,7 @@ def test_without_the_table_a_long_outage_fails_before_the_commit(site, unmigrate
 def test_the_migration_matches_the_model_and_never_drops_tasks():
     call_command("makemigrations", "leasehold", check=True, dry_run=True)
     result = enqueue_and_crash()
-    with pytest.raises(CommandError, match="1 unsent"):
+    with pytest.raises(CommandError, match="has 1 task"):
         migrate("zero")
     assert waiting() == {result.id}
 
@@ -271,31 +280,14 @@ def test_an_enqueue_works_where_django_forbids_queries(site):
     assert {asyncio.run(view())} == site.created()
 
 
-def test_a_read_only_transaction_can_enqueue(site):
-    if connection.vendor != "postgresql":
-        pytest.skip("SQLite has no read-only transactions")
+@pytest.mark.parametrize("status", [None, 503])
+def test_the_task_of_a_read_only_transaction_is_durable_when_its_block_returns(site, status):
+    site.proxy.before = lambda body: status
     with transaction.atomic():
-        connection.cursor().execute("SET TRANSACTION READ ONLY")
+        if connection.vendor == "postgresql":
+            connection.cursor().execute("SET TRANSACTION READ ONLY")
         result = echo.enqueue()
-    assert site.created() == {result.id}
-
-
-def test_a_reader_on_sqlite_can_enqueue_while_another_process_writes(site, tmp_path):
-    in_memory = connections["other"]
-    file = tmp_path / "other.db"
-    connections["other"] = type(in_memory)(in_memory.settings_dict | {"NAME": file, "OPTIONS": {}}, "other")
-    try:
-        migrate(database="other")
-        with closing(sqlite3.connect(file, timeout=0)) as writer, transaction.atomic("other"):
-            assert _table.exists("other")
-            writer.executescript("BEGIN EXCLUSIVE; COMMIT")  # This fails if the check has kept a read lock.
-            assert not waiting("other")
-            writer.execute("BEGIN IMMEDIATE")
-            result = echo.enqueue()
-    finally:
-        connections["other"].close()
-        connections["other"] = in_memory
-    assert site.created() == {result.id}
+    assert (waiting() if status else site.created()) == {result.id}
 
 
 def test_rows_send_no_model_signals():

@@ -20,6 +20,8 @@ class Hook:
     """The `TaskResult` of the task that the action sends, if it has one."""
     alias: str
     uncommitted: set[str]
+    before_commit: Callable[[], None] | None
+    """Runs at the end of the transaction, but still inside it. Only SQLite calls it."""
 
     def __call__(self) -> None:
         if self.alias in self.uncommitted:
@@ -39,13 +41,18 @@ class _EarlierSavepoints:
         return number.isdecimal() and int(number) <= self.last
 
 
-def after_commit(action: Callable[[], object], among: Iterable[Any], result: Any = None) -> None:
+def after_commit(
+    action: Callable[[], object],
+    among: Iterable[Any],
+    result: Any = None,
+    before_commit: Callable[[], None] | None = None,
+) -> None:
     """Runs the action at once if none of these connections is in a transaction."""
     # The transaction around a test never commits. Only with the kit is there a server for what a test sends.
     waiting = [one for one in among if (_django.has_own_atomic(one) if _django.kit else one.in_atomic_block)]
     aliases = {connection.alias for connection in waiting}
     for connection in waiting:
-        connection.on_commit(Hook(action, result, connection.alias, aliases))
+        connection.on_commit(Hook(action, result, connection.alias, aliases, before_commit))
         _, *callback = connection.run_on_commit.pop()
         connection.run_on_commit.append((_EarlierSavepoints(connection.savepoint_state), *callback))
     if not waiting:

@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
+
+from django.core.exceptions import SynchronousOnlyOperation
 
 from .._overload import advised_pause, is_overload
 from .._transport import is_outage
+from .._values import Json
 from ..errors import LeaseholdError
-from . import _table
+from . import _handled, _table
 from ._results import enqueued_ms
 from ._sender import KEY_LIFETIME_MS, Sender
 
@@ -46,24 +49,40 @@ _help_at: dict[tuple[str, str], float] = {}
 
 def send_committed(database: str, id: str, backend: str, sender: Sender) -> None:
     """Tries once to send a new row. It never raises, because the caller's transaction has committed."""
-    if sender.is_paused:
-        return
-    try:
+
+    def send() -> None:
         # Django also runs its commit hooks when PostgreSQL has turned the COMMIT into a rollback.
         if row := _table.find(database, id):
-            sender.refresh_partitions(REQUEST_DEADLINE)
             sender.create(_table.body_of(row, sender.codec), REQUEST_DEADLINE)
-            _table.delete(database, id)
+            _handled.mark_sent(database, id)
+
+    _try_once(send, database, id, backend, sender)
+
+
+def send_unsaved(database: str, body: Json, backend: str, sender: Sender) -> bool:
+    """Tries once to send a task that has no row. Returns false if it needs one."""
+    return _try_once(lambda: sender.create(body, REQUEST_DEADLINE), database, body["execution_id"], backend, sender)
+
+
+def _try_once(send: Callable[[], None], database: str, id: str, backend: str, sender: Sender) -> bool:
+    if sender.is_paused:
+        return False
+    try:
+        sender.refresh_partitions(REQUEST_DEADLINE)
+        send()
     except Exception as error:
         if is_outage(error):
             sender.pause(max(REQUEST_PAUSE, advised_pause(error)))
-        log.warning("the task %s stays in the outbox, and leasehold_worker will send it: %s", id, error)
-        return
+        log.warning("cannot send the task %s yet, and will retry: %s", id, error)
+        return False
 
     try:
         _help_workers(database, backend, sender)
+    except SynchronousOnlyOperation:
+        log.debug("the outbox is not swept from an event loop")
     except Exception as error:
         log.warning("cannot sweep the outbox of the database %r: %s", database, error)
+    return True
 
 
 def _help_workers(database: str, backend: str, sender: Sender) -> None:
@@ -72,6 +91,8 @@ def _help_workers(database: str, backend: str, sender: Sender) -> None:
     if began < _help_at.get((database, backend), 0):
         return
     _help_at[database, backend] = began + HELP_INTERVAL
+    if not _table.exists(database):
+        return
 
     for id in _oldest(_table.rows(database).filter(backend=backend, due_ms__isnull=False)):
         if _age_ms(id) >= _table.HEAD_START_MS:
@@ -87,11 +108,15 @@ def sweep(database: str, senders: Mapping[str, Sender]) -> bool:
     for id in ids:
         if not _resend(database, id, senders, SWEEP_DEADLINE):
             break
+
+    _handled.clean_up(database)
     return bool(ids)
 
 
 def _oldest(rows: Any) -> list[str]:
-    return list(rows.order_by("due_ms").values_list("id", flat=True)[:PAGE])
+    skipped = _handled.skipped(rows.db)
+    ids = rows.order_by("due_ms").values_list("id", flat=True)[: PAGE + len(skipped)]
+    return [id for id in ids if id not in skipped][:PAGE]
 
 
 def _age_ms(id: str) -> int:
@@ -108,12 +133,17 @@ def _resend(database: str, id: str, senders: Mapping[str, Sender], deadline: flo
     if sender.is_paused:
         return False
 
+    # On SQLite, most leftover rows have been sent already.
+    is_too_old = _age_ms(id) >= AGE_MAX_MS
+    if (is_too_old or _table.is_sqlite(database)) and sender.confirms(id, deadline):
+        _handled.mark_sent(database, id)
+        return True
+    if is_too_old:
+        _give_up(database, row)
+        return True
+
     try:
-        if _age_ms(id) < AGE_MAX_MS:
-            sender.create(_table.body_of(row, sender.codec), deadline)
-        elif not sender.confirms(id, deadline):
-            _give_up(database, row)
-            return True
+        sender.create(_table.body_of(row, sender.codec), deadline)
     except (LeaseholdError, ValueError) as error:
         if is_overload(error) or not sender.is_available(deadline):
             sender.pause(max(RETRY_PAUSE_MIN_MS / 1000, advised_pause(error)))
@@ -121,19 +151,19 @@ def _resend(database: str, id: str, senders: Mapping[str, Sender], deadline: flo
             return False
         _postpone(database, row, str(error))
     else:
-        _table.delete(database, id)
+        _handled.mark_sent(database, id)
     return True
 
 
 def _postpone(database: str, row: Any, error: str) -> None:
     """Moves a row behind the others. Even a rejection can end, as when a lane reopens or a key is deployed."""
     pause_ms = min(max(_age_ms(row.id) // 10, RETRY_PAUSE_MIN_MS), RETRY_PAUSE_MAX_MS)
-    _table.rows(database).filter(id=row.id).update(due_ms=_table.now_ms() + pause_ms, error=error)
+    _handled.mark_failed(database, row, error, _table.now_ms() + pause_ms)
     if error != row.error:
         log.error("cannot send the task %s, which stays in the outbox of the database %r: %s", row.id, database, error)
 
 
 def _give_up(database: str, row: Any) -> None:
     error = f"{TOO_OLD}. The last error was: {row.error}" if row.error else TOO_OLD
-    if _table.rows(database).filter(id=row.id, due_ms__isnull=False).update(due_ms=None, error=error):
-        log.error("%s stays in the outbox of the database %r: %s", row.id, database, error)
+    _handled.mark_failed(database, row, error, _table.now_ms() + RETRY_PAUSE_MAX_MS, is_final=True)
+    log.error("%s stays in the outbox of the database %r: %s", row.id, database, error)

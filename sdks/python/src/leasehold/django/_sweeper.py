@@ -37,6 +37,19 @@ def sweeping() -> Iterator[None]:
         yield
     finally:
         stop.set()
+        if backends:
+            _delete_sent_rows()
+
+
+def _delete_sent_rows() -> None:
+    """Only this process may know that they were sent."""
+    from ._handled import clean_up
+
+    for database in _table.databases():
+        try:
+            clean_up(database, age_ms=0)
+        except Exception as error:
+            log.warning("sent tasks stay in the outbox of the database %r: %s", database, error)
 
 
 def _run(database: str, sweep_page: Callable[[str], bool], stop: threading.Event) -> None:

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import json
 import time
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.apps import apps
-from django.db import OperationalError, connections, router
+from django.db import connections, router
 
 from .._values import Json, Verbatim
 from ..codec import Codec
+from . import _sqlite
 
 NAME = "leasehold_outbox"
 
@@ -22,7 +23,7 @@ HEAD_START_MS = 2000
 """How long sweeps leave a new row to the process that wrote it."""
 
 _IS_USABLE_ON_POSTGRES = f"""
-    SELECT current_setting('transaction_read_only') = 'off'
+    SELECT current_setting(%s) = 'off' AND NOT pg_is_in_recovery()
         AND bool_and(has_table_privilege(to_regclass('{NAME}'), privilege))
     FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS privilege"""
 
@@ -52,60 +53,66 @@ def databases() -> list[str]:
     ]
 
 
-def exists(database: str) -> bool:
-    """Returns true if the database has a usable outbox. A missing table does not abort an open transaction."""
+def is_sqlite(database: str) -> bool:
+    return bool(connections[database].vendor == "sqlite")
+
+
+def exists(database: str, *, for_transaction: bool = False) -> bool:
+    """Returns true if the database has a usable outbox. A missing table does not abort an open transaction.
+
+    A read-only transaction matters only with `for_transaction`, because a row can still be written after it.
+    """
     if database not in databases():
         return False
 
     connection = connections[database]
     if connection.vendor == "sqlite":
         # EXPLAIN keeps no read lock. A transaction that holds one cannot wait for the write lock later.
-        return _runs_on_sqlite(connection, f"EXPLAIN SELECT 1 FROM {NAME}", unless=("no such table",))
+        return _sqlite.runs(connection, f"EXPLAIN SELECT 1 FROM {NAME}", unless=("no such table",))
     with connection.cursor() as cursor:
         if connection.vendor == "postgresql":
-            cursor.execute(_IS_USABLE_ON_POSTGRES)
+            setting = "transaction_read_only" if for_transaction else "default_transaction_read_only"
+            cursor.execute(_IS_USABLE_ON_POSTGRES, [setting])
             return bool(cursor.fetchone()[0])
         return NAME in connection.introspection.table_names(cursor)
 
 
 def can_join(connection: Any) -> bool:
     """Returns true if the connection's open transaction can write a row."""
-    if connection.needs_rollback or not exists(connection.alias):
+    if connection.needs_rollback:
         return False
     if connection.vendor != "sqlite":
-        return True
-
-    # SQLite refuses the write lock immediately if this transaction has read and another one is writing. The
-    # transaction then has no changes for the task to commit with, and must not fail because of our row.
-    began = time.monotonic()
-    try:
-        return _runs_on_sqlite(connection, f"DELETE FROM {NAME} WHERE 0", unless=("no such table", "readonly"))
-    except OperationalError as error:
-        has_timed_out = time.monotonic() - began >= connection.settings_dict["OPTIONS"].get("timeout", 5)
-        if has_timed_out or "locked" not in str(error):
-            raise
+        return exists(connection.alias, for_transaction=True)
+    if connection.alias not in databases() or not _sqlite.has_written(connection):
         return False
 
-
-def _runs_on_sqlite(connection: Any, statement: str, *, unless: tuple[str, ...]) -> bool:
-    try:
-        with connection.cursor() as cursor:
-            cursor.execute(statement)
-    except OperationalError as error:
-        if not any(text in str(error) for text in unless):
-            raise
-        return False
-    return True
+    # The transaction may lack the write lock if it has only changed temporary tables.
+    return _sqlite.runs(connection, f"DELETE FROM {NAME} WHERE 0", unless=("no such table", "readonly", "locked"))
 
 
-def insert(database: str, backend: str, codec: Codec, body: Json) -> None:
-    """Saves a create request. A large payload stays in the row, so a rollback leaves nothing in the codec's store."""
+class NewRow(NamedTuple):
+    id: str
+    backend: str
+    request: str
+    payload: bytes
+
+
+def new_row(backend: str, codec: Codec, body: Json) -> NewRow:
+    """Encodes a create request. A large payload stays in the row, so a rollback leaves nothing in the codec's store."""
     request = dict(body)
     id = request["execution_id"]
     payload = codec._inline(request.pop("payload").data, id.encode())
-    due_ms = now_ms() + HEAD_START_MS
-    row = _model()(id=id, backend=backend, request=json.dumps(request), payload=payload, due_ms=due_ms)
-    rows(database).bulk_create([row])
+    return NewRow(id, backend, json.dumps(request), payload)
+
+
+def insert(database: str, row: NewRow) -> None:
+    """Uses plain SQL, because the ORM would open an `atomic`, which is not possible during a commit."""
+    connection = connections[database]
+    values = [row.id, row.backend, row.request, connection.Database.Binary(row.payload), now_ms() + HEAD_START_MS]
+    with connection.cursor() as cursor:
+        cursor.execute(
+            f"INSERT INTO {NAME} (id, backend, request, payload, due_ms, error) VALUES (%s, %s, %s, %s, %s, '')", values
+        )
 
 
 def find(database: str, id: str) -> Any:
@@ -113,10 +120,10 @@ def find(database: str, id: str) -> Any:
 
 
 def body_of(row: Any, codec: Codec) -> Json:
-    """Returns the request that `insert` saved. Raises `CodecError` if the row's encryption key is missing."""
+    """Returns the request that a row holds. Raises `CodecError` if the row's encryption key is missing."""
     return {**json.loads(row.request), "payload": Verbatim(codec.decode(bytes(row.payload)))}
 
 
-def delete(database: str, id: str) -> None:
+def delete(database: str, ids: list[str]) -> None:
     with connections[database].cursor() as cursor:
-        cursor.execute(f"DELETE FROM {NAME} WHERE id = %s", [id])
+        cursor.execute(f"DELETE FROM {NAME} WHERE id IN ({', '.join(['%s'] * len(ids))})", ids)

@@ -32,16 +32,12 @@ POOL_SIZE = 4
 
 def backends() -> dict[str, LeaseholdBackend]:
     """Returns our backends and their subclasses, by alias."""
-    return {alias: kind(alias=alias, params=settings.TASKS[alias]) for alias, kind in backend_classes().items()}
-
-
-def backend_classes() -> dict[str, type[LeaseholdBackend]]:
     found = {}
     for alias, params in getattr(settings, "TASKS", {}).items():
         if isinstance(params, dict) and "BACKEND" in params:  # Before Django 6, the setting may mean anything.
             kind = import_string(params["BACKEND"])
             if any(f"{base.__module__}.{base.__name__}" == BACKEND for base in kind.__mro__):
-                found[alias] = kind
+                found[alias] = kind(alias=alias, params=params)
     return found
 
 

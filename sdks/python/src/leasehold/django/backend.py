@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import base64
 import copy
-import logging
 import re
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from difflib import get_close_matches
@@ -17,18 +16,18 @@ from typing import Any
 from django.apps import apps
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import connections
 from django.db.transaction import TransactionManagementError
 from django.utils import timezone
 
 from .. import _django, _inbox, _tracing
-from .._once import Once
-from .._transport import OUTAGE_MAX, PATIENCE
+from .._ending import ERASED_TAG
 from .._values import Json, When, decode, present
 from ..client import Client
-from ..errors import LeaseholdError, Refused
+from ..errors import Refused
 from ..task import Request, SubmitOptions
-from . import _commit, _delivery, _registry, _table
+from . import _commit, _delivery, _handled, _registry, _table
+from ._enqueue import Enqueue
 from ._framework import BaseTaskBackend, InvalidTask, TaskResultDoesNotExist, signals
 from ._results import (
     PRIORITY_OFFSET,
@@ -55,10 +54,6 @@ _ID = re.compile(r"fp\d{1,5}-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.ASCI
 
 # Django makes a backend for each thread and each asynchronous request. They share their connections.
 _shared_client = lru_cache(maxsize=32)(Client)
-
-_warned = Once()
-
-log = logging.getLogger("leasehold")
 
 
 class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
@@ -152,8 +147,12 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         result = new_result(task, f"fp0-{_inbox.uuid7()}" if is_test else self._sender().new_id(), call)
         body["execution_id"] = result.id
 
-        send = partial(self._send_in_test, result, body) if is_test else self._stage(result, body, opened)
-        _commit.after_commit(send, opened, result)
+        if is_test:
+            _commit.after_commit(partial(self._send_in_test, result, body), opened, result)
+        else:
+            enqueue = Enqueue(self.alias, self._sender(), body, opened)
+            enqueue.stage()
+            _commit.after_commit(partial(self._finish, result, enqueue), opened, result, enqueue.join)
         return result
 
     def _body(self, request: Request) -> Json:
@@ -166,53 +165,8 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             body.setdefault("policy", {})["trace_context"] = trace
         return body
 
-    def _stage(self, result: Any, body: Json, opened: list[Any]) -> Callable[[], None]:
-        """Writes the task in the open transaction if it can, and returns what is left to do after the commit."""
-        sender = self._sender()
-        transactions = [connection for connection in opened if connection.in_atomic_block]
-        if len(transactions) == 1 and _table.can_join(transactions[0]):
-            database = transactions[0].alias
-            _table.insert(database, self.alias, sender.codec, body)
-            return partial(self._send_row, result, database)
-
-        will_commit = transactions and not any(connection.needs_rollback for connection in transactions)
-        if will_commit and not _table.exists(DEFAULT_DB_ALIAS):
-            # Nothing could keep the task through a long outage, so fail while the caller can still roll back.
-            sender.retry(sender.refresh_partitions, PATIENCE)
-        return partial(self._save_and_send, result, body)
-
-    def _save_and_send(self, result: Any, body: Json) -> None:
-        """Enqueues outside any transaction: through the default database's outbox, or else directly."""
-        sender = self._sender()
-        if self._save(body):
-            self._send_row(result, DEFAULT_DB_ALIAS)
-            return
-
-        def send() -> None:
-            sender.refresh_partitions()
-            sender.create(body)
-
-        try:
-            sender.retry(send, OUTAGE_MAX)
-        except LeaseholdError as error:
-            error.add_note(f"This concerns the task {result.task.module_path}, with the id {result.id}.")
-            raise
-        self._announce(result)
-
-    def _save(self, body: Json) -> bool:
-        try:
-            if _table.exists(DEFAULT_DB_ALIAS):
-                _table.insert(DEFAULT_DB_ALIAS, self.alias, self._sender().codec, body)
-                return True
-            reason = f'{_table.NAME} is missing or read-only; install the app "leasehold.django" and run migrate'
-        except Exception as error:  # The database is down, or Django forbids queries here, as on an event loop.
-            reason = str(error)
-        if _warned.is_new(reason):
-            log.warning("sending tasks without the outbox, so a crash or a long outage can lose one: %s", reason)
-        return False
-
-    def _send_row(self, result: Any, database: str) -> None:
-        _delivery.send_committed(database, result.id, self.alias, self._sender())
+    def _finish(self, result: Any, enqueue: Enqueue) -> None:
+        enqueue.finish()
         self._announce(result)
 
     def _send_in_test(self, result: Any, body: Json) -> None:
@@ -228,15 +182,19 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         signals.task_enqueued.send(type(self), task_result=result)
 
     def get_result(self, result_id: str) -> Any:
-        """Reads a task's state. Raises `TaskResultDoesNotExist`, also once retention has removed it."""
+        """Reads a task's state. Raises `TaskResultDoesNotExist`, also after retention or an erasure."""
         if not _ID.fullmatch(str(result_id)):
             raise TaskResultDoesNotExist(result_id)
         for result in _unsent():
             if result and result.id == result_id:
                 return copy.copy(result)
 
+        # After a read of ours, an SQLite transaction could no longer wait for the write lock.
+        avoids_read = any(one.vendor == "sqlite" and one.in_atomic_block for one in _commit.open_connections())
+        is_on_server = _django.kit or (avoids_read and self._sender().confirms(result_id, _delivery.REQUEST_DEADLINE))
+
         # A task moves from the outbox to the server, so looking in this order cannot miss it.
-        row, failure = (None, None) if _django.kit else _find_in_outboxes(result_id)
+        row, failure = (None, None) if is_on_server else _find_in_outboxes(result_id)
         if row and not self._sender().confirms(result_id, _delivery.REQUEST_DEADLINE):
             body = _table.body_of(row, self._sender().codec)
             return outbox_result(self._declared(result_id, body), self.alias, row, body)
@@ -264,7 +222,11 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             client.call("wait_terminal", execution_id=id, timeout_ms=0)  # Makes the server read its inbox.
         info = client.execution(id).status()
         declared = self._declared(id, info)
-        payload = base64.b64decode(client.call("read_execution_context", execution_id=id)["input_payload"])
+        context = client.call("read_execution_context", execution_id=id)
+        if info["public_state"] == "completed" and ERASED_TAG in context["tags"]:
+            raise TaskResultDoesNotExist(f"the result of {id} was erased")
+
+        payload = base64.b64decode(context["input_payload"])
         try:
             call = decode(payload, Call)
         except ValueError:  # Another program has sent none, or one whose fault the result's errors show.
@@ -286,7 +248,7 @@ def _find_in_outboxes(id: str) -> tuple[Any, Exception | None]:
     failure = None
     for database in _table.databases():
         try:
-            if _table.exists(database) and (row := _table.find(database, id)):
+            if not _handled.is_sent(database, id) and _table.exists(database) and (row := _table.find(database, id)):
                 return row, None
         except Exception as error:
             failure = error

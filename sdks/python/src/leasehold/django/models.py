@@ -4,7 +4,7 @@ from django.db import models
 
 
 class OutboxTask(models.Model):  # type: ignore[misc]
-    """An enqueued task that the server has not acknowledged yet."""
+    """An enqueued task that the server has not acknowledged yet. On SQLite, a row briefly outlives that."""
 
     id = models.CharField(max_length=64, primary_key=True)
     """The id of the task's result, which contains the time of the enqueue."""

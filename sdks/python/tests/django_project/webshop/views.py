@@ -39,7 +39,7 @@ def order(request, number, fault):
             die()
         transaction.set_rollback(fault == "rollback")
 
-    if fault == "kill-after-send":  # The send has failed, so nothing was deleted.
+    if fault == "kill-after-send":  # The send has failed, or SQLite leaves the row for later.
         die()
     return JsonResponse({"id": result.id})
 

@@ -8,7 +8,7 @@ from django.db import migrations, models
 
 def require_empty(apps: Any, editor: Any) -> None:
     if count := apps.get_model("leasehold", "OutboxTask").objects.using(editor.connection.alias).count():
-        raise CommandError(f"leasehold_outbox still has {count} unsent tasks; run leasehold_worker, or delete the rows")
+        raise CommandError(f"leasehold_outbox still has {count} task(s); run leasehold_worker, or delete the rows")
 
 
 class Migration(migrations.Migration):  # type: ignore[misc]
