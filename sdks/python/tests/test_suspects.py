@@ -1,4 +1,4 @@
-"""A task that has used half its reclaims runs while its worker can claim no other such task."""
+"""A task that has used half its reclaims starts apart from other such tasks, and does not block the rest."""
 
 import threading
 
@@ -38,8 +38,7 @@ def test_a_suspect_waits_for_the_open_polls_without_losing_its_time(leasehold, m
         def add(self) -> None: ...
 
     @worker.on("t")
-    def handler(ctx):
-        ctx.progress(1)  # A poll that was due would be sent by now.
+    async def handler():
         return list(events)
 
     def now():
@@ -57,12 +56,40 @@ def test_a_suspect_waits_for_the_open_polls_without_losing_its_time(leasehold, m
         assert client.submit("healthy").wait(PATIENCE) == "completed"
 
 
-def test_polling_resumes_beside_a_suspect_that_runs_for_long(leasehold, monkeypatch):
-    monkeypatch.setattr("leasehold._worker.suspects.APART_MAX", 0.1)
+def crash_with(client, runs, times):
+    poll = {"worker_id": "dead", "worker_instance_id": "dead", "lanes": ["default"], "credits": len(runs)}
+    for _ in range(times):
+        claimed = client.call("poll_tasks", poll, lease_ttl_ms=60_000, capabilities=["leasehold.timeouts"])
+        assert len(claimed["tasks"]) == len(runs)
+        for run in runs:
+            client.call("revoke_lease", execution_id=run.id)
+
+
+def test_a_suspect_gets_work_done_by_its_own_worker_while_another_suspect_waits(leasehold):
+    client = Client()
+    events = []
     worker = Worker()
-    worker.on("t")(lambda: Client().submit("other").result(PATIENCE))
     worker.on("other")(lambda: "done")
 
-    run = suspect(Client())
+    @worker.on("t")
+    def handler():
+        events.append("start")
+        events.append(client.submit("other").result(PATIENCE))
+
+    runs = client.submit_many("t", [None, None], timeout=40)
+    crash_with(client, runs, 8)
     with working(worker):
-        assert run.result(PATIENCE) == "done"
+        assert [run.wait(PATIENCE) for run in runs] == ["completed", "completed"]
+    assert events == ["start", "done", "start", "done"]
+
+
+def test_new_suspects_can_wait_for_each_other(leasehold):
+    client = Client()
+    both = threading.Barrier(2)
+    worker = Worker()
+    worker.on("t")(lambda: both.wait(PATIENCE))
+
+    runs = client.submit_many("t", [None, None], timeout=40)
+    crash_with(client, runs, 5)
+    with working(worker):
+        assert {run.result(PATIENCE) for run in runs} == {0, 1}

@@ -1,4 +1,4 @@
-// A task that has used half of its reclaims runs while its worker has no poll open, so a crash hits no other suspect.
+// A task that has used half of its reclaims starts apart from other such tasks, and does not block the rest.
 import { actor, Client, method } from "leasehold";
 import { expect, test } from "vitest";
 import { engine, proxy, signal, until, worker } from "./rig.js";
@@ -29,7 +29,7 @@ async function watched() {
   return { client, seen, abandoned, w: worker({ url: counted }).actor(Counter, { read: () => 7 }) };
 }
 
-test("while a suspect runs, no poll is open and a second suspect is not claimed", async () => {
+test("after the start of a suspect near its limit, no poll is open and a second suspect is not claimed", async () => {
   const { seen, abandoned, w } = await watched();
   const first = await abandoned();
   const second = await abandoned();
@@ -66,4 +66,44 @@ test("a suspect can ask an actor of its own worker", async () => {
   await w.on("t", (_) => client.actor(Counter, "a").read()).start();
 
   expect(await run.result()).toBe(7);
+});
+
+/** Returns two tasks that have lost their worker so many times. */
+async function crashed(client: Client, times: number) {
+  const runs = await Promise.all([1, 2].map(() => client.submit("t", null, { timeout: { seconds: 40 } })));
+  const dead = { worker_id: "dead", worker_instance_id: "dead", capabilities: ["leasehold.timeouts"] };
+  for (let crash = 0; crash < times; crash++) {
+    await client.call("poll_tasks", { ...dead, lanes: ["default"], credits: 2, lease_ttl_ms: 600_000 });
+    for (const { id } of runs) await client.call("revoke_lease", { execution_id: id });
+  }
+  return runs;
+}
+
+test("a suspect gets work done by its own worker while another suspect waits", async () => {
+  const { client, w } = await watched();
+  const runs = await crashed(client, 8);
+  const events: unknown[] = [];
+  w.on("other", (_) => "done");
+  w.on("t", async (_) => {
+    events.push("start");
+    events.push(await (await client.submit("other", null)).result());
+  });
+  await w.start();
+
+  await Promise.all(runs.map((run) => run.result()));
+  expect(events).toEqual(["start", "done", "start", "done"]);
+});
+
+test("new suspects can wait for each other", async () => {
+  const { client, w } = await watched();
+  const runs = await crashed(client, 5);
+  const both = signal<string>();
+  let started = 0;
+  w.on("t", (_) => {
+    if (++started === 2) both.resolve("met");
+    return both;
+  });
+  await w.start();
+
+  expect(await Promise.all(runs.map((run) => run.result()))).toEqual(["met", "met"]);
 });

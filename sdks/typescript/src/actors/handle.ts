@@ -15,7 +15,6 @@ import { type Telemetry, traceContext } from "../core/telemetry.js";
 import { type Duration, toMs, unlessAborted } from "../core/time.js";
 import type { Transaction } from "../database/drivers.js";
 import { createWithin } from "../database/inbox.js";
-import { current } from "../worker/current.js";
 import { currentActivation } from "./activation.js";
 import {
   type AnyAddress,
@@ -98,15 +97,6 @@ function conflict(key: string, { id, differs }: Execution): Refused {
   return new Refused(`${fault}; give another message another key.`, "idempotency_conflict", 409, { id, differs });
 }
 
-/** Tells the caller's worker, if any, that a handler waits for an actor. */
-function asOpenAsk<T>(result: Promise<T>): Promise<T> {
-  const suspects = current()?.lease.host.suspects;
-  if (!suspects) return result;
-
-  suspects.openAsks++;
-  return result.finally(() => suspects.openAsks--);
-}
-
 /** The actors of one client. */
 export class Actors {
   readonly #sends: () => Sends;
@@ -163,7 +153,7 @@ export class Actors {
     const { execution, sent } = await unlessAborted(sending, signal);
     const { public_state: state, result, category, reason } = sent ?? {};
     try {
-      if (!state || !ENDED.includes(state)) return await asOpenAsk(execution.result({ timeout, signal }));
+      if (!state || !ENDED.includes(state)) return await execution.result({ timeout, signal });
       if (state !== "completed") {
         throw new ExecutionFailed(execution.id, state, category?.replace(REJECTED, "") ?? state, reason ?? "");
       }

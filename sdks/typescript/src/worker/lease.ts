@@ -8,6 +8,7 @@ import { type Logger, prefixed } from "../core/log.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
+import type { KeySeed } from "../steps/keys.js";
 import type { BlockMonitor } from "./blocks.js";
 import { coded } from "./coding.js";
 import { Frames } from "./frames.js";
@@ -36,7 +37,6 @@ export interface Host {
   readonly outbox: Outbox;
   readonly keeper: { backUp(lease: Lease, report: string): void };
   readonly blocks: BlockMonitor;
-  readonly suspects: { openAsks: number };
   readonly logger: Logger;
   readonly telemetry?: Telemetry;
   /** The time for which a body with an undo goes on after a cancel or its timeout. */
@@ -93,6 +93,8 @@ export class Lease {
   /** The calls in flight that outlast a lapse. */
   openCalls = 0;
   isDecoded = false;
+  /** Set when the task is decoded, if its execution has a seed. */
+  keySeed?: KeySeed;
   /** True if the state of its actor must be written again under the current key. */
   hasStaleState = false;
   /** True once the execution is known to be cancelled or expired. */
@@ -322,13 +324,20 @@ export class Lease {
 
   /** Waits before the start, without using up the timeout. */
   async excuse(wait: Promise<void>): Promise<void> {
+    await this.losingTime(wait);
+    this.start.excusedMs = this.ageMs;
+  }
+
+  /** Waits without using up the timeout. */
+  async losingTime<T>(wait: Promise<T>): Promise<T> {
     const endLoss = this.hold?.beginLoss(this.now());
     this.#countServerWait(1);
-    await wait;
-
-    this.#countServerWait(-1);
-    endLoss?.();
-    this.start.excusedMs = this.ageMs;
+    try {
+      return await wait;
+    } finally {
+      this.#countServerWait(-1);
+      endLoss?.();
+    }
   }
 
   /**

@@ -36,8 +36,6 @@ export interface PollHost {
   readonly suspects: Suspects;
   /** Returns the signal that ends the polls which are open now. */
   hangUp(): AbortSignal;
-  /** Returns false while a suspect is kept apart. */
-  mayPoll(): boolean;
   /** Returns true while too many outcomes wait for the server. */
   holdsTooMany(): boolean;
   offer(): Offer;
@@ -85,13 +83,16 @@ export class Poller {
         await slots.freed();
         continue;
       }
-      if (host.holdsTooMany() || !host.mayPoll()) {
+      if (host.holdsTooMany() || host.suspects.isPaused) {
         await pause(HELD_PAUSE_MS, stopping);
         continue;
       }
       const answer: Begun | undefined = await host.suspects.track(this.#claimAndBegin(waits, isBusy));
       if (!answer) return;
       const { tasks, hasBacklog } = answer;
+      const rest = host.suspects.restAfterPoll(tasks);
+      if (rest) await rest;
+
       isBusy = hasBacklog && (waits || slots.keepsSecondPoll);
       roomMin = 1;
       if (tasks.length === 0) continue;
@@ -136,7 +137,7 @@ export class Poller {
         ...host.offer(),
         credits: ask.credits,
         lease_ttl_ms: host.plan.leaseMs,
-        max_wait_ms: isBusy || !host.mayPoll() ? 0 : POLL_WAIT_MS,
+        max_wait_ms: isBusy || host.suspects.isIsolating ? 0 : POLL_WAIT_MS,
         payload_json: false,
         request_id: id,
       });
@@ -145,7 +146,7 @@ export class Poller {
     for (; !stopping.aborted; failures++) {
       const sentAt = performance.now();
       // Beside a suspect, a poll is retried only to recover what it may have claimed.
-      if (lostAt === Infinity && !host.mayPoll()) return { tasks: [], ask, sentAt, unreadMs: 0 };
+      if (lostAt === Infinity && host.suspects.isPaused) return { tasks: [], ask, sentAt, unreadMs: 0 };
 
       const signal = host.hangUp();
       try {

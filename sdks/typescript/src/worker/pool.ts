@@ -247,7 +247,6 @@ export class Pool implements Host {
     const host: PollHost = {
       ...{ plan, outbox, logger, pollIds: this.#pollIds, stopping: this.#stopping.signal, suspects: this.suspects },
       hangUp: () => this.#hangUp.signal,
-      mayPoll: () => this.suspects.allowsPoll(slots === this.#actorSlots),
       holdsTooMany: () => this.#leases.size >= heldMax(),
       blocks: this.blocks,
       offer: () => this.#pollOfferFor(slots),
@@ -305,14 +304,16 @@ export class Pool implements Host {
     const callbacks = this.#stagger(admitted);
     for (const [at, slot] of slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
       const lease = admitted[at]!;
-      const ready = isSuspect(lease) ? lease.excuse(this.#endPolls()) : (returned?.then(nextTurn) ?? callbacks?.[at]);
+      const ready = isSuspect(lease.task)
+        ? lease.excuse(this.#endPolls(lease))
+        : (returned?.then(nextTurn) ?? callbacks?.[at]);
       void this.#track(slots, lease, ready?.then(() => slot) ?? slot, mayBeStale);
     }
   }
 
   /** Resolves once no poll is open, and the other suspects are back at the server. */
-  async #endPolls(): Promise<void> {
-    const settled = this.suspects.settled();
+  async #endPolls(lease: Lease): Promise<void> {
+    const settled = this.suspects.settled(lease);
     if (await within(POLL_END_MS, settled)) return;
 
     this.#hangUp.abort();
@@ -335,8 +336,8 @@ export class Pool implements Host {
   }
 
   #mayWait(lease: Lease): boolean {
-    // The worker would not poll for as long as a suspect is queued.
-    if (isSuspect(lease)) return false;
+    // A queued suspect would use up its time apart before it starts.
+    if (isSuspect(lease.task)) return false;
 
     const { terms, execution_kind } = lease.task;
     if (terms) return !countsFromClaim(terms);

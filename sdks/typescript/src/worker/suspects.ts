@@ -1,52 +1,83 @@
 // Keeps tasks apart that have used half their reclaims. One may crash its workers, and must not take the others along.
 // A crash counts against every lease that a worker holds. So a suspect starts only once no poll is open and all other
-// suspects are back at the server, and the worker does not poll while it runs.
-import { type Deferred, deferred } from "../core/time.js";
+// suspects are back at the server. ADR 0044 explains the times.
+import { type Deferred, deferred, within } from "../core/time.js";
 import type { Lease } from "./lease.js";
 
-/** The longest time for which a suspect runs without another. */
-const APART_MS = 60_000;
+type Task = Lease["task"];
 
-export function isSuspect({ task }: Lease): boolean {
-  return task.lease_reclaim_count > 0 && 2 * task.lease_reclaim_count >= (task.terms?.max_reclaim_count ?? 10);
+/** The least time for which a suspect with at most one reclaim left runs without another. */
+const LAST_APART_MIN_MS = 60_000;
+
+/** The longest time without a poll after the start of such a suspect. */
+const LAST_PAUSE_MAX_MS = 15_000;
+
+/** The pause after an empty poll beside a suspect. */
+const IDLE_PAUSE_MS = 100;
+
+const reclaimLimit = (task: Task) => task.terms?.max_reclaim_count ?? 10;
+const isNearLimit = (task: Task) => reclaimLimit(task) - task.lease_reclaim_count <= 1;
+
+/** Returns a negative number for a task that is no suspect. */
+const crashesAsSuspect = (task: Task) => task.lease_reclaim_count - Math.max(Math.ceil(reclaimLimit(task) / 2), 1);
+
+export const isSuspect = (task: Task): boolean => crashesAsSuspect(task) >= 0;
+
+/** Returns the time between its start and that of another suspect. It grows with each crash. */
+function apartMs(task: Task): number {
+  return Math.max(1000 * 8 ** Math.min(crashesAsSuspect(task), 5), isNearLimit(task) ? LAST_APART_MIN_MS : 0);
 }
+
+/** The pause varies, so that the next poll does not meet the crash each time. */
+const randomPauseMs = () => 500 + 500 * Math.random();
 
 export class Suspects {
   #current?: Lease;
+  #startedAt = Infinity;
+  #pausedUntil = Infinity;
   /** The open polls, and the suspects on their way back. */
   #pending = 0;
   #settled?: Deferred<void>;
-  /** True if the next poll for actors would only bring a suspect again. */
-  #hasReturnedMessage = false;
-  /** The asks for which handlers of this worker wait. */
-  openAsks = 0;
+  /** Ends the rests of the pollers when the current suspect leaves. */
+  readonly #rests = new Set<Deferred<void>>();
 
-  get #isIsolating(): boolean {
-    return !!this.#current && (!!this.#settled || this.#current.start.waitedMs < APART_MS);
+  /** True while polls must not wait. A blocked worker could not give back a suspect that arrives later. */
+  get isIsolating(): boolean {
+    return !!this.#current && performance.now() < this.#startedAt + apartMs(this.#current.task);
   }
 
-  /** Actors are served while a handler waits for an ask, which only this worker may be able to answer. */
-  allowsPoll(isForActors: boolean): boolean {
-    if (!this.#isIsolating) return true;
-    return isForActors && this.openAsks > 0 && !this.#settled && !this.#hasReturnedMessage;
+  /** True around the start of a suspect, when no poll may be sent. */
+  get isPaused(): boolean {
+    return !!this.#current && performance.now() < this.#pausedUntil;
   }
 
   /** Returns false for a task that must go back. */
   admit(lease: Lease): boolean {
-    if (!isSuspect(lease)) return true;
-    if (this.#isIsolating) {
-      const { actor } = lease.task;
-      this.#hasReturnedMessage ||= !!actor && !actor.ordered;
-      return false;
-    }
+    if (!isSuspect(lease.task)) return true;
+    if (this.isIsolating || (this.#current && performance.now() < this.#startedAt + apartMs(lease.task))) return false;
 
     this.#current = lease;
-    this.#hasReturnedMessage = false;
+    this.#startedAt = this.#pausedUntil = Infinity;
     return true;
   }
 
   leave(lease: Lease): void {
-    if (this.#current === lease) this.#current = undefined;
+    if (this.#current !== lease) return;
+    this.#current = undefined;
+    for (const rest of this.#rests) rest.resolve();
+  }
+
+  /** Delays a poll that would bring the same suspects again, or nothing. Returns nothing if it may be sent now. */
+  restAfterPoll(tasks: Task[]): Promise<unknown> | undefined {
+    if (this.#current && tasks.some(isSuspect)) return this.#rest(randomPauseMs());
+    return this.isIsolating && tasks.length === 0 ? this.#rest(IDLE_PAUSE_MS) : undefined;
+  }
+
+  async #rest(ms: number): Promise<void> {
+    const rest = deferred<void>();
+    this.#rests.add(rest);
+    await within(ms, rest.promise);
+    this.#rests.delete(rest);
   }
 
   /** Keeps a suspect from starting until this poll or return has ended. */
@@ -63,7 +94,11 @@ export class Suspects {
   }
 
   /** Resolves once the admitted suspect may start. */
-  async settled(): Promise<void> {
+  async settled({ task, limitMs }: Lease): Promise<void> {
     if (this.#pending > 0) await (this.#settled ??= deferred()).promise;
+
+    const pauseMs = isNearLimit(task) ? Math.min(LAST_PAUSE_MAX_MS, limitMs / 4) : randomPauseMs();
+    this.#startedAt = performance.now();
+    this.#pausedUntil = this.#startedAt + pauseMs;
   }
 }

@@ -233,6 +233,7 @@ class Service:
             credits = Credits()
             with self._suspects.open_poll():
                 leases = await self._claim(slots, credits, waits=waits, is_busy=is_busy, joins=is_busy or joins)
+            await self._suspects.rest_after_poll(leases)
             count = len(leases)
             is_busy = credits.show_backlog(count)
             is_full = count == credits.total
@@ -262,7 +263,7 @@ class Service:
             stalled_before = stalls.total()
             slots.ask(credits, is_busy=is_busy, at_most=min(at_most, self._throttles[slots].credits))
             # A poll with a prefetch must not wait, because the next task may be one that it cannot take.
-            wait_ms = POLL_WAIT * 1000 if waits and not credits.prefetch else 0
+            wait_ms = POLL_WAIT * 1000 if waits and not credits.prefetch and not self._suspects.is_isolating else 0
             asked = {"max_wait_ms": wait_ms, "credits": credits.total, "prefetch": credits.prefetch or None}
             return present(**fixed, **asked, request_id=id)
 

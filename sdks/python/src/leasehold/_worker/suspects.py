@@ -1,32 +1,77 @@
-"""Starts tasks that have used half their reclaims apart, so that only the one that kills workers uses up the rest."""
+"""Starts tasks that have used half their reclaims apart, so that only the one that kills workers uses up the rest.
+
+ADR 0044 explains the times.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import math
+import random
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 
 from .lease import Lease
 
-APART_MAX = 60
-"""The seconds after which a running task no longer holds the others back."""
+LAST_APART_MIN = 60
+"""The least seconds for which a suspect with at most one reclaim left runs without another."""
+
+LAST_PAUSE_MAX = 15
+"""The most seconds without a poll after the start of such a suspect."""
+
+IDLE_PAUSE = 0.1
+"""The seconds after an empty poll beside a suspect."""
 
 WAIT_MAX = 15
 """The seconds after which a suspect goes back to its queue, because a poll or a give-back gets no response."""
 
 
+def _reclaims(lease: Lease) -> tuple[int, int]:
+    """Returns the reclaims that the task has used, and its limit."""
+    return lease.task.get("lease_reclaim_count") or 0, lease.terms.get("max_reclaim_count", 10)
+
+
+def _crashes_as_suspect(lease: Lease) -> int:
+    """Returns a negative number for a task that is no suspect."""
+    used, limit = _reclaims(lease)
+    return used - max(math.ceil(limit / 2), 1)
+
+
 def _is_suspect(lease: Lease) -> bool:
-    count = lease.task.get("lease_reclaim_count") or 0
-    return count > 0 and 2 * count >= lease.terms.get("max_reclaim_count", 10)
+    return _crashes_as_suspect(lease) >= 0
+
+
+def _is_near_limit(lease: Lease) -> bool:
+    used, limit = _reclaims(lease)
+    return limit - used <= 1
+
+
+def _time_apart(lease: Lease) -> float:
+    """Returns the seconds between its start and that of another suspect. They grow with each crash."""
+    seconds = math.pow(8, min(_crashes_as_suspect(lease), 5))
+    return max(seconds, LAST_APART_MIN) if _is_near_limit(lease) else seconds
+
+
+def _random_pause() -> float:
+    """The pause varies, so that the next poll does not meet the crash each time."""
+    return random.uniform(0.5, 1)
+
+
+def _pause_at_start(lease: Lease) -> float:
+    if not _is_near_limit(lease):
+        return _random_pause()
+    timeout = lease.timing.timeout_at - lease.timing.delivery.arrived_at if lease.timing else math.inf
+    return min(LAST_PAUSE_MAX, timeout / 4)
 
 
 class Suspects:
-    """One suspect runs at a time, with no poll open. The others go back, because a crash costs each lease a reclaim."""
+    """One suspect starts at a time, with no poll open. The others go back, as a crash costs each lease a reclaim."""
 
     def __init__(self) -> None:
         self._admitted: Lease | None = None
-        self._until = 0.0
+        self._started_at = math.inf
+        self._paused_until = 0.0
         self._returning: set[Lease] = set()
         self._open_polls = 0
         self._changed = asyncio.Event()
@@ -34,7 +79,26 @@ class Suspects:
     @property
     def pause(self) -> float:
         """The seconds for which a poll must wait, because it could claim another suspect."""
-        return max(self._until - time.monotonic(), 0)
+        if not self._admitted:
+            return 0
+        if self._started_at == math.inf:
+            return IDLE_PAUSE
+        return max(self._paused_until - time.monotonic(), 0)
+
+    @property
+    def is_isolating(self) -> bool:
+        """True while polls must not wait. A blocked worker could not give back a suspect that arrives later."""
+        return self._admitted is not None and time.monotonic() < self._started_at + _time_apart(self._admitted)
+
+    async def rest_after_poll(self, leases: list[Lease]) -> None:
+        """Delays a poll that would bring the same suspects again, or nothing, while the admitted suspect runs."""
+        admitted = self._admitted
+        if not admitted:
+            return
+        if any(map(_is_suspect, leases)):
+            await self._wait_until(lambda: self._admitted is not admitted, _random_pause())
+        elif self.is_isolating and not leases:
+            await asyncio.sleep(IDLE_PAUSE)
 
     @contextmanager
     def open_poll(self) -> Iterator[None]:
@@ -49,11 +113,11 @@ class Suspects:
     def admits(self, lease: Lease) -> bool:
         """Returns false if the task must go back. `leave` must follow."""
         if _is_suspect(lease):
-            if self.pause:
+            if self.is_isolating or (self._admitted and time.monotonic() < self._started_at + _time_apart(lease)):
                 self._returning.add(lease)
                 return False
             self._admitted = lease
-            self._until = time.monotonic() + APART_MAX
+            self._started_at = math.inf
         return True
 
     @property
@@ -62,20 +126,27 @@ class Suspects:
 
     async def wait_until_alone(self, lease: Lease) -> bool:
         """Makes the admitted suspect wait for the open polls and the give-backs. Returns false if it must go back."""
-        if lease is not self._admitted or self._is_alone:
+        if lease is not self._admitted:
             return True
 
-        began = time.monotonic()
-        pause = lease.renewal_pause
-        with pause.losing_time(began) if pause else nullcontext(), suppress(TimeoutError):
-            async with asyncio.timeout(WAIT_MAX):
-                while not self._is_alone:
+        if not self._is_alone:
+            began = time.monotonic()
+            pause = lease.renewal_pause
+            with pause.losing_time(began) if pause else nullcontext():
+                await self._wait_until(lambda: self._is_alone, WAIT_MAX)
+            if lease.timing:
+                lease.timing.excuse(time.monotonic() - began)
+
+        self._started_at = time.monotonic()
+        self._paused_until = self._started_at + _pause_at_start(lease)
+        return self._is_alone
+
+    async def _wait_until(self, condition: Callable[[], bool], seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while not condition():
                     self._changed.clear()
                     await self._changed.wait()
-
-        if lease.timing:
-            lease.timing.excuse(time.monotonic() - began)
-        return self._is_alone
 
     def leave(self, lease: Lease) -> None:
         if lease in self._returning:
@@ -83,4 +154,4 @@ class Suspects:
             self._changed.set()
         elif lease is self._admitted:
             self._admitted = None
-            self._until = 0
+            self._changed.set()
