@@ -3,6 +3,7 @@
 import asyncio
 import copy
 import json
+import threading
 from collections import deque
 from dataclasses import dataclass, field
 from functools import partial
@@ -16,6 +17,7 @@ from conftest import eventually, start, working
 
 from leasehold import Actor, ExecutionFailed, StepFailed, Steps, Worker, method
 from leasehold.agents._context import Watch
+from leasehold.agents._edits import bounded, edits_between, repeats
 from leasehold.agents.openai_agents import DurableRunner
 
 
@@ -119,38 +121,121 @@ def test_a_tool_that_only_reads_is_retried_beside_one_that_writes(leasehold, age
 
 
 @pytest.mark.parametrize("fault", ["fails first", "fails last", "loses its lease"])
-def test_a_change_that_a_parallel_tool_stored_is_not_made_twice(leasehold, agent, fault):
+@pytest.mark.parametrize(
+    ("tea_script", "jam_script", "expected"),
+    [
+        ("call add", "call add", {"cents": 6, "items": ["jam", "tea"]}),
+        ("add call", "call", {"cents": 5, "items": ["tea"]}),
+        ("list call", "call list", {"items": ["jam", "tea"]}),
+        ("mark call", "call mark", {"last": "tea"}),
+        ("open call note", "open call note", {"notes": ["jam", "tea"]}),
+        ("add call", "call add", None),
+    ],
+)
+def test_a_change_beside_a_parallel_tool_is_made_once(leasehold, agent, fault, tea_script, jam_script, expected):
     errors = [ConnectionError()]
     both = asyncio.Barrier(2)
+    initial = {"cents": 0, "items": [], "last": "none"}
 
     async def handler(steps):
-        account = Account()
+        cart = copy.deepcopy(initial)
 
-        async def jam() -> str:
-            account.add(1)
+        async def follow(script, item, cents, call):
+            for action in script.split():
+                if action == "call":
+                    await call()
+                if action == "add":
+                    cart["cents"] += cents
+                if action in ("add", "list"):
+                    cart["items"].append(item)
+                if action == "open":
+                    notes = cart.setdefault("notes", [])
+                if action == "note":
+                    notes.append(item)
+                if action == "mark":
+                    cart["last"] = item
+            return "added"
+
+        async def reliable():
             await both.wait()
             while fault == "fails first" and len(steps._run.bodies) > 1:
                 await asyncio.sleep(0)
-            return "added"
 
-        async def tea() -> str:
-            account.add(5)
+        async def flaky():
             if not errors:
-                return "added"
+                return
             error = errors.pop()
             await both.wait()
-            while fault != "fails first" and "shop/jam/c1" not in steps._run.journal.records:
-                await asyncio.sleep(0)
+            if fault != "fails first":
+                await stored(steps, "shop/jam/c1")
             if fault == "loses its lease":
                 id = steps._run.lease.task["execution_id"]
                 await asyncio.to_thread(leasehold.client.call, "revoke_lease", execution_id=id)
             raise error
 
-        await agent(tea, jam, context=account)([calls("tea", "jam")])
-        return account.cents
+        async def jam() -> str:
+            return await follow(jam_script, "jam", 1, reliable)
 
-    with pytest.raises(ExecutionFailed, match=r"tea may have changed its context twice \('cents', 'notes'\)"):
-        start(leasehold, handler).result()
+        async def tea() -> str:
+            return await follow(tea_script, "tea", 5, flaky)
+
+        await agent(tea, jam, context=cart)([calls("tea", "jam")])
+        await steps.sleep("later", 60)
+        return cart
+
+    run = start(leasehold, handler)
+    if expected:
+        assert run.result() == initial | expected
+    else:
+        with pytest.raises(ExecutionFailed, match=r"tea may have changed its context twice \('cents', 'items'\)"):
+            run.result()
+
+
+def test_many_edits_are_stored_briefly_and_a_repeat_is_still_noticed():
+    watch = Watch(context := {"rows": []})
+    before = watch._snapshot()
+    context["rows"] += range(1000)
+    edits = [edit for _, edit in edits_between(before, watch._snapshot(), is_certain=True)]
+    assert len(json.dumps(bounded(edits))) < 100
+    assert repeats(edits[0], bounded(edits))
+
+
+async def stored(steps, name):
+    while name not in steps._run.journal.records:
+        await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize("adds_first", [False, True])
+def test_a_tool_in_a_thread_fails_only_if_it_appends_its_item_twice(leasehold, agent, adds_first):
+    errors = [ConnectionError()]
+    has_begun = threading.Event()
+
+    async def handler(steps):
+        items = []
+
+        def jam() -> str:
+            has_begun.wait()
+            items.append("jam")
+            return "added"
+
+        def tea() -> str:
+            if adds_first or not errors:
+                items.append("tea")
+            has_begun.set()
+            if errors:
+                eventually(lambda: "shop/jam/c1" in steps._run.journal.records)
+                raise errors.pop()
+            return "added"
+
+        await agent(tea, jam, context={"items": items})([calls("tea", "jam")])
+        return items
+
+    run = start(leasehold, handler)
+    if adds_first:
+        with pytest.raises(ExecutionFailed, match="tea may have changed its context twice"):
+            run.result()
+    else:
+        assert run.result() == ["jam", "tea"]
 
 
 def test_parallel_tools_that_all_fail_are_undone_and_retried(leasehold, agent):
@@ -170,22 +255,51 @@ def test_parallel_tools_that_all_fail_are_undone_and_retried(leasehold, agent):
     assert played(leasehold, agent, tools_of, [calls("flaky", "flaky")]) == [(10, [5, 5])] * 2
 
 
-def test_a_stored_change_that_does_not_apply_fails_the_agent(leasehold, agent):
+def test_a_stored_value_replaces_a_different_initial_one_unless_its_object_is_shared(leasehold, agent):
     clock = count()
+    statistics = {"calls": 0}
 
     async def handler(steps):
-        context = {"due": next(clock)}
+        context = {"due": next(clock), "statistics": statistics}
+        statistics["calls"] += 10
 
         async def postpone() -> str:
-            context["due"] = 100
+            context["due"] += 100
+            statistics["calls"] += 1
             return "postponed"
 
-        await agent(postpone, context=context)([calls("postpone")])
+        await agent(postpone, context=context)([calls("postpone"), calls("postpone")])
         await steps.sleep("later", 60)
         return context
 
-    with pytest.raises(ExecutionFailed, match=r"postpone changed 'due' .* starts from a different value"):
+    assert start(leasehold, handler).result() == {"due": 200, "statistics": {"calls": 22}}
+
+
+def test_a_stored_change_to_a_missing_object_fails_the_agent(leasehold, agent):
+    orders = [None, {"cents": 0}]
+
+    async def handler(steps):
+        context = {"order": orders.pop()}
+
+        async def price() -> str:
+            context["order"]["cents"] = 5
+            return "priced"
+
+        await agent(price, context=context)([calls("price")])
+        await steps.sleep("later", 60)
+
+    with pytest.raises(ExecutionFailed, match=r"price changed 'order' .* is now missing"):
         start(leasehold, handler).result()
+
+
+def test_a_reloaded_context_keeps_the_latest_stored_value():
+    first = Watch(context := {"level": 0})
+    later = Watch(reloaded := {"level": 2})
+    for level in 1, 2:
+        with first.body():
+            context["level"] = level
+            later.repeat(first.changes(), "tool", level)
+    assert (later.overwrite(), reloaded) == (set(), {"level": 2})
 
 
 def test_a_hook_beside_a_tool_shares_its_changes(leasehold, url):

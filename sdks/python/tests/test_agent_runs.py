@@ -5,10 +5,10 @@ from itertools import count
 
 import pytest
 from conftest import start
-from pydantic_ai import Agent
+from pydantic_ai import Agent, RunContext
 from pydantic_ai.models.test import TestModel as Model
 
-from leasehold import ExecutionFailed
+from leasehold import ExecutionFailed, Step
 from leasehold.agents.pydantic_ai import Durable
 
 
@@ -17,7 +17,7 @@ async def ask(customer, deps=None, model="m", prompt="Summarise my account", **s
     return (await agent.run(prompt, deps=deps)).output
 
 
-@pytest.mark.parametrize("differs", ["deps", "model", "instructions", "system_prompt"])
+@pytest.mark.parametrize("differs", ["deps", "model", "instructions", "system_prompt", "description"])
 @pytest.mark.parametrize("is_blocked", [False, True])
 def test_a_new_run_that_starts_first_does_not_keep_another_runs_answer(leasehold, differs, is_blocked):
     runs = count()
@@ -40,16 +40,141 @@ def test_a_new_run_that_starts_first_does_not_keep_another_runs_answer(leasehold
 
         return await asyncio.gather(ann(), bob())
 
-    run = start(leasehold, handler)
-    if is_blocked:
-        with pytest.raises(ExecutionFailed, match="went to a run with different input"):
-            run.result()
+    assert start(leasehold, handler).result() == ["ann", "bob"]
+
+
+async def in_turn(names, order, work):
+    """Runs a branch for each name. They get a lock in the given order, as they might after outside I/O."""
+    done = {name: asyncio.Event() for name in order}
+
+    async def branch(name):
+        for earlier in order[: order.index(name)]:
+            await done[earlier].wait()
+        answer = await work(name)
+        done[name].set()
+        return answer
+
+    return await asyncio.gather(*map(branch, names))
+
+
+def resumed(leasehold, work):
+    """Returns what `work` gives after a wait. It gets the number of the handler's run."""
+    runs = count(1)
+
+    async def handler(steps):
+        answers = await work(next(runs))
+        await steps.sleep("later", 60)
+        return answers
+
+    return start(leasehold, handler).result()
+
+
+@pytest.mark.parametrize("order", ["bac", "cba", "bca"])
+def test_branches_with_equal_input_keep_their_answers_in_any_order(leasehold, order):
+    def work(run):
+        return in_turn("abc", "abc" if run == 1 else order, lambda name: ask(f"{name}{run}"))
+
+    assert resumed(leasehold, work) == ["a1", "b1", "c1"]
+
+
+def test_conversations_keep_their_second_answers_in_any_order(leasehold):
+    async def chat(name):
+        agent = Agent(Model(custom_output_text=name), name="a", capabilities=[Durable()])
+        first = await agent.run(f"I am {name}")
+        return (await agent.run("Summarise my account", message_history=first.all_messages())).output
+
+    assert resumed(leasehold, lambda run: in_turn("ab", "ab" if run == 1 else "ba", chat)) == ["a", "b"]
+
+
+def test_branches_that_repeat_an_equal_input_in_another_order_fail(leasehold):
+    async def twice(name):
+        return [await ask(name), await ask(name)]
+
+    with pytest.raises(ExecutionFailed, match="may belong to a parallel run with equal input"):
+        resumed(leasehold, lambda run: in_turn("ab", "ab" if run == 1 else "ba", twice))
+
+
+@pytest.mark.parametrize(("collection", "has_argument"), [(list, False), (set, True), (set, False)])
+def test_as_completed_does_not_shuffle_answers(leasehold, collection, has_argument):
+    def branch(name, run):
+        async def pair(argument):
+            return name, await ask(f"{name}{run}")
+
+        return pair(has_argument and name)
+
+    async def work(run):
+        return dict([await one for one in asyncio.as_completed(collection(branch(name, run) for name in "abcdefgh"))])
+
+    if collection is list or has_argument:
+        assert resumed(leasehold, work) == {name: f"{name}1" for name in "abcdefgh"}
     else:
-        assert run.result() == ["ann", "bob"]
+        with pytest.raises(ExecutionFailed, match="may belong to a parallel run with equal input"):
+            resumed(leasehold, work)
 
 
-@pytest.mark.parametrize(("step", "warning"), [(1, "different context or model"), (0, "equal input")])
-def test_runs_that_only_their_order_tells_apart_keep_it_and_warn(leasehold, caplog, step, warning):
+@pytest.mark.parametrize("names", ["cba", "dabc", "c"])
+def test_branches_that_have_moved_are_recognised_by_their_arguments(leasehold, names):
+    def work(run):
+        async def branch(name):
+            return await ask(f"{name}{run}")
+
+        return asyncio.gather(*map(branch, "abc" if run == 1 else names))
+
+    assert resumed(leasehold, work) == [name + ("2" if name == "d" else "1") for name in names]
+
+
+def test_the_tools_of_inner_agents_keep_their_keys_in_any_order(leasehold, caplog):
+    responses = {}
+
+    async def account(ctx: RunContext[str]) -> str:
+        return responses.setdefault(Step.current().key(), ctx.deps)
+
+    agent = Agent(Model(), name="inner", tools=[account], capabilities=[Durable()])
+
+    async def both(step):
+        results = await in_turn("ab", "ba" if step.retry_count else "ab", lambda name: agent.run("Hi", deps=name))
+        if not step.retry_count:
+            raise ConnectionError
+        return [result.output for result in results]
+
+    async def handler(steps):
+        return (await asyncio.gather(steps.run("both", both), steps.sleep("later", 60)))[0]
+
+    assert start(leasehold, handler).result() == ['{"account":"a"}', '{"account":"b"}']
+    assert len(responses) == 2
+    assert "passed over" not in caplog.text
+
+
+def test_a_deploy_that_renames_the_branches_keeps_their_order(leasehold):
+    async def renamed(name):
+        return await ask(name)
+
+    def work(run):
+        return asyncio.gather(*((ask if run == 1 else renamed)(f"{name}{run}") for name in "abc"))
+
+    assert resumed(leasehold, work) == ["a1", "b1", "c1"]
+
+
+@pytest.mark.parametrize("differs", ["deps", "model", "instructions"])
+def test_runs_in_a_row_keep_their_answers_in_any_order(leasehold, differs):
+    async def work(run):
+        return {name: await ask(f"{name}{run}", **{differs: name}) for name in ("ab" if run == 1 else "ba")}
+
+    assert resumed(leasehold, work) == {"a": "a1", "b": "b1"}
+
+
+def test_runs_in_a_row_on_a_reloaded_object_keep_their_order(leasehold):
+    async def work(run):
+        order = {"is_paid": run > 1}
+        first = await ask(f"first{run}", order)
+        order["is_paid"] = True
+        return [first, await ask(f"second{run}", order)]
+
+    assert resumed(leasehold, work) == ["first1", "second1"]
+
+
+@pytest.mark.parametrize("step", [1, 0])
+def test_runs_keep_their_branches_and_warn_only_of_a_changed_input(leasehold, caplog, step):
     clock = count(step=step)
 
     async def handler(steps):
@@ -60,7 +185,7 @@ def test_runs_that_only_their_order_tells_apart_keep_it_and_warn(leasehold, capl
     run = start(leasehold, handler)
     assert run.result() == ["ann", "bob", "cy"]
     assert sum(entry.get("name", "").endswith("/model") for entry in run.steps()) == 3
-    assert warning in caplog.text
+    assert ["different context or model" in message for message in caplog.messages] == [True] * step
 
 
 @pytest.mark.parametrize("changed", ["model", "prompt"])

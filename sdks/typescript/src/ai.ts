@@ -61,7 +61,8 @@ export function durable<T extends { readonly settings: object } | ((settings: ne
   if (UNSUPPORTED.test(agent.name)) throw new TypeError(`durable cannot wrap ${agent.name}; call it in steps.run`);
   const wrapped = (call: Settings) => {
     const calls = begin(call, options);
-    return agent((calls ? hooked(calls, call) : call) as never);
+    const result = agent((calls ? hooked(calls, call) : call) as never);
+    return calls?.located && result instanceof Promise ? calls.located.then(() => result as unknown) : result;
   };
   return wrapped as unknown as T;
 }
@@ -70,6 +71,7 @@ function durableAgent(agent: Agent, options: AgentOptions): Agent {
   const settings = agent.settings!;
   const prepareCall = async ({ [CALL]: own, ...call }: Call) => {
     const calls = begin(call, options);
+    await calls?.located;
     const prepared = (await settings.prepareCall?.(call)) ?? call;
     return calls ? hooked(calls, { ...prepared, ...own }, hasOwnStream(agent)) : prepared;
   };
@@ -102,7 +104,7 @@ function hasOwnStream(agent: object): boolean {
 }
 
 function begin(call: Settings, options: AgentOptions): Calls | undefined {
-  return Calls.begin({ name: call.id, ...options }, () => ({
+  return Calls.begin({ name: call.id, ...options }, call.toolsContext, () => ({
     prompt: digest(JSON.stringify(call.prompt ?? call.messages ?? null)),
     settings: digest(dataOf([call.instructions ?? call.system, call.options])),
     context: call.toolsContext === undefined ? undefined : digest(dataOf(call.toolsContext)),

@@ -1,11 +1,11 @@
 // After a retry or a resume, a context has the plain agent's value, or the agent fails with `step_refused`.
 import { ToolLoopAgent } from "ai";
 import { MockLanguageModelV4 } from "ai/test";
-import { type Steps, Transient } from "leasehold";
+import { type Steps, task, Transient } from "leasehold";
 import { durable } from "leasehold/ai";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { engine, worker } from "./rig.js";
+import { engine, until, worker } from "./rig.js";
 
 const usage = { inputTokens: { total: 7 }, outputTokens: { total: 3 } };
 const turn = () => new Promise(setImmediate);
@@ -44,11 +44,15 @@ async function play(handler: (run: number) => Promise<unknown>): Promise<unknown
 function shop(scripts: Record<string, string>): Promise<unknown> {
   let failures = 0;
   return play(async () => {
-    const context = { cart: { cents: 0 }, notes: 0 };
+    const context = { cart: { cents: 0 }, notes: 0, items: undefined as number[] | undefined, last: "none" };
+    if (!scripts.tea!.includes("open")) context.items = [];
     const follow = async (script: string) => {
       for (const action of script.split(" ")) {
         if (action === "add") context.cart.cents += 100;
         if (action === "replace") context.cart = { cents: context.cart.cents + 100 };
+        if (action === "open") context.items ??= [];
+        if (action === "list") context.items!.push(script.length);
+        if (action === "mark") context.last = `(${script})`;
         if (action === "note") context.notes++;
         if (action === "wait") await turn().then(turn).then(turn);
         if (action === "fail" && ++failures === 1) throw new Transient("busy");
@@ -57,7 +61,8 @@ function shop(scripts: Record<string, string>): Promise<unknown> {
 
     const bodies = Object.entries(scripts).map(([name, script]) => [name, () => follow(script)] as const);
     await callAll(context, Object.fromEntries(bodies));
-    return context.cart.cents;
+    // A hole in the array gives NaN.
+    return context.cart.cents + [...(context.items ?? [])].reduce((sum, item) => sum + 100 * Math.sign(item), 0);
   });
 }
 
@@ -66,7 +71,6 @@ test.for([
   { tea: "add wait fail", jam: "add wait wait" },
   { tea: "add wait fail", jam: "replace" },
   { tea: "wait add wait wait fail", jam: "wait wait add" },
-  { tea: "wait add fail", jam: "wait wait" },
 ])("a change that a parallel tool stored is not made twice: $tea, $jam", async (scripts) => {
   expect(await shop(scripts)).toEqual(refused("may have changed its context twice (cart)"));
 });
@@ -76,11 +80,17 @@ test.for([
   { tea: "wait fail add", jam: "add" },
   { tea: "wait fail add", jam: "wait wait add" },
   { tea: "add add wait wait fail", jam: "wait note" },
-])("a try that left no change is retried: $tea, $jam", async (scripts) => {
+  { tea: "wait wait wait fail add", jam: "wait add" },
+  { tea: "wait add add fail", jam: "wait wait" },
+  { tea: "wait add add wait wait fail", jam: "wait wait" },
+  { tea: "list wait wait fail", jam: "wait list" },
+  { tea: "wait open wait wait fail list", jam: "wait wait list" },
+  { tea: "mark wait wait fail add", jam: "wait mark add" },
+])("a retry gives the plain agent's value: $tea, $jam", async (scripts) => {
   expect(await shop(scripts)).toBe(200);
 });
 
-test("a map is stored as a whole, with the entries of an unfinished tool", async () => {
+test("a retry undoes its entry in a map that a parallel tool stored", async () => {
   const result = await play(async (run) => {
     const counts = new Map<string, number>();
     const add = (item: string) => counts.set(item, (counts.get(item) ?? 0) + 1).size;
@@ -92,7 +102,7 @@ test("a map is stored as a whole, with the entries of an unfinished tool", async
     await callAll({ counts }, { tea, jam: () => add("jam") });
     return counts.get("tea");
   });
-  expect(result).toEqual(refused("twice (counts)"));
+  expect(result).toBe(1);
 });
 
 test("a stored value replaces a different initial value", async () => {
@@ -114,7 +124,7 @@ test("an inner agent's number is not added to a different initial value", async 
     await callAll(context, { expert });
     return context.time;
   });
-  expect(result).toEqual(refused("compute the initial value in a step"));
+  expect(result).toBe(5);
 });
 
 test("a change to an object that is missing after a resume is not dropped", async () => {
@@ -134,4 +144,36 @@ test("a tool may change an object that a slower tool created", async () => {
     return context.items;
   });
   expect(result).toEqual(["tea", "jam"]);
+});
+
+test.for(["before", "after"])("a try that fails %s a tool of another execution returns is undone", async (time) => {
+  const server = await engine();
+  const stock = { tea: 0, jam: 0 };
+  const events = new Set<string>();
+  const happened = (event: string) => until(() => void expect(events).toContain(event));
+
+  // The worker of the test kit would begin a new run for each try.
+  const order = task<"tea" | "jam", number>("order", { stepDefaults: { backoff: { initial: { milliseconds: 1 } } } });
+  const own = worker({ url: server.url }).on(order, async (item, _steps) => {
+    const cart = { cents: 0 };
+    const add = async () => {
+      const isRetry = events.has(item);
+      await turn();
+      cart.cents += 100;
+      stock[item]--;
+      events.add(item);
+
+      if (item === "jam") return happened(time === "before" ? "tea done" : "tea");
+      await happened(time === "before" ? "jam" : "jam done");
+      if (!isRetry) throw new Transient("busy");
+    };
+    await callAll({ cart, stock }, { add });
+    events.add(`${item} done`);
+    return cart.cents;
+  });
+
+  await own.start();
+  const runs = [await server.client.submit(order, "tea"), await server.client.submit(order, "jam")];
+  for (const run of runs) await until(async () => expect((await run.status()).public_state).toBe("completed"));
+  expect([await runs[0]!.result(), await runs[1]!.result(), stock]).toEqual([100, 100, { tea: -1, jam: -1 }]);
 });

@@ -1,7 +1,7 @@
 // Parallel runs with one prompt find their own steps. Python's test_parallel_agents.py has the long version.
-import { APICallError, simulateReadableStream, smoothStream, ToolLoopAgent } from "ai";
+import { APICallError, generateText, simulateReadableStream, smoothStream, ToolLoopAgent } from "ai";
 import { MockLanguageModelV4 } from "ai/test";
-import { type Steps, Transient } from "leasehold";
+import { currentStep, type Steps, Transient } from "leasehold";
 import { durable } from "leasehold/ai";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -18,6 +18,7 @@ interface Variant {
   options?: unknown;
   toolsContext?: unknown;
   isLimited?: boolean;
+  isFunction?: boolean;
 }
 
 async function ask(text: string, variant: Variant): Promise<string> {
@@ -26,6 +27,8 @@ async function ask(text: string, variant: Variant): Promise<string> {
   const response = { ...finish, content: [{ type: "text", text }] } as never;
   const doGenerate = () => (isLimited ? Promise.reject(limit) : Promise.resolve(response));
   const model = new MockLanguageModelV4({ modelId, doGenerate });
+  if (variant.isFunction) return (await durable(generateText, { stream: false })({ model, prompt })).text;
+
   const agent = new ToolLoopAgent({ model, toolsContext: toolsContext as never });
   return (await durable(agent, { stream: false }).generate({ prompt: question, options: options as never })).text;
 }
@@ -44,7 +47,7 @@ test.for(["options", "modelId", "nothing"])("the first branch answers last, and 
     Promise.all(CUSTOMERS.map((name) => ask(name + run, { [differs]: name, isLimited: name === "ann" && run === 1 }))),
   );
   expect(result).toEqual(["ann2", "bob1", "cy1"]);
-  expect(log.includes("equal input")).toBe(differs === "nothing");
+  expect(log).not.toContain("equal input");
 });
 
 test.for(["options", "modelId"])("a new run that starts first lets the others claim theirs by %s", async (differs) => {
@@ -89,22 +92,106 @@ test("a run whose calls went to another run fails the handler", async () => {
   await expect(played).rejects.toThrow("went to a run with different input");
 });
 
-test.for(["modelId", "toolsContext"])("a retried tool does not mix up agents that differ in %s", async (differs) => {
-  const played = play(async (run) => {
-    const execute = async () => {
-      const first = run > 1 && (await ask(`ann${run}`, { [differs]: "ann" }));
-      const second = await ask(`bob${run}`, { [differs]: "bob" });
-      if (run === 1) throw new Transient("busy");
-      return [first, second];
-    };
-    const content = [{ type: "tool-call", toolCallId: "c", toolName: "both", input: "{}" }];
-    const response = { ...finish, content: run === 1 ? content : [] };
-    const model = new MockLanguageModelV4({ doGenerate: response as never });
-    const agent = new ToolLoopAgent({ model, tools: { both: { inputSchema: z.object({}), execute } } });
-    return (await durable(agent, { stream: false }).generate({ prompt })).steps[0]!.toolResults[0]!.output;
+/** Returns what `work` gives after a wait. */
+async function resumed(work: (run: number, steps: Steps) => Promise<unknown>): Promise<unknown> {
+  const { result } = await play(async (run, steps) => {
+    const answers = await work(run, steps);
+    await steps.sleep("later", { minutes: 1 });
+    return answers;
   });
-  if (differs === "modelId") expect((await played).result).toEqual(["ann2", "bob1"]);
-  else await expect(played).rejects.toThrow("went to a run with different input");
+  return result;
+}
+
+/** Runs a branch for each customer. Outside I/O lets them start in the reverse order after the first run. */
+function reversing(run: number, steps: Steps, work: (name: string) => Promise<unknown>) {
+  const branch = async (name: string, at: number) => {
+    for (let turns = run === 1 ? at : 2 - at; turns > 0; turns--) await steps.busy(new Promise(setImmediate));
+    return work(name);
+  };
+  return Promise.all(CUSTOMERS.map(branch));
+}
+
+test.for([false, true])("branches with equal input keep their answers, with generateText: %s", async (isFunction) => {
+  const answers = await resumed((run, steps) => reversing(run, steps, (name) => ask(name + run, { isFunction })));
+  expect(answers).toEqual(["ann1", "bob1", "cy1"]);
+});
+
+test("branches that repeat an equal input in another order fail", async () => {
+  const twice = async (name: string) => [await ask(name, {}), await ask(name, {})];
+  await expect(resumed((run, steps) => reversing(run, steps, twice))).rejects.toThrow("parallel run with equal input");
+});
+
+test("equal runs whose branches are unknown cause a warning", async () => {
+  const { result, log } = await play(async () => {
+    const first = ask("ann", {});
+    const second = await ask("bob", {});
+    return [await first, second];
+  });
+  expect([result, log.includes("equal input")]).toEqual([["ann", "bob"], true]);
+});
+
+test("a deploy that moves a branch keeps its answer", async () => {
+  const answers = await resumed((run) => {
+    const added = run === 1 ? [] : [Promise.resolve("new")];
+    return Promise.all([...added, ask(`ann${run}`, {})]);
+  });
+  expect(answers).toEqual(["new", "ann1"]);
+});
+
+test("a new run does not take the answer of a branch that waits for it", async () => {
+  const answers = await resumed(async (run) => {
+    let unlock: () => void;
+    const lock = new Promise<void>((resolve) => (unlock = resolve));
+    const ann = async () => {
+      const answer = run > 1 && (await ask(`ann${run}`, { options: "ann" }));
+      unlock();
+      return answer;
+    };
+    return Promise.all([ann(), lock.then(() => ask(`bob${run}`, { options: "bob" }))]);
+  });
+  expect(answers).toEqual(["ann2", "bob1"]);
+});
+
+/** Runs an agent that calls `execute` once, and returns the result of that tool. */
+async function callTool(execute: () => unknown, context?: string): Promise<unknown> {
+  const content = [{ type: "tool-call", toolCallId: "c", toolName: "tool", input: "{}" }];
+  const model = new MockLanguageModelV4({ doGenerate: { ...finish, content } as never });
+  const tools = { tool: { inputSchema: z.object({}), execute } };
+  const settings = { model, prompt, tools, toolsContext: { tool: context } as never };
+  return (await durable(generateText, { stream: false })(settings)).toolResults[0]!.output;
+}
+
+test.for([
+  ["modelId", ["bob"], ["ann2", "bob1"]],
+  ["toolsContext", ["bob"], ["ann2", "bob1"]],
+  ["nothing", ["bob", "ann"], ["ann2", "bob2"]],
+  ["nothing", ["bob"], ["ann3", "bob3"]],
+] as const)("a retried tool keeps apart agents that differ in %s, after %j", async ([differs, first, expected]) => {
+  const { result } = await play((run) =>
+    callTool(async () => {
+      const answers = [];
+      for (const name of run === 1 ? first : ["ann", "bob"]) {
+        answers.push(await ask(name + run, { [differs]: name }).catch(() => "failed"));
+      }
+      if (run === 1) throw new Transient("busy");
+      return answers;
+    }),
+  );
+  expect(result).toEqual(expected);
+});
+
+test("the tools of inner agents keep their keys in any order", async () => {
+  const keys: unknown[] = [];
+  await play((run, steps) =>
+    steps.run("both", async () => {
+      for (const name of run === 1 ? ["ann", "bob"] : ["bob", "ann"]) {
+        keys.push(await callTool(() => currentStep()!.key(), name));
+      }
+      if (run === 1) throw new Transient("busy");
+    }),
+  );
+  expect(new Set(keys).size).toBe(2);
+  expect(keys.slice(2)).toEqual([keys[1], keys[0]]);
 });
 
 test.for([undefined, true])("smoothStream warns unless stream is set: %s", async (stream) => {

@@ -1,6 +1,7 @@
 // Turns the calls of one run of an agent into steps, and counts their tokens.
 import { sizeOf } from "../core/codec.js";
 import { Permanent, refuseUnknown } from "../core/errors.js";
+import { deferred } from "../core/time.js";
 import type { RunOptions } from "../steps/run.js";
 import type { State } from "../steps/state.js";
 import type { Steps } from "../steps/steps.js";
@@ -8,6 +9,7 @@ import { Wait } from "../steps/wait.js";
 import { type Context, reserve } from "../worker/context.js";
 import { type Current, current, currentStep, currentSteps } from "../worker/current.js";
 import { Words } from "../worker/words.js";
+import { currentBranch } from "./branch.js";
 import { judged, revive } from "./failures.js";
 import { Inner } from "./inner.js";
 import { labelOf, Names } from "./names.js";
@@ -61,6 +63,8 @@ export class Calls {
   isLegacy = false;
   /** Resolves once this run knows the names of its steps. */
   readonly claimed?: Promise<unknown>;
+  /** Resolves once this run knows its branch. Only the promise that the application awaits may depend on it. */
+  readonly located?: Promise<void>;
   readonly #names = new Names();
   readonly #state: State;
   readonly #steps?: Steps;
@@ -74,6 +78,7 @@ export class Calls {
     readonly handler: Current,
     readonly options: AgentOptions,
     private readonly input: Input,
+    contexts: unknown,
   ) {
     this.#state = handler.lease.parking as State;
     this.#name = labelOf(options.name ?? "agent");
@@ -83,17 +88,28 @@ export class Calls {
     this.#runs = runs.get(this.#name) ?? new Runs(this.#state, this.#name, (message) => this.warnOnce(message));
     runs.set(this.#name, this.#runs);
 
-    if (this.#steps) this.claimed = this.#runs.claim(input).then((name) => (this.#name = name));
-    else this.#inner = new Inner(this.#state, currentStep()!, this.#name, input);
+    if (!this.#steps) {
+      this.#inner = new Inner(this.#state, currentStep()!, this.#name, input, contexts);
+      return;
+    }
+
+    const found = deferred();
+    this.located = currentBranch().then((branch) => {
+      input.branch = branch;
+      found.resolve();
+    });
+    this.claimed = found.promise.then(async () => (this.#name = await this.#runs.claim(input)));
+    // The first model call awaits it, which may be several turns later.
+    void Promise.allSettled([this.claimed]);
   }
 
   /** Returns none outside a handler. Refuses a handler that cannot store the calls. */
-  static begin(options: AgentOptions, input: () => Input): Calls | undefined {
+  static begin(options: AgentOptions, contexts: unknown, input: () => Input): Calls | undefined {
     const handler = current();
     if (handler && !handler.steps) {
       throw new Permanent("a durable agent needs a handler with the parameter steps", { category: "step_refused" });
     }
-    return handler && new Calls(handler, options, input());
+    return handler && new Calls(handler, options, input(), contexts);
   }
 
   warnOnce(message: string): void {
@@ -121,7 +137,7 @@ export class Calls {
 
   /** Begins to watch the context of one call of a tool. */
   tries(context: unknown): Tries {
-    return new Tries(this.#state, context, this.#inner?.outer);
+    return new Tries(this.#state, context, this.#inner?.outer, this.#inner?.id);
   }
 
   /** Runs the code of a tool as a step with its own idempotency key. */

@@ -12,8 +12,6 @@ export interface Change {
   id?: string;
   /** The number that `value` has replaced. */
   from?: number;
-  /** That number before any tool changed it. */
-  initial?: number;
   /** True if `value` has the new last items of the array at `path`. */
   appends?: true;
 }
@@ -24,8 +22,6 @@ export interface Snapshot {
   members?: Map<string, Snapshot>;
   content?: string;
 }
-
-export const OTHER_INITIAL_VALUE = "its initial value is different in this run";
 
 const FROZEN = "this run's context is frozen";
 
@@ -80,9 +76,10 @@ export function dataOf(value: unknown): string {
   return JSON.stringify(describe(snapshot(value)));
 }
 
-export function changesSince(before: Snapshot, isRelative: boolean): Change[] {
-  const changes = [...differences(before, [], isRelative)];
-  return isRelative ? changes.map((change) => ({ ...change, id: crypto.randomUUID() })) : changes;
+/** The changes of an inner `agent` are relative, and their ids begin with the id of that agent. */
+export function changesSince(before: Snapshot, agent?: string): Change[] {
+  const changes = [...differences(before, [], !!agent)];
+  return agent ? changes.map((change) => ({ ...change, id: agent + crypto.randomUUID() })) : changes;
 }
 
 function* differences({ value, members, content }: Snapshot, path: string[], isRelative: boolean): Generator<Change> {

@@ -13,9 +13,9 @@ export interface Edit {
   after: unknown;
 }
 
-const ABSENT = Symbol("absent");
+export const ABSENT = Symbol("absent");
 
-function membersOf(holder: object): Map<unknown, unknown> {
+export function membersOf(holder: object): Map<unknown, unknown> {
   if (holder instanceof Map || holder instanceof Set) return new Map(holder.entries());
   if (holder instanceof Date) return new Map([["time", holder.getTime()]]);
   if (holder instanceof URL) return new Map([["href", holder.href]]);
@@ -34,7 +34,8 @@ function write(holder: object, key: unknown, value: unknown): void {
   else setField(holder, key as string, value);
 }
 
-const memberOf = (members: Map<unknown, unknown>, key: unknown) => (members.has(key) ? members.get(key) : ABSENT);
+export const memberOf = (members: Map<unknown, unknown>, key: unknown) =>
+  members.has(key) ? members.get(key) : ABSENT;
 
 /** Copies the objects whose changes a tool's step stores. */
 export function copyOf(...values: unknown[]): Copy {

@@ -1,16 +1,37 @@
 // The calls of an agent that runs in the body of a step. They cannot be steps, because a body cannot wait.
 import { sizeOf } from "../core/codec.js";
+import { Delay, Permanent } from "../core/errors.js";
 import { nextTurn } from "../core/time.js";
 import { INNER } from "../steps/journal.js";
 import { VALUE_BYTES_MAX } from "../steps/plan.js";
-import { type Step, stepKey } from "../steps/run.js";
+import { stepKey } from "../steps/keys.js";
+import type { Step } from "../steps/run.js";
 import type { State } from "../steps/state.js";
 import { asStep, currentStep } from "../worker/current.js";
-import { digest, labelOf, Names, numbered } from "./names.js";
-import { type Input, mixedUp } from "./runs.js";
+import { InnerNames } from "./inner-names.js";
+import { digest, labelOf, numbered } from "./names.js";
+import type { Input } from "./runs.js";
+import { hasChangesOf, initialDataOf } from "./tries.js";
 
-/** The names of tools, and the runs with their contexts, that all agents have used in one try of a step. */
-const used = new WeakMap<Step, { names: Names; runs: Map<string, string | undefined> }>();
+/** The digests that tell apart the runs with one name, prompt and settings. */
+interface Start {
+  variant: string;
+  /** The context when the run began. */
+  start?: string;
+  /** That context without the changes of tools. */
+  initial?: string;
+}
+
+/** What all agents have used in one try of a step. */
+interface Used {
+  names: InnerNames;
+  runs: Map<string, Start & { identity: string; isResumed: boolean }>;
+  /** The identities that several runs share, with nothing to tell them apart. */
+  ambiguous: Set<string>;
+  restart?: Delay;
+}
+
+const used = new WeakMap<Step, Used>();
 
 const tools = new WeakSet<Step>();
 
@@ -20,52 +41,101 @@ export function noteTool(): void {
   if (step) tools.add(step);
 }
 
+/** Throws if an agent of the running tool may have got another run's calls. The tool may have caught that error. */
+export function restartIfMixedUp(): void {
+  const restart = used.get(currentStep()!)?.restart;
+  if (restart) throw restart;
+}
+
 export class Inner {
-  readonly #names: Names;
-  readonly #run: string;
+  /** Is the same in each try for the runs with this name, prompt and settings. */
+  readonly id: string;
+  readonly #used: Used;
+  readonly #agent: string;
+  /** None if the calls of this run are not stored. */
+  readonly #run?: string;
   /** The stored calls that have been asked for in this turn. */
   readonly #found: { seq: number; resolve: () => void }[] = [];
 
   constructor(
     private readonly state: State,
     readonly outer: Step,
-    private readonly name: string,
+    name: string,
     { prompt, settings, context, model, options }: Input,
+    contexts: unknown,
   ) {
-    if (!used.has(outer)) used.set(outer, { names: new Names(), runs: new Map() });
-    const { names, runs } = used.get(outer)!;
-    this.#names = names;
-    const variant = digest(JSON.stringify([model, options]));
-    this.#run = this.#choose(digest(JSON.stringify([name, prompt, settings])), runs, variant, context);
-    runs.set(this.#run, context);
+    this.#used = used.get(outer) ?? {
+      names: new InnerNames(state, outer.key()),
+      runs: new Map(),
+      ambiguous: new Set(),
+    };
+    used.set(outer, this.#used);
 
-    for (const [label, value] of Object.entries({ variant, start: context })) {
-      if (value && tools.has(outer) && !this.#stored(label, this.#run)) {
-        state.push({ kind: "result", name: this.#nameOf(label), value: JSON.stringify(value) });
-      }
+    const identity = digest(JSON.stringify([name, prompt, settings]));
+    const variant = digest(JSON.stringify([model, options]));
+    const initial = context && digest(initialDataOf(state, contexts));
+    this.id = digest(outer.name + identity);
+    this.#agent = digest(JSON.stringify([identity, variant, initial]));
+    this.#used.names.agents.add(this.#agent);
+    if (!tools.has(outer)) return;
+
+    const { runs, ambiguous } = this.#used;
+    const isFirst = !ambiguous.has(identity) && ![...runs.values()].some((run) => run.identity === identity);
+    const start = { variant, start: context, initial };
+    this.#run = this.#isAmbiguous(identity, start) ? undefined : this.#claim(identity, start);
+
+    const isResumed = this.#run && runs.get(this.#run)!.isResumed;
+    if (isFirst && !isResumed && hasChangesOf(state, this.id, contexts)) {
+      const fault = `the agent "${name}" must start over in "${outer.name}", but its changes to the context remain`;
+      const remedy = "give each run its own name and the same context in each try";
+      throw new Permanent(`${fault}; ${remedy}`, { category: "step_refused" });
     }
   }
 
-  /** Prefers the stored run that has begun with this context. Other tools may have changed that since the last try. */
-  #choose(identity: string, taken: Map<string, string | undefined>, variant: string, context?: string): string {
-    let first: string | undefined;
-    let isReassigned = false;
+  /** A tool may start equal runs in any order, so they all start over in each try. */
+  #isAmbiguous(identity: string, own: Start): boolean {
+    const { runs, ambiguous } = this.#used;
+    const equal = [...runs].filter(([run, other]) => {
+      const starts = other.isResumed ? [other.start, this.#stored("start", run)] : [other.start];
+      return other.identity === identity && other.variant === own.variant && starts.includes(own.start);
+    });
+
+    if (this.#stored("ambiguous", identity)) ambiguous.add(identity);
+    if (equal.length === 0) return ambiguous.has(identity);
+
+    if (!ambiguous.has(identity)) this.#store("ambiguous", identity, "true");
+    ambiguous.add(identity);
+    // An earlier run may have resumed this one's calls. Unlike an error, a delay uses none of the tool's retries.
+    if (equal.some(([, other]) => other.isResumed)) throw (this.#used.restart = new Delay(new Date(0)));
+    return true;
+  }
+
+  #claim(identity: string, start: Start): string {
+    const run = this.#choose(identity, start);
+    this.#used.runs.set(run, { ...start, identity, isResumed: !!this.#stored("model", run) });
+    for (const label of ["variant", "start", "initial"] as const) {
+      if (start[label] && !this.#stored(label, run)) this.#store(label, run, start[label]);
+    }
+    return run;
+  }
+
+  /** Prefers the stored run that began with this context, and then one whose context only tools have changed since. */
+  #choose(identity: string, { variant, start, initial }: Start): string {
+    let changed: string | undefined;
     for (let count = 1; ; count++) {
       const run = numbered(identity, count);
-      if ((this.#stored("variant", run) ?? variant) !== variant) continue;
+      // 0.4.0 stored only the start.
+      const stored = { variant: this.#stored("variant", run), start: this.#stored("start", run) };
+      if (this.#used.runs.has(run) || (stored.variant ?? variant) !== variant) continue;
 
-      const start = this.#stored("start", run);
-      if (taken.has(run)) {
-        isReassigned ||= !!start && start === context && taken.get(run) !== context;
-      } else if (!start) {
-        if (isReassigned) throw mixedUp(this.name);
-        return first ?? run;
-      } else if (start === context) {
-        return run;
-      } else {
-        first ??= run;
-      }
+      if (!stored.variant && !stored.start) return changed ?? run;
+      if (stored.start === start) return run;
+      if (!stored.variant || this.#stored("initial", run) === initial) changed ??= run;
     }
+  }
+
+  #store(label: string, run: string, value: string): void {
+    this.state.push({ kind: "result", name: this.#nameOf(label, run), value: JSON.stringify(value) });
   }
 
   #stored(label: string, run: string): string | undefined {
@@ -73,24 +143,30 @@ export class Inner {
     return step?.kind === "result" ? (JSON.parse(step.value as string) as string) : undefined;
   }
 
-  #nameOf(label: string, run = this.#run): string {
+  #nameOf(label: string, run: string): string {
     const { outer } = this;
     return `${INNER}${labelOf(`${outer.name}/${label}`)}/${digest(`${outer.key()}\n${run}\n${label}`)}`;
   }
 
   /** Gives a tool a key of its own. It depends on the arguments, because a model that is asked again may differ. */
-  keyed<T>(tool: string, argumentsText: string, work: () => Promise<T>): Promise<T> {
+  async keyed<T>(tool: string, argumentsText: string, work: () => Promise<T>): Promise<T> {
     const { outer } = this;
-    const name = `${outer.name}/${this.#names.take(`${tool}/${digest(argumentsText)}`)}`;
+    const name = `${outer.name}/${this.#used.names.take(`${tool}/${digest(argumentsText)}`, this.#agent)}`;
+    const entry = this.#used.names.record();
+    if (entry) await this.#written(entry);
+
     const key = () => stepKey(outer.key(), 0, 0, name);
-    return asStep({ name, key, retryCount: outer.retryCount, signal: outer.signal }, work);
+    const idempotencyKey = () => stepKey(outer.idempotencyKey(), 0, 0, name);
+    return asStep({ name, key, idempotencyKey, retryCount: outer.retryCount, signal: outer.signal }, work);
   }
 
   /** Stores the result of a call in the journal, where the next try of the outer tool finds it. */
   async run<T>(label: string, body: () => Promise<T>): Promise<T> {
     const { state, outer } = this;
-    if (!tools.has(outer)) return body();
-    const name = this.#nameOf(label);
+    if (this.#used.restart) throw this.#used.restart;
+    if (!this.#run) return body();
+
+    const name = this.#nameOf(label, this.#run);
     const stored = state.journal.steps.get(name);
     if (stored?.kind === "result") {
       await this.#inOrder(stored.seq);

@@ -1,47 +1,156 @@
-// Fails a tool that may have changed its context twice.
+// Keeps a retried tool from changing its context twice.
 //
-// A tool that returns can store the changes of an unfinished parallel tool with its own. If that tool then fails or is
-// interrupted, its changes stay. Its next try is valid only if it leaves those members alone.
+// A tool that returns can store the edits of an unfinished parallel tool with its own. If that tool then fails or is
+// interrupted, its edits stay. Its next try first undoes them. If it cannot, it fails once it repeats one.
 import { Permanent } from "../core/errors.js";
-import { changesSince, type Snapshot, snapshot } from "./context.js";
+import { dataOf } from "./context.js";
+import { ABSENT, type Copy, copyOf, type Edit, editsSince, memberOf, membersOf, put } from "./copies.js";
+import { digest } from "./names.js";
+import { pack, type Packed, unpack } from "./values.js";
 
-/** The members of its context that an unfinished try may have changed. */
+/** An edit as a later run sees it. */
+export interface StoredEdit {
+  path: string[];
+  /** An assignment is safe to repeat. An update may build on the old value. */
+  kind: "assignment" | "append" | "update";
+  /** The digests of the values. */
+  before: string;
+  after: string;
+  /** The old value, or null if the member is new. None if undoing the edit is not safe. */
+  undo?: Packed | null;
+}
+
+export interface OwnEdit extends Edit {
+  stored: StoredEdit;
+}
+
+/** The edits that an unfinished try has left in its context. */
 export interface Overlap {
   step: string;
   tryId: string;
-  members: string[];
+  edits: StoredEdit[];
 }
 
-export function membersChangedSince(before: Snapshot): string[] {
-  return changesSince(before, false).map(({ path }) => path[0] ?? "its items");
+/** Each parallel tool stores the edits of all unfinished ones, so they must be small. */
+const STORED_LENGTH_MAX = 8192;
+
+const digestOf = (value: unknown) => digest(dataOf(value));
+
+const textOf = (key: unknown) => (typeof key === "string" ? key : dataOf(key));
+
+/** Adds the stored form to edits that were made since `copy`. */
+export function describe(edits: Edit[], copy: Copy, isCertain: boolean): OwnEdit[] {
+  if (edits.length === 0) return [];
+
+  // A copy has each object after the first one that holds it.
+  const paths = new Map<unknown, string[]>();
+  for (const [holder, members] of copy) {
+    const path = paths.get(holder) ?? [];
+    paths.set(holder, path);
+    for (const [key, member] of members) {
+      if (copy.has(member as object) && !paths.has(member)) paths.set(member, [...path, textOf(key)]);
+    }
+  }
+
+  const isGrowth = ({ holder, key, before, after }: Edit) =>
+    Array.isArray(holder) && key === "length" && (after as number) > (before as number);
+  return edits
+    .filter((edit) => !isGrowth(edit) && !initialises(edit))
+    .map((edit) => ({
+      ...edit,
+      stored: {
+        path: [...paths.get(edit.holder)!, textOf(edit.key)],
+        kind: kindOf(edit),
+        before: digestOf(edit.before),
+        after: digestOf(edit.after),
+        undo: isCertain ? undoOf(edit) : undefined,
+      },
+    }));
 }
 
-/** Collects the members of a context that change while a try awaits. */
-export class ChangedMembers {
-  readonly names = new Set<string>();
-  #last: Snapshot;
+/** Returns true for a new empty value, as `??=` creates for whichever tool comes first. */
+function initialises({ holder, before, after }: Edit): boolean {
+  if (Array.isArray(holder) || (before ?? ABSENT) !== ABSENT) return false;
+  if (typeof after !== "object" || after === null) return !after;
+  return (Array.isArray(after) ? after.length : membersOf(after).size) === 0;
+}
 
-  constructor(private readonly context: unknown) {
-    this.#last = snapshot(context);
-  }
+function kindOf({ holder, before, after }: Edit): StoredEdit["kind"] {
+  if (Array.isArray(holder) && before === ABSENT) return "append";
+  if ([before, after].some((value) => (value ?? ABSENT) === ABSENT || typeof value === "boolean")) return "assignment";
+  return typeof before === "string" && typeof after === "string" && !after.includes(before) ? "assignment" : "update";
+}
 
-  collect(): void {
-    for (const name of membersChangedSince(this.#last)) this.names.add(name);
-  }
-
-  /** Leaves out the changes that have not been collected, because another tool made them. */
-  skip(): void {
-    this.#last = snapshot(this.context);
+function undoOf({ holder, key, before, after }: Edit): StoredEdit["undo"] {
+  // A parallel tool may hold the new object, and change it later.
+  if (!Array.isArray(holder) && typeof after === "object" && after !== null) return undefined;
+  if (before === ABSENT) return null;
+  // A path keeps only the text of a deleted key.
+  if (after === ABSENT && typeof key !== "string") return undefined;
+  try {
+    return pack(before, true);
+  } catch {
+    return undefined;
   }
 }
 
-export function refuseRepeatedChanges(own: Overlap, overlaps: Overlap[]): void {
-  const earlier = overlaps.filter(({ step, tryId }) => step === own.step && tryId !== own.tryId);
-  const twice = own.members.filter((name) => earlier.some(({ members }) => members.includes(name)));
-  if (twice.length === 0) return;
+/** Reduces large edits to the members of the context that they may have changed. */
+export function bounded(overlap: Overlap): Overlap {
+  if (JSON.stringify(overlap.edits).length <= STORED_LENGTH_MAX) return overlap;
+  const places = new Map(overlap.edits.map((edit) => [placeOf(edit)[0], placeOf(edit).slice(0, 1)]));
+  return {
+    ...overlap,
+    edits: Array.from(places.values(), (path) => ({ path, kind: "update", before: "", after: "" })),
+  };
+}
 
-  const fault = `the tool call "${own.step}" may have changed its context twice (${twice.join(", ")})`;
+/** Undoes all edits, or none if another tool has changed the result of one. */
+export function undo(context: unknown, edits: StoredEdit[]): boolean {
+  if (edits.length === 0) return true;
+
+  const before = copyOf(context);
+  const isUndone = [...edits].reverse().every((edit) => undoOne(context, edit));
+  if (!isUndone) put(editsSince(before), "before");
+  return isUndone;
+}
+
+function undoOne(context: unknown, { path, kind, after, undo }: StoredEdit): boolean {
+  let place = { holder: {}, key: undefined as unknown, value: context };
+  for (const text of path) {
+    if (typeof place.value !== "object" || place.value === null) return false;
+    const members = membersOf(place.value);
+    const key = members.has(text) ? text : ([...members.keys()].find((key) => textOf(key) === text) ?? text);
+    place = { holder: place.value, key, value: memberOf(members, key) };
+  }
+
+  const { holder, key, value } = place;
+  // A parallel tool that stored only its own item has left a gap.
+  const isGap = kind === "append" && value === ABSENT && Number(key) < (holder as unknown[]).length;
+  if (undo === undefined || !(isGap || digestOf(value) === after)) return false;
+
+  if (kind === "append" && Array.isArray(holder)) holder.splice(Number(key), 1);
+  else put([{ holder, key, before: undo ? unpack(undo) : ABSENT, after: value }], "before");
+  return true;
+}
+
+const placeOf = ({ path, kind }: StoredEdit) => (kind === "append" ? path.slice(0, -1) : path);
+
+function repeats(edit: StoredEdit, earlier: StoredEdit[]): boolean {
+  if (edit.kind === "assignment") return false;
+
+  const place = placeOf(edit);
+  const related = earlier.filter((one) => placeOf(one).every((key, at) => key === (place[at] ?? key)));
+  // The same result from another old value does not depend on that value.
+  const isConstant = related.some(({ before, after }) => after === edit.after && before !== edit.before);
+  return related.length > 0 && !isConstant;
+}
+
+export function refuseRepeatedEdits(own: Overlap, earlier: StoredEdit[]): void {
+  const twice = new Set(own.edits.filter((edit) => repeats(edit, earlier)).map(({ path }) => path[0]));
+  if (twice.size === 0) return;
+
+  const fault = `the tool call "${own.step}" may have changed its context twice (${[...twice].join(", ")})`;
   const cause = "an earlier try ran in parallel with another tool and could not be undone";
-  const remedy = "run these tools one at a time, or return the values";
+  const remedy = "change the context after the tool's last await, or run these tools one at a time";
   throw new Permanent(`${fault}: ${cause}; ${remedy}`, { category: "step_refused" });
 }

@@ -2,6 +2,7 @@
 //
 // Runs are numbered in the order in which they first started. A run takes the stored run with the same input. If there
 // is none, it is either new or its input has changed, so it first lets the other branches claim their runs.
+// Among runs with equal input, the branch decides.
 import { Permanent } from "../core/errors.js";
 import { deferred, type Deferred, within } from "../core/time.js";
 import { INNER, type Step } from "../steps/journal.js";
@@ -13,24 +14,31 @@ import { numbered } from "./names.js";
 /** How long a run with a known prompt waits for other branches, unless one of them is in `steps.busy`. */
 const SHORT_WAIT_MS = 1000;
 
+const TAKEN = "went to a run with different input that started earlier";
+const AMBIGUOUS =
+  "may belong to a parallel run with equal input, because the runs start in a different order than before";
+
 const DIGESTS = ["prompt", "settings", "context", "model", "options"] as const;
 
 /** The digests that tell runs apart. Each model call stores them. 0.3.0 stored the first, and 0.4.0 the first three. */
 export interface Input extends Partial<Record<(typeof DIGESTS)[number], string>> {
   /** The earlier runs whose input has changed to this one. They would otherwise take this run's steps after a resume. */
   sameAs?: number[];
+  /** The position of the branch that started the run, if it is known. */
+  branch?: string;
 }
 
 interface Claim {
   input: Input;
   resolve(name: string): void;
+  reject(error: Error): void;
 }
 
 function inputOf(step: Step | undefined): Input | undefined {
   if (step?.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
   if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
   const stored = Object(JSON.parse(step.value)) as Input;
-  const keys = [...DIGESTS, "sameAs"] as const;
+  const keys = [...DIGESTS, "sameAs", "branch"] as const;
   return Object.fromEntries(keys.filter((key) => key in stored).map((key) => [key, stored[key]]));
 }
 
@@ -40,10 +48,8 @@ function matches(stored: Input, input: Input): boolean {
   return DIGESTS.every((key) => stored[key] === undefined || stored[key] === input[key]);
 }
 
-export function mixedUp(agent: string): Permanent {
-  const fault = `the stored calls of the agent "${agent}" went to a run with different input that started earlier`;
-  return new Permanent(`${fault}; give each run its own name`, { category: "step_refused" });
-}
+const isElsewhere = (stored: Input, input: Input) =>
+  !!stored.branch && !!input.branch && stored.branch !== input.branch;
 
 /** The runs of the agents with one name, in one run of a handler. */
 export class Runs {
@@ -53,7 +59,11 @@ export class Runs {
   /** The runs that were claimed with a different input than the stored one. */
   readonly #reassigned: { number: number; stored: Input; input: Input }[] = [];
   readonly #waiting = new Set<Claim>();
-  /** The runs that have a call in progress, by their input. */
+  /** The inputs of all claims, each with the branch that stored its run. */
+  readonly #assigned: { input: Input; owner?: string }[] = [];
+  /** The inputs whose branches have started in a different order than before. */
+  readonly #reordered: Input[] = [];
+  /** The runs in unknown branches that have a call in progress, by their input. */
   readonly #active = new Map<string, Input>();
   #previous?: { number: number; input: Input };
   #allAssigned?: Deferred<void>;
@@ -75,17 +85,20 @@ export class Runs {
     for (const number of [...numbers].sort((a, b) => a - b)) {
       const input = this.#storedInput(number);
       if (!input) continue;
-      for (const same of [number, ...(input.sameAs ?? [])]) this.#stored.set(same, input);
+      for (const same of input.sameAs ?? [])
+        this.#stored.set(same, { ...input, branch: this.#stored.get(same)?.branch });
+      this.#stored.set(number, input);
     }
   }
 
   /** Returns the name that the steps of a run with this input begin with. It may set `input.sameAs`. */
   claim(input: Input): Promise<string> {
     const isTaken = this.#reassigned.some(({ stored }) => matches(stored, input));
-    if (isTaken && this.#matching(input).length === 0) throw mixedUp(this.label);
+    if (isTaken && this.#matching(input).length === 0) throw this.#refusal(TAKEN);
+    if (this.#isAmbiguous(input)) throw this.#refusal(AMBIGUOUS);
 
-    return new Promise((resolve) => {
-      this.#waiting.add({ input, resolve });
+    return new Promise((resolve, reject) => {
+      this.#waiting.add({ input, resolve, reject });
       this.#assignCertain();
       this.#isParallel ||= this.#waiting.size > 1;
       if (this.#hasTimedOut) this.#assignRest();
@@ -95,6 +108,8 @@ export class Runs {
 
   /** Surrounds a call. Warns about parallel runs that only their starting order tells apart. */
   async during<T>(input: Input, call: () => PromiseLike<T>): Promise<T> {
+    if (input.branch) return call();
+
     const key = JSON.stringify(input, [...DIGESTS]);
     if ((this.#active.get(key) ?? input) !== input) {
       const risk = "they swap answers if they start in a different order after a wait";
@@ -107,6 +122,33 @@ export class Runs {
     } finally {
       this.#active.delete(key);
     }
+  }
+
+  #refusal(fault: string): Permanent {
+    const reason = `the stored calls of the agent "${this.label}" ${fault}; give each run its own name`;
+    return new Permanent(reason, { category: "step_refused" });
+  }
+
+  /** Returns true if neither its branch nor its order tells which of the runs with this input is its own. */
+  #isAmbiguous(input: Input): boolean {
+    if (!input.branch) return false;
+    const equal = this.#assigned.filter((one) => matches(one.input, input));
+    const isTaken = equal.some((one) => one.owner === input.branch && isElsewhere(one.input, input));
+    if (isTaken) return true;
+
+    const [first] = this.#matching(input);
+    if (first === undefined) return false;
+    if (this.#own(input) && isElsewhere(this.#stored.get(first)!, input)) this.#reordered.push(input);
+    // A branch that repeats an input may take its work from a queue. In another order, it then has other work.
+    return this.#isReordered(input) && equal.some((one) => one.input.branch === input.branch);
+  }
+
+  #isReordered(input: Input): boolean {
+    return this.#reordered.some((other) => matches(other, input));
+  }
+
+  #own(input: Input): number | undefined {
+    return this.#matching(input).find((number) => this.#stored.get(number)!.branch === input.branch);
   }
 
   async #waitForBranches(): Promise<void> {
@@ -136,6 +178,7 @@ export class Runs {
     const next = this.#next();
     const matching = this.#matching(input);
     const [match] = matching;
+    if (match !== undefined && isElsewhere(this.#stored.get(match)!, input)) return undefined;
     if (this.#stored.get(next)?.prompt) return match;
     if (match === undefined) return next;
 
@@ -152,24 +195,55 @@ export class Runs {
     for (this.#assignCertain(); this.#waiting.size > 0; this.#assignCertain()) {
       const choices = Array.from(this.#waiting, (claim) => ({ claim, ...this.#closest(claim.input) }));
       const { claim, number, score } = choices.reduce((best, choice) => (choice.score > best.score ? choice : best));
-      // A changed prompt has its own warning.
-      if (score > 0) {
-        const remedy = "unless a deploy changed them, compute them in steps and give each parallel run its own name";
-        this.warn(`resumes the agent "${this.label}" with different settings or context; ${remedy}`);
-      }
-      this.#reassigned.push({ number, stored: this.#stored.get(number)!, input: claim.input });
-      this.#assign(claim, number);
+      if (this.#matching(claim.input).length > 0) this.#assignEqual(claim);
+      else this.#assignChanged(claim, number, score);
     }
+  }
+
+  /** The first stored run with this input is of a branch that has not come. It is late, or a deploy has moved it. */
+  #assignEqual(claim: Claim): void {
+    const { input } = claim;
+    const rivals = [...this.#waiting].filter((other) => matches(other.input, input));
+    if (!this.#isReordered(input) || rivals.every((rival) => this.#own(rival.input))) {
+      return this.#assign(claim, this.#own(input) ?? this.#matching(input)[0]!);
+    }
+
+    for (const rival of rivals) {
+      rival.reject(this.#refusal(AMBIGUOUS));
+      this.#remove(rival);
+    }
+  }
+
+  #assignChanged(claim: Claim, number: number, score: number): void {
+    const stored = this.#stored.get(number)!;
+    const arrived = [...this.#assigned, ...this.#waiting];
+    // Its own branch may still be on its way, for example behind a lock.
+    if (isElsewhere(stored, claim.input) && !arrived.some(({ input }) => input.branch === stored.branch)) {
+      const remedy = "if a deploy changed both its input and its position, its calls are repeated; give it a name";
+      this.warn(`starts the agent "${this.label}" beside a stored run of another branch; ${remedy}`);
+      return this.#assign(claim, this.#next(true));
+    }
+
+    // A changed prompt has its own warning.
+    if (score > 0) {
+      const remedy = "unless a deploy changed them, compute them in steps and give each parallel run its own name";
+      this.warn(`resumes the agent "${this.label}" with different settings or context; ${remedy}`);
+    }
+    this.#reassigned.push({ number, stored, input: claim.input });
+    this.#assign(claim, number);
   }
 
   /** The score is positive for the same prompt, 0 for a parallel run with the same context and options, or else -1. */
   #closest(input: Input): { number: number; score: number } {
-    const own = [...this.#stored].find(([, { context, options = input.options }]) => {
+    const ownFirst = [...this.#stored].sort(
+      ([, a], [, b]) => Number(isElsewhere(a, input)) - Number(isElsewhere(b, input)),
+    );
+    const own = ownFirst.find(([, { context, options = input.options }]) => {
       return this.#isParallel && context === input.context && options === input.options;
     });
 
-    let best = own ? { number: own[0], score: 0 } : { number: this.#next(), score: -1 };
-    for (const [number, stored] of this.#stored) {
+    let best = own ? { number: own[0], score: 0 } : { number: ownFirst[0]?.[0] ?? this.#next(), score: -1 };
+    for (const [number, stored] of ownFirst) {
       const score = DIGESTS.filter((key) => stored[key] === input[key]).length;
       if (stored.prompt === input.prompt && score > best.score) best = { number, score };
     }
@@ -188,11 +262,15 @@ export class Runs {
     }
     this.#previous = { number, input: claim.input };
 
+    this.#assigned.push({ input: claim.input, owner: this.#stored.get(number)?.branch });
     this.#stored.delete(number);
     this.#claimed.add(number);
-    this.#waiting.delete(claim);
     claim.resolve(numbered(this.label, number));
+    this.#remove(claim);
+  }
 
+  #remove(claim: Claim): void {
+    this.#waiting.delete(claim);
     if (this.#waiting.size === 0) {
       this.#allAssigned?.resolve();
       this.#allAssigned = undefined;
@@ -203,9 +281,9 @@ export class Runs {
     return [...this.#stored].filter(([, stored]) => matches(stored, input)).map(([number]) => number);
   }
 
-  #next(): number {
+  #next(skipsStored = false): number {
     let number = 1;
-    while (this.#claimed.has(number)) number++;
+    while (this.#claimed.has(number) || (skipsStored && this.#stored.get(number)?.prompt)) number++;
     return number;
   }
 

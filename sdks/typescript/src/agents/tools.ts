@@ -3,9 +3,9 @@ import { messageOf, Permanent, StepFailed } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import { currentStep } from "../worker/current.js";
 import type { Calls } from "./calls.js";
-import { type Change, holderOf, OTHER_INITIAL_VALUE } from "./context.js";
+import { type Change, holderOf } from "./context.js";
 import { isOfEngine } from "./failures.js";
-import { noteTool } from "./inner.js";
+import { noteTool, restartIfMixedUp } from "./inner.js";
 import type { Response } from "./responses.js";
 import type { Changed } from "./tries.js";
 import { pack, type Packed, unpack } from "./values.js";
@@ -248,7 +248,7 @@ export class Tools {
   /** Runs after all parallel tools, because a slower one may restore the object that a faster one changed. */
   #refuseUnapplied(): void {
     for (const { tool, context, change } of this.#unapplied.splice(0)) {
-      if (change.lost !== OTHER_INITIAL_VALUE && holderOf(context, change)) continue;
+      if (holderOf(context, change)) continue;
       throw new Permanent(lossOf(tool, change, "compute the initial value in a step"), { category: "step_refused" });
     }
   }
@@ -261,6 +261,7 @@ export class Tools {
       const ended = await outcomeOf(() =>
         tool.execute!(input, { ...call, abortSignal: calls.signal(call.abortSignal) }),
       );
+      restartIfMixedUp();
       const shown =
         ended.error === undefined ? await shownOf(tool, { toolCallId, input, output: ended.output }) : undefined;
       return stored({ ...ended, shown });

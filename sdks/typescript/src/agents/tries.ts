@@ -1,23 +1,23 @@
 // Decides which changes to a context a try of a tool stores, and takes back those of a try that fails.
 //
-// Tools that run at once may share a context. A try surely owns what it changes before its first `await`. Nothing shows
-// whose a later change is, and that of a good tool must not be lost. So the next tool that returns stores it, and it is
-// taken back only if all of them fail.
+// Tools that run at once may share a context. What a try changes before its first `await` is kept apart. A later change
+// is stored by the next tool that returns, so that a good tool's is never lost. It is taken back if all of them fail, or
+// else by the next try of the tool that made it.
 import { nextTurn } from "../core/time.js";
 import type { Step } from "../steps/run.js";
 import type { State } from "../steps/state.js";
-import {
-  type Change,
-  changesSince,
-  fieldOf,
-  holderOf,
-  OTHER_INITIAL_VALUE,
-  restore,
-  type Snapshot,
-  snapshot,
-} from "./context.js";
+import { type Change, changesSince, fieldOf, holderOf, restore, type Snapshot, snapshot } from "./context.js";
 import { type Copy, copyOf, editsSince, Patch, put } from "./copies.js";
-import { ChangedMembers, membersChangedSince, type Overlap, refuseRepeatedChanges } from "./overlaps.js";
+import {
+  bounded,
+  describe,
+  type Overlap,
+  type OwnEdit,
+  refuseRepeatedEdits,
+  type StoredEdit,
+  undo,
+} from "./overlaps.js";
+import { Recorder } from "./recorder.js";
 
 /** What a tool's step stores about its context. */
 export interface Changed {
@@ -55,17 +55,38 @@ const overlaps = new WeakMap<State, Overlap[]>();
 /** For each run, the members that each object had when a tool first got it. */
 const initials = new WeakMap<State, WeakMap<object, Map<unknown, unknown>>>();
 
+/** Returns a text that differs for contexts with different data, apart from the changes of this run's tools. */
+export function initialDataOf(state: State, context: unknown): string {
+  const copy = copyOf(context);
+  const seen = new Set<unknown>();
+  const dataOf = (value: unknown): unknown => {
+    if (Object(value) !== value) return String(value);
+    if (seen.has(value)) return null;
+    seen.add(value);
+    const members = initials.get(state)?.get(value as object) ?? copy.get(value as object) ?? [];
+    return Array.from(members, (entry) => entry.map(dataOf));
+  };
+  return JSON.stringify(dataOf(context));
+}
+
+/** Returns true if a context still has a change that the inner agent with this id has made. */
+export function hasChangesOf(state: State, agent: string, context: unknown): boolean {
+  const copy = copyOf(context);
+  return [...(made.get(state) ?? [])].some(([id, { holder }]) => id.startsWith(agent) && (!holder || copy.has(holder)));
+}
+
 /** The context of one call of a tool, in one run of a handler. */
 export class Tries {
   /** The start of the first try, if the tool has run. */
   first?: Moment;
   #last?: Try;
 
-  /** A tool of an inner agent has the step in which that runs as `outer`. */
+  /** A tool of an inner agent has the step in which that runs as `outer`, and the id of that `agent`. */
   constructor(
     readonly state: State,
     readonly context: unknown,
     readonly outer?: Step,
+    readonly agent?: string,
   ) {
     if (!made.has(state)) {
       made.set(state, new Map());
@@ -87,9 +108,7 @@ export class Tries {
     const own = (this.#last = new Try(this, step, start));
     const takeBack = this.outer ? undefined : this.state.activation?.lend(new Set(start.copy.keys()));
     try {
-      const running = this.exclusively(work);
-      own.recordOpening(start);
-      const result = await running;
+      const result = await own.begin(work);
       return step.signal.aborted ? (result as T & Changed) : { ...result, ...own.succeed() };
     } finally {
       own.fail();
@@ -105,24 +124,10 @@ export class Tries {
   /** Runs synchronous code, whose changes cannot be those of a try that is awaiting. */
   exclusively<T>(work: () => T): T {
     const awaiting = [...open].filter(({ call, hasFailed }) => call.state === this.state && !hasFailed);
-    for (const { later } of awaiting) later?.collect();
+    for (const { later } of awaiting) later.collect();
     const result = work();
-    for (const { later } of awaiting) later?.skip();
+    for (const { later } of awaiting) later.skip();
     return result;
-  }
-
-  initialOf(change: Change): number | undefined {
-    const holder = holderOf(this.context, change);
-    const value = holder && initials.get(this.state)!.get(holder)?.get(change.path.at(-1));
-    return Number.isFinite(value) ? (value as number) : undefined;
-  }
-
-  /** A tool may have assigned a number or added to it. From another initial value, the two give different results. */
-  #restore(change: Change): string | undefined {
-    const { path, from, initial } = change;
-    const startsElsewhere = initial !== undefined && initial !== (this.initialOf(change) ?? initial);
-    if (startsElsewhere && path.reduce(fieldOf, this.context) !== from) return OTHER_INITIAL_VALUE;
-    return restore(this.context, change);
   }
 
   /** Makes the stored changes of a tool that has not run. Returns those that it cannot make, with the reason. */
@@ -134,8 +139,8 @@ export class Tries {
       return !found || (found.holder && found.holder !== holderOf(this.context, change));
     });
 
-    const results = this.exclusively(() => due.map((change) => ({ ...change, lost: this.#restore(change) })));
-    this.keep({ changes: due, includes, unfinished: [...unfinished, ...this.unfinished()] });
+    const results = this.exclusively(() => due.map((change) => ({ ...change, lost: restore(this.context, change) })));
+    this.keep({ changes: due, includes, unfinished });
     return results.filter(({ lost }) => lost);
   }
 
@@ -148,6 +153,7 @@ export class Tries {
     for (const id of includes) known.set(id, { time });
     for (const change of changes) if (change.id) known.set(change.id, { time, holder: holderOf(this.context, change) });
     for (const other of this.neighbours()) {
+      if (other.hadSiblings) overlaps.get(other.call.state)!.push(other.leftovers());
       if (other.hasFailed) open.delete(other);
       else other.base = momentOf(other.call.context);
     }
@@ -167,12 +173,21 @@ export class Tries {
   }
 
   /** Returns what siblings may have contributed to `changes`, which lack the openings of `excluded`. */
-  unfinished(changes: Change[] = [], excluded: Try[] = []): Overlap[] {
+  unfinished(changes: Change[], excluded: Try[]): Overlap[] {
     const replaced = changes.filter(({ appends }) => !appends);
-    const stored = copyOf(...replaced.map(({ path }) => path.reduce(fieldOf, this.context)));
+    const whole = copyOf(...replaced.map(({ path }) => path.reduce(fieldOf, this.context)));
+    const places = changes.map((change) => ({ holder: holderOf(this.context, change), key: change.path.at(-1) }));
+
     return this.siblings()
-      .map((other) => other.leftovers(excluded.includes(other) ? undefined : stored))
-      .filter(({ members }) => members.length > 0);
+      .map((other) => {
+        const now = copyOf(other.call.context);
+        const isStored = ({ holder, key }: OwnEdit) =>
+          whole.has(holder) ||
+          !now.has(holder) ||
+          places.some((place) => place.holder === holder && (place.key === key || Array.isArray(holder)));
+        return bounded(other.storedEdits(isStored, excluded.includes(other)));
+      })
+      .filter(({ edits }) => edits.length > 0);
   }
 
   isWithin(other: Tries): boolean {
@@ -183,13 +198,18 @@ export class Tries {
 class Try {
   /** The changes before its first `await`. */
   opening?: Patch;
-  /** The changes after its first `await`, which may also be a neighbour's. */
-  later?: ChangedMembers;
+  /** The changes after its first `await`. */
+  readonly later: Recorder;
   hasFailed = false;
-  #hadSiblings = false;
-  #openingMembers: string[] = [];
+  hadSiblings = false;
+  /** The parts of its context that a tool of another execution has had too. */
+  readonly #foreign = new Set<object>();
+  readonly #start: Moment;
+  #openingEdits: OwnEdit[] = [];
+  /** The edits of earlier tries that could not be undone. */
+  #earlier: StoredEdit[] = [];
+  readonly #stored = new Set<OwnEdit>();
   readonly #id = crypto.randomUUID();
-  readonly #time: number;
 
   /** `base` is its start, or the end of the last neighbour that has returned. */
   constructor(
@@ -197,63 +217,98 @@ class Try {
     private readonly step: Step,
     public base: Moment,
   ) {
-    this.#time = base.time;
+    this.#start = base;
     // A tool that ignores its signal may never end.
-    for (const other of open)
-      if (other.call.state.stop && (other.hasFailed || other.step.signal.aborted)) open.delete(other);
+    for (const other of open) {
+      if (other.call.state.stop && (other.hasFailed || other.step.signal.aborted)) other.#close();
+    }
+
+    this.later = new Recorder(call.context);
+    const holders = [...base.copy.keys()];
+    for (const other of open) {
+      const common = holders.filter((holder) => other.base.copy.has(holder));
+      if (common.length === 0) continue;
+
+      const isSibling = other.call.state === call.state && other.call !== call && !call.isWithin(other.call);
+      for (const one of [this, other]) {
+        one.later.share();
+        one.hadSiblings ||= isSibling;
+        if (other.call.state !== call.state) for (const holder of common) one.#foreign.add(holder);
+      }
+    }
+
     byStep.set(step, this);
     open.add(this);
   }
 
-  recordOpening(start: Moment): void {
+  /** Undoes what earlier tries have left, and calls `work`. */
+  begin<T>(work: () => T): T {
+    const { call } = this;
+    const start = this.#start;
+    // A failed try stays open, with its changes in place, for as long as a sibling runs.
+    const failed = [...open].filter((one) => one.hasFailed && one.call.state === call.state);
+    const all = [...overlaps.get(call.state)!, ...failed.map((one) => one.leftovers())];
+    const latest = new Map(all.filter(({ step }) => step === this.step.name).map((one) => [one.tryId, one.edits]));
+    const left = [...latest.values()].flat();
+
+    const running = call.exclusively(() => {
+      if (!undo(call.context, left)) this.#earlier = left;
+      return this.later.start(work);
+    });
     this.opening = new Patch(start.copy);
-    this.#openingMembers = membersChangedSince(start.snapshot);
-    this.later = new ChangedMembers(this.call.context);
+    this.#openingEdits = describe(this.opening.edits, start.copy, true);
+    return running;
   }
 
-  /** Returns the changes that cannot be separated from a neighbour's, which has `stored` these objects whole. */
-  leftovers(stored?: Copy): Overlap {
-    const isStored = this.opening?.edits.some(({ holder }) => stored?.has(holder));
-    return this.#overlap(!isStored && !this.hasFailed && this.#canUndoOpening() ? [] : this.#openingMembers);
+  /** Returns the edits that stay in this run's context, if the try fails. */
+  leftovers(): Overlap {
+    const all = this.#edits;
+    return this.#overlap(!this.hasFailed && this.#canUndoOpening() ? this.later.edits : all);
   }
 
-  #overlap(openingMembers: string[]): Overlap {
-    if (!this.hasFailed) this.later?.collect();
-    const members = new Set([...openingMembers, ...(this.later?.names ?? [])]);
-    return { step: this.step.name, tryId: this.#id, members: [...members] };
+  /** Returns the edits that a later run gets from a sibling's step, including those that earlier siblings stored. */
+  storedEdits(isStored: (edit: OwnEdit) => boolean, lacksOpening: boolean): Overlap {
+    const all = this.#edits;
+    for (const edit of lacksOpening ? this.later.edits : all) if (isStored(edit)) this.#stored.add(edit);
+    return this.#overlap(all.filter((edit) => this.#stored.has(edit)));
+  }
+
+  get #edits(): OwnEdit[] {
+    this.later.collect();
+    return [...this.#openingEdits, ...this.later.edits];
+  }
+
+  #overlap(edits: OwnEdit[]): Overlap {
+    return { step: this.step.name, tryId: this.#id, edits: edits.map(({ stored }) => stored) };
   }
 
   succeed(): Changed {
     const { call } = this;
-    // A failed try stays open, with its changes in place, for as long as a sibling runs.
-    const failed = [...open].filter((one) => one.hasFailed && one.call.state === call.state && one.#hadSiblings);
-    const earlier = [...overlaps.get(call.state)!, ...failed.map((one) => one.leftovers())];
-    refuseRepeatedChanges(this.#overlap(this.#openingMembers), earlier);
+    refuseRepeatedEdits(this.#overlap(this.#edits), this.#earlier);
 
     // The calls of an inner agent are repeated when its tool is tried again, so each stores only what no other has.
     const since = call.outer ? this.base : call.first!;
-    const others = call.neighbours().filter((other) => other.#time > since.time && other.opening?.isIntact);
+    const others = call.neighbours().filter((other) => other.#start.time > since.time && other.opening?.isIntact);
     const foreign = others.flatMap(({ opening }) => opening!.edits);
     put(foreign, "before");
-    const changes = changesSince(since.snapshot, !!call.outer);
+    const changes = changesSince(since.snapshot, call.agent);
     put(foreign, "after");
-    for (const change of changes) if (change.from !== undefined) change.initial = call.initialOf(change);
 
     const unfinished = call.unfinished(changes, others);
     const includes = call.outer ? [] : this.#madeSince(since);
     this.#close();
-    call.keep({ changes, includes, unfinished });
+    call.keep({ changes, includes });
     // The changes of an inner agent have ids, so a retry of the outer tool does not make them twice.
-    for (const other of open) if (call.isWithin(other.call)) other.later?.skip();
+    for (const other of open) if (call.isWithin(other.call)) other.later.skip();
     return { changes: unlessEmpty(changes), includes: unlessEmpty(includes), unfinished: unlessEmpty(unfinished) };
   }
 
   /** Does nothing once the try has ended. */
   fail(): void {
     if (!open.has(this) || this.hasFailed) return;
-    this.later?.collect();
+    this.later.stop();
     this.hasFailed = true;
-    this.#hadSiblings = this.call.siblings().length > 0;
+    if (this.#foreign.size > 0 && !this.hadSiblings) return this.#undoBesideOtherExecutions();
 
     const neighbours = this.call.neighbours();
     if (neighbours.some(({ hasFailed }) => !hasFailed)) return this.#undoOpening();
@@ -264,7 +319,19 @@ class Try {
       one.#close();
     }
     const { time } = all.at(-1)!.base;
-    for (const one of all.sort((a, b) => b.#time - a.#time)) if (one.#time < time) one.#undoOpening();
+    for (const one of all.sort((a, b) => b.#start.time - a.#start.time)) if (one.#start.time < time) one.#undoOpening();
+  }
+
+  /** Takes back its own edits. One that another execution has built on stays, like any side effect of a failed try. */
+  #undoBesideOtherExecutions(): void {
+    const { state, context } = this.call;
+    this.#close();
+    for (const { holder, stored } of this.#edits.reverse()) if (this.#foreign.has(holder)) undo(context, [stored]);
+
+    const known = made.get(state)!;
+    for (const id of this.#madeSince(this.#start)) if (!this.#foreign.has(known.get(id)!.holder!)) known.delete(id);
+    const unshared = editsSince(this.#start.copy).filter(({ holder }) => !this.#foreign.has(holder));
+    put(unshared, "before");
   }
 
   /** False once a tool has built on those changes, or has replaced a changed object with a copy. */
@@ -275,7 +342,7 @@ class Try {
 
   #undoOpening(): void {
     const { opening } = this;
-    if (this.#canUndoOpening()) this.#openingMembers = [];
+    if (this.#canUndoOpening()) this.#openingEdits = [];
     if (opening?.isIntact) this.call.exclusively(() => put(opening.edits, "before"));
   }
 
@@ -288,6 +355,10 @@ class Try {
 
   /** Also ends the tries of its inner agents. */
   #close(): void {
-    for (const other of open) if (other.call.isWithin(this.call)) open.delete(other);
+    for (const other of open) {
+      if (!other.call.isWithin(this.call)) continue;
+      other.later.stop();
+      open.delete(other);
+    }
   }
 }

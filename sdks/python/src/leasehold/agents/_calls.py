@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Hashable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -16,15 +15,18 @@ from .._worker.frames import Output, Words
 from ..context import Context, SyncContext
 from ..errors import Permanent, StepFailed, Transient
 from ..steps.api import Name, Steps
+from ..steps.run import Run
 from ..steps.tries import Step, StepOptions
 from ..task import STEP_RETRIES
 from ..wait import Wait
+from ._branches import Branch
 from ._context import Watch, is_stored
 from ._errors import is_of_engine, judged, note_class, restored, tokens_of
+from ._inner import InnerNames
 from ._loans import Loans
 from ._names import Names, digest_of
 from ._overlaps import Overlaps
-from ._runs import Runs
+from ._runs import Runs, qualified
 from ._streams import Doubtful, streams
 from ._typed import UNSTORABLE, loaded, lossless
 from ._usage import Meter, measuring
@@ -73,23 +75,36 @@ def checked(options: AgentOptions) -> AgentOptions:
 class Shared:
     """The state that all agents in one run of a handler share."""
 
+    run: Run
+    id: object = field(default_factory=object)
     names: Names = field(default_factory=Names)
     finder: Runs = field(default_factory=Runs)
     runs: dict[str | None, Any] = field(default_factory=dict)
     """An adapter's state, by the library's id of the run."""
     watches: dict[int, Watch] = field(default_factory=dict)
-    inner_names: dict[tuple[str, int], Names] = field(default_factory=lambda: defaultdict(Names))
+    first_digests: dict[int, str] = field(default_factory=dict)
+    """The digest of each context when the handler's own task first passed it to an agent."""
+    inner_names: dict[tuple[str, int], InnerNames] = field(default_factory=dict)
     """The calls of inner agents, by the name and the try of the step that runs them."""
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     """An execution suspends for one approval at a time."""
     overlaps: Overlaps = field(default_factory=Overlaps)
     loans: Loans = field(default_factory=Loans)
 
-    def inner_step(self, outer: Step, tool: str, arguments: object) -> Step:
+    def names_in(self, outer: Step) -> InnerNames:
+        return self.inner_names.setdefault((outer.name, outer.retry_count), InnerNames(self.run, Step.key(outer)))
+
+    def inner_step(self, outer: Step, tool: str, arguments: object, agent: str | None = None) -> Step:
         """Returns a step with a key of its own. Another try may ask the model again, so the call's id has no part."""
-        name = self.inner_names[outer.name, outer.retry_count].take(f"{tool}/{digest_of(arguments)}")
+        name = self.names_in(outer).take(f"{tool}/{digest_of(arguments)}", agent)
         return Step(
-            f"{outer.name}/{name}", outer.retry_count, outer._execution_id, outer._created_at, outer._generation
+            f"{outer.name}/{name}",
+            outer.retry_count,
+            outer._execution_id,
+            outer._created_at,
+            outer._generation,
+            _seed=outer._seed,
+            _forgotten_results=outer._forgotten_results,
         )
 
 
@@ -97,7 +112,7 @@ def shared() -> Shared | None:
     """Returns none outside a handler, and in a thread of a body. Refuses a handler that cannot store the calls."""
     ctx, steps = Context.current(), _current.steps.get()
     if ctx and isinstance(steps, Steps) and asyncio._get_running_loop() is steps._run.loop:
-        ctx._agents = ctx._agents or Shared()
+        ctx._agents = ctx._agents or Shared(steps._run)
         return ctx._agents
     if (ctx or SyncContext.current()) and not Step.current():
         raise Permanent("a durable agent needs an async def handler with the parameter steps", category="step_refused")
@@ -127,8 +142,9 @@ class Calls:
         self._ctx, self._shared, self._options, self._name, self.names = ctx, shared, options, name, Names()
         self._steps: Steps | None = None
         self._budget = budget(deps) if callable(budget) else budget
-        self._watch = shared.watches.setdefault(id(deps), Watch(deps, shared))
+        self._watch = shared.watches.setdefault(id(deps), Watch(deps, shared.id))
         self._digests: Json = {}
+        self._inner_id: str | None = None
         self.holds_text = False
         """Set it while the agent has a check of its output. Only `publish` then shows text."""
         self._is_held = False
@@ -144,17 +160,28 @@ class Calls:
         prompt: object,
         history: object,
         settings: object,
+        texts: object = None,
     ) -> Self:
-        """Finds the run's steps. `deps`, `history` and `settings` tell runs with the same prompt apart."""
+        """Finds the run's steps. `deps`, `settings` and the `texts` or else the id of a `history` tell runs apart."""
         calls = cls(shared, name, options, deps)
         if steps := Steps.current():
+            branch = Branch(steps._run)
+            context = calls._watch.digest()
+            if branch.is_handler:
+                # Runs in a row on one object continue each other, even if it has been reloaded with their changes.
+                context = shared.first_digests.setdefault(id(deps), context)
+
             calls._digests = {
                 "prompt": digest_of(prompt),
-                "context": digest_of([calls._watch.digest(), history]),
+                "context": digest_of([context, history]),
+                "data": digest_of([context, texts or history]),
                 "settings": digest_of(settings),
             }
-            calls._name = await shared.finder.claim(steps, name, calls._digests)
+            calls._name = await shared.finder.claim(steps, name, calls._digests, branch)
             calls._steps = steps.scope(calls._name)
+        elif step := Step.current():
+            calls._inner_id = digest_of([qualified(name), prompt, calls._watch.digest(), settings, texts])
+            shared.names_in(step).agents.add(calls._inner_id)
         return calls
 
     @property
@@ -197,8 +224,9 @@ class Calls:
     async def tool(self, label: str, name: str, arguments: object, body: Body, meter: Meter | None = None) -> Any:
         """Runs the application's code, which may have effects and may change the context."""
         if step := Step.current():
-            outer = _current.step.set(self._shared.inner_step(step, name, arguments))
+            outer = _current.step.set(self._shared.inner_step(step, name, arguments, self._inner_id))
             try:
+                await self._shared.names_in(step).record()
                 return await body()
             finally:
                 _current.step.reset(outer)
@@ -212,19 +240,24 @@ class Calls:
         async def watched() -> object:
             nonlocal has_run
             self.require_context(name)
-            with measuring(meter), self._shared.overlaps.attempt(watch, step_name, name):
-                result = await body()
+            with measuring(meter):
+                result = await self._shared.overlaps.attempt(watch, step_name, name, body)
             has_run = True
             effects = self._effects(self._changes(name), meter)
             return {**effects, "result": result} if any(effects.values()) or _has_changes(result) else result
 
         with self._shared.loans.lend(self.steps, watch):
             stored = await self.run(label, watched, meter=meter)
-        if not _has_changes(stored):
-            return stored
-        if not has_run:
-            self._repeat(stored, name, meter)
-        return stored["result"]
+        if _has_changes(stored) and not has_run:
+            self._repeat(step_name, stored, name, meter)
+        if watch.unapplied and self._is_last_result(step_name):
+            self._overwrite()  # The instructions of the next model call may read the context.
+        return stored["result"] if _has_changes(stored) else stored
+
+    def _is_last_result(self, step: str) -> bool:
+        records = self._shared.run.journal.records
+        own = (one for name, one in records.items() if one.kind == "result" and name.startswith(f"{self._name}/"))
+        return all(one.seq <= records[step].seq for one in own)
 
     def _effects(self, changes: list[Json], meter: Meter | None) -> Json:
         """Returns what a step stores besides its result."""
@@ -235,8 +268,9 @@ class Calls:
             effects["usage"] = usage
         return effects
 
-    def _repeat(self, stored: Json, name: str, meter: Meter | None) -> None:
-        self._watch.repeat(stored[_CHANGES], name)
+    def _repeat(self, step: str, stored: Json, name: str, meter: Meter | None) -> None:
+        with self._shared.overlaps.by_no_tool(self._watch):
+            self._watch.repeat(stored[_CHANGES], name, self._shared.run.journal.records[step].seq)
         self._shared.overlaps.restore(stored.get("unfinished", {}))
         if meter:
             meter.restore(stored.get("usage"))
@@ -264,13 +298,13 @@ class Calls:
             watch.ignore(meter.total)
         if is_old:
             stored = await steps.run(step, lambda _: None)
-            self._repeat(stored, name, meter)
+            self._repeat(f"{self._name}/{step}", stored, name, meter)
             return unpack(stored["result"])
         own, before, stored = CallbackSteps(current._run, current._prefix), state(), None
         with measuring(meter), watch.callback(lambda: not own.is_used):
             outer = _current.steps.set(own)
             try:
-                result = await work()
+                result = await self._shared.overlaps.callback(watch, work)
             finally:
                 _current.steps.reset(outer)
             if not own.is_used and state() == before:
@@ -284,17 +318,22 @@ class Calls:
         return result
 
     def require_context(self, name: str) -> None:
+        self._overwrite()
         if lost := self._watch.lost:
             reason = f"{name} would run on a context that has lost a change: {lost}, which cannot be stored"
             raise Permanent(f"{reason}; return it from that tool, or set it in the handler", category="step_refused")
-        self.require_changes()
 
     def require_changes(self) -> None:
         """Fails if a stored change could not be applied to this run's context."""
+        self._overwrite()
         if change := self._watch.unapplied:
-            reason = f"{change} of the context before a wait or a crash, but it now starts from a different value"
-            remedy = "compute its first value in a step, or begin its name with an underscore if it is shared"
-            raise Permanent(f"{reason}; {remedy}", category="step_refused")
+            reason = f"{change} of the context before a wait or a crash, but the changed object is now missing"
+            raise Permanent(f"{reason}; compute the initial context in a step", category="step_refused")
+
+    def _overwrite(self) -> None:
+        for member in self._watch.overwrite():
+            fault = "%s resumes an agent whose context starts with a different %s, and restores what its tool stored"
+            self.warn_once(f"{fault}; compute the initial value in a step", member)
 
     def warn_once(self, text: str, subject: str) -> None:
         self._ctx._lease.warn_once(subject, text, subject)

@@ -19,14 +19,13 @@ from pydantic import BaseModel
 
 from .._values import Json
 from ._names import digest_of
+from ._sharing import writers
 from ._typed import UNSTORABLE, dumped, loaded, lossless
 
 _BUFFERS = (set, deque, bytearray)
 """They change in place and have no keys, so they are compared with a copy."""
 
 Path = tuple[Any, ...]
-Touched = set[tuple[int, str]]
-"""The ids of changed objects, each with the name of the context's member that leads to it."""
 Parts = dict[int, object]
 """Objects by their ids, which stay theirs while this holds them."""
 
@@ -35,6 +34,12 @@ class _Node(NamedTuple):
     value: object
     members: dict[Any, _Node] | None
     contents: object = None
+
+
+class _Waiting(NamedTuple):
+    change: Json
+    tool: str
+    seq: int
 
 
 _busy: set[Watch] = set()
@@ -62,8 +67,9 @@ class Watch:
         self._bodies: list[Callable[[], bool]] = []
         self._beside: set[Watch] = set()
         """The watches whose bodies have run beside the present ones. Their contexts may share objects with this one."""
-        self._waiting: list[tuple[Json, str]] = []
-        """The stored changes that do not fit yet, with their tools."""
+        self._waiting: list[_Waiting] = []
+        """The stored changes that do not fit yet."""
+        self._repeated: list[_Waiting] = []
         self.lost: str | None = None
         """Names a change that an earlier run has made, and that this one lacks."""
 
@@ -138,11 +144,13 @@ class Watch:
         if all_or_none and not all(map(is_stored, changes)):
             raise ValueError("a change of the context cannot be stored")
         self._stored = self._kept = now
+        for change in changes:
+            self._note_writer(change)
         return changes
 
-    def repeat(self, changes: list[Json], tool: str) -> None:
-        """Applies stored changes."""
-        self._waiting += [(change, tool) for change in changes]
+    def repeat(self, changes: list[Json], tool: str, seq: int = 0) -> None:
+        """Applies the changes that a step has stored at this position of the journal."""
+        self._waiting += [_Waiting(change, tool, seq) for change in changes]
         self._catch_up()
 
     def _catch_up(self) -> None:
@@ -153,33 +161,92 @@ class Watch:
         count = len(self._waiting)
         while waiting := self._waiting:
             self.lost = None
-            self._waiting = [(change, tool) for change, tool in waiting if not self._applied(change, tool)]
+            self._waiting = [one for one in waiting if not self._applied(one)]
             if len(self._waiting) == len(waiting):
                 break
         if len(self._waiting) < count and not self._is_idle:
             self._stored = self._kept = self._snapshot()
 
-    def _applied(self, change: Json, tool: str) -> bool:
+    def _applied(self, waiting: _Waiting) -> bool:
         try:
-            *path, key = map(loaded, change["path"])
-            owner = self._context
-            for step in path:
-                owner = (_members(owner, is_root=True) or {})[step]
-            members = _members(owner, is_root=True) or {}
-            if change["from"] == (_digest(_snapshot(members[key], set())) if key in members else None):
-                _apply(owner, key, change)
-                return True
-            if "to" in change and key in members:
-                with suppress(*UNSTORABLE):  # The context may have been built with this change.
-                    return bool(dumped(members[key]) == change["to"])
+            is_applied = self.apply(waiting.change) or self._has(waiting.change)
         except UNSTORABLE:
-            self.lost = self.lost or f"{tool} has changed {change['name']}"
+            self.lost = self.lost or f"{waiting.tool} has changed {waiting.change['name']}"
+            return False
+
+        if is_applied:
+            self._repeated.append(waiting)
+            self._note_writer(waiting.change)
+        return is_applied
+
+    def apply(self, change: Json) -> bool:
+        """Applies a change if its member has the value that it began with. Raises if its object is missing."""
+        holder, key = self._place(change)
+        members = _members(holder, is_root=True) or {}
+        if fits := change["from"] == (_digest(_snapshot(members[key], set())) if key in members else None):
+            _apply(holder, key, change)
+        return bool(fits)
+
+    def _has(self, change: Json) -> bool:
+        """The context may have been built with this change."""
+        holder, key = self._place(change)
+        members = _members(holder, is_root=True) or {}
+        with suppress(*UNSTORABLE):
+            return bool(dumped(members[key]) == change["to"]) if key in members else "deleted" in change
         return False
+
+    def _place(self, change: Json) -> tuple[Any, Any]:
+        *path, key = map(loaded, change["path"])
+        holder = self._context
+        for step in path:
+            holder = (_members(holder, is_root=True) or {})[step]
+        return holder, key
+
+    def _note_writer(self, change: Json) -> None:
+        with suppress(*UNSTORABLE):  # A change without a path is never applied.
+            writers.note(self._place(change)[0], self._owner)
+
+    def overwrite(self) -> set[str]:
+        """Applies the changes whose members started with a different value in this run. Returns their names.
+
+        That gives the values of an agent that was never interrupted. An object that other runs change keeps theirs.
+        """
+        if not (waiting := sorted(self._waiting, key=lambda one: one.seq)):
+            return set()
+
+        names = set()
+        self._waiting = []
+        for one in waiting:
+            try:
+                if self._overwritten(one):
+                    names.add(one.change["name"])
+            except UNSTORABLE:
+                self._waiting.append(one)
+
+        self.lost = None
+        self._catch_up()
+        if names and not self._is_idle:
+            self._stored = self._kept = self._snapshot()
+        return names
+
+    def _overwritten(self, waiting: _Waiting) -> bool:
+        change = waiting.change
+        later = (one.change["path"] for one in self._repeated if one.seq > waiting.seq)
+        if any(path == change["path"][: len(path)] for path in later):
+            return False
+
+        holder, key = self._place(change)
+        if writers.has_other(holder, self._owner) or self._has(change):
+            return False
+
+        _apply(holder, min(key, len(holder)) if isinstance(holder, list) else key, change)
+        self._repeated.append(waiting)
+        return True
 
     @property
     def unapplied(self) -> str | None:
-        """Names a stored change whose member had a different value before it in this run."""
-        changes = (f"{tool} changed {change['name']}" for change, tool in self._waiting if is_stored(change))
+        """Names a stored change that this run's context has no place for."""
+        changes = (f"{tool} changed {change['name']}" for change, tool, _ in self._waiting if is_stored(change))
         return next(changes, None)
 
     def part_ids(self) -> set[int]:
@@ -190,39 +257,6 @@ class Watch:
         own = _parts(_snapshot(self._context, set(), is_root=True))
         theirs = {id(part) for part in _parts(_snapshot(state, set()))}
         return {id(part): part for part in own if id(part) in theirs}
-
-
-class Mark:
-    """The state of a context at one moment."""
-
-    def __init__(self, watch: Watch) -> None:
-        self._watch = watch
-        self._before = watch._snapshot()
-        self._kept = watch._kept
-
-    @property
-    def is_undone(self) -> bool:
-        """True if a failed try has just put the context back to this state, or to an earlier one."""
-        return self._watch.undone is self._kept
-
-    def touched(self) -> Touched:
-        """Returns what has changed since, apart from the objects that other executions change too."""
-        changes = _touched(self._before, self._watch._snapshot(), None)
-        return {(part, name) for part, name in changes if part not in self._watch._foreign}
-
-
-def _touched(before: _Node, after: _Node, member: str | None) -> Iterator[tuple[int, str]]:
-    old = before.members or {}
-    new = after.members or {}
-    if before.contents != after.contents or old.keys() != new.keys():
-        yield id(after.value), member or "its items"
-
-    for key, now in new.items():
-        was = old.get(key)
-        if was and was.value is now.value:
-            yield from _touched(was, now, member or repr(key))
-        elif not was or _digest(was) != _digest(now):
-            yield id(after.value), member or repr(key)
 
 
 def digest_without(parts: Parts, state: object) -> bytes:
@@ -316,15 +350,21 @@ def _digest(node: _Node) -> str:
 def _changes(before: _Node, after: _Node, path: Path) -> Iterator[Json]:
     if before.contents != after.contents:  # The context itself is a set.
         yield {"name": "its members", "path": [], "from": None}
+    for _, place, was, now in _differences(before, after, path):
+        yield _change(place, was, now)
+
+
+def _differences(before: _Node, after: _Node, path: Path) -> Iterator[tuple[object, Path, _Node | None, _Node | None]]:
+    """Yields each changed member with the object that holds it."""
     if (old := before.members) is None or (new := after.members) is None:
         return
     # A list loses its members from the end.
     for key in [*(key for key in reversed(old) if key not in new), *new]:
         was, now = old.get(key), new.get(key)
         if was and now and was.value is now.value and was.contents == now.contents:
-            yield from _changes(was, now, (*path, key))
+            yield from _differences(was, now, (*path, key))
         else:
-            yield _change((*path, key), was, now)
+            yield after.value, (*path, key), was, now
 
 
 def _change(path: Path, was: _Node | None, now: _Node | None) -> Json:
@@ -335,7 +375,7 @@ def _change(path: Path, was: _Node | None, now: _Node | None) -> Json:
         if not now:
             change["deleted"] = True
         else:
-            change["to"] = lossless(now.value)
+            change["to"] = lossless(now.value if now.contents is None else now.contents)
     return change
 
 

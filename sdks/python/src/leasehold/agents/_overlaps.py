@@ -1,79 +1,196 @@
-"""Fails a tool that may have changed its context twice.
+"""Keeps a retried tool from changing its context twice.
 
-Nothing tells which of several parallel tools made a change, so the first to return stores them all. If another then
-fails or is interrupted, its changes stay. Its next try is valid only if it leaves those members alone.
+Of several parallel tools, the first to return stores the changes of all. If another then fails or is interrupted, its
+changes stay. So the context is compared around each stretch of a tool's code between two awaits, which shows whose a
+change is. The next try first undoes the changes of the earlier ones. If it cannot, it fails once it repeats one.
 """
 
 from __future__ import annotations
 
+import time
 from collections import defaultdict
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import NamedTuple
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from itertools import pairwise
+from typing import Any, NamedTuple
+from uuid import uuid4
 
+from .._values import Json
 from ..errors import Permanent
-from ._context import Mark, Touched, Watch
+from ..steps.awaits import _module, frames_of
+from ._context import Watch, _Node
+from ._edits import bounded, edits_between, repeats, undo
+
+COMPARING_SECONDS_MAX = 0.5
+"""The CPU time that one try may spend on comparisons. A large context would otherwise slow down every await."""
+
+_THREAD_STARTS = {"to_thread", "run_in_executor", "run_sync", "wait_for"}
+"""The functions in which an agent library may be waiting for a tool that runs in a thread."""
 
 
-class _Failed(NamedTuple):
-    step: str
-    start: Mark
-    touched: Touched
+class _Edit(NamedTuple):
+    holder: int
+    value: Json
+    kept: _Node
+    """The state that a failed try went back to at that time."""
+
+
+class _Try:
+    def __init__(self, watch: Watch, step: str) -> None:
+        self.id = uuid4().hex
+        self.watch = watch
+        self.step = step
+        self.parts = watch.part_ids()
+        self.edits: list[_Edit] = []
+        self.work: object = None
+        self.seconds_left = COMPARING_SECONDS_MAX
+
+    @property
+    def is_in_thread(self) -> bool:
+        return any(
+            _module(caller).startswith(("agents.", "pydantic_ai.")) and frame.f_code.co_name in _THREAD_STARTS
+            for (_, caller), (_, frame) in pairwise(frames_of(self.work))
+        )
 
 
 class Overlaps:
-    """The unfinished tools in one run of a handler, by the names of their steps."""
+    """The unfinished tools in one run of a handler."""
 
     def __init__(self) -> None:
-        self._running: dict[str, Mark] = {}
-        self._failed: list[_Failed] = []
-        self._stored: dict[str, set[str]] = defaultdict(set)
-        """The members that each tool may have changed, and that another step has stored."""
+        self._running: list[_Try] = []
+        self._failed: list[_Try] = []
+        self._seen: dict[Watch, _Node] = {}
+        self._stored: dict[str, dict[str, list[Json]]] = defaultdict(dict)
+        """The edits that another step has stored with its own, by the step and the try that made them."""
 
-    @contextmanager
-    def attempt(self, watch: Watch, step: str, tool: str) -> Iterator[None]:
-        """Surrounds one try of a tool."""
-        doubtful = self._stored[step] | {name for _, name in self._left_by(step)}
-        start = None
+    async def attempt(self, watch: Watch, step: str, tool: str, body: Callable[[], Awaitable[object]]) -> object:
+        """Runs one try of a tool."""
+        own = _Try(watch, step)
+        left = self._left_by(step)
         try:
-            with watch.body():
-                start = self._running[step] = Mark(watch)
-                yield
-                if doubtful and (twice := doubtful & {name for _, name in start.touched()}):
+            with watch.body(), self._tracking(own):
+                if left:
+                    with self._stretch(own):
+                        left = [] if undo(watch, left) else left
+
+                own.work = work = _called(body)
+                result = await _InStretches(work, lambda: self._stretch(own))
+
+                self._collect(self._neighbours(own))
+                if twice := {edit.value["undo"]["name"] for edit in own.edits if repeats(edit.value, left)}:
                     raise _changed_twice(tool, twice)
         except BaseException:
-            if start:
-                self._failed.append(_Failed(step, start, start.touched()))
-            self._failed = [failed for failed in self._failed if not failed.start.is_undone]
+            self._failed.append(own)
+            for failed in self._failed:
+                failed.edits = [edit for edit in failed.edits if edit.kept is not failed.watch.undone]
+            watch.undone = None
             raise
-        else:
-            self._failed = [failed for failed in self._failed if failed.step != step]
+
+        self._failed = [failed for failed in self._failed if failed.step != step]
+        return result
+
+    async def callback(self, watch: Watch, work: Callable[[], Awaitable[object]]) -> object:
+        """Runs code between steps, whose changes are not those of a parallel tool."""
+        return await _InStretches(_called(work), lambda: self.by_no_tool(watch))
+
+    @contextmanager
+    def by_no_tool(self, watch: Watch) -> Iterator[None]:
+        """Surrounds synchronous code that changes a context."""
+        tries = [one for one in self._running if one.watch is watch]
+        self._collect(tries)
+        try:
+            yield
         finally:
-            # A try that has timed out may end after the next one has begun.
-            if start and self._running.get(step) is start:
-                del self._running[step]
+            self._collect(tries, [one for one in tries if one.is_in_thread], is_certain=False)
 
-    def _left_by(self, step: str) -> Touched:
-        """Returns the changes during failed tries that have not been undone since."""
-        tries = (failed for failed in self._failed if failed.step == step)
-        return {change for failed in tries for change in failed.touched}
+    @contextmanager
+    def _tracking(self, own: _Try) -> Iterator[None]:
+        self._collect(self._neighbours(own))
+        self._seen[own.watch] = own.watch._snapshot()
+        self._running.append(own)
+        try:
+            yield
+        finally:
+            self._collect(self._neighbours(own))
+            self._running.remove(own)
 
-    def unfinished(self, watch: Watch) -> dict[str, list[str]]:
-        """Returns, for a step that stores this context now, the members that other tools may have changed."""
-        touched = {failed.step: self._left_by(failed.step) for failed in self._failed}
-        for step, start in self._running.items():
-            touched[step] = touched.get(step, set()) | start.touched()
+    @contextmanager
+    def _stretch(self, own: _Try) -> Iterator[None]:
+        tries = self._neighbours(own)
+        if len(tries) < 2 or own.seconds_left <= 0:
+            yield
+            return
 
-        parts = watch.part_ids() if touched else set()
-        names = {step: {name for part, name in changes if part in parts} for step, changes in touched.items()}
-        return {step: sorted(members) for step, members in names.items() if members}
+        began = time.thread_time()
+        self._collect(tries)
+        own.seconds_left -= 2 * (time.thread_time() - began)
+        try:
+            yield
+        finally:
+            self._collect(tries, [one for one in tries if one is own or one.is_in_thread])
 
-    def restore(self, unfinished: dict[str, list[str]]) -> None:
-        for step, names in unfinished.items():
-            self._stored[step].update(names)
+    def _neighbours(self, own: _Try) -> list[_Try]:
+        """Returns the running tries that have a part of this try's context."""
+        return [one for one in self._running if not one.parts.isdisjoint(own.parts)]
+
+    def _collect(self, tries: list[_Try], authors: list[_Try] | None = None, *, is_certain: bool = True) -> None:
+        """Adds the latest edits to the tries that may have made them. By default, all may have."""
+        authors = tries if authors is None else authors
+        for watch in {one.watch for one in tries}:
+            before = self._seen[watch]
+            self._seen[watch] = watch._snapshot()
+            for holder, edit in edits_between(before, self._seen[watch], is_certain=is_certain and len(authors) == 1):
+                for author in authors:
+                    if author.watch is watch and holder not in watch._foreign:
+                        author.edits.append(_Edit(holder, edit, watch._kept))
+
+    def _left_by(self, step: str) -> list[Json]:
+        """Returns the edits of earlier tries that the context still has."""
+        failed = {one.id: [edit.value for edit in one.edits] for one in self._failed if one.step == step}
+        return [edit for edits in (self._stored[step] | failed).values() for edit in edits]
+
+    def unfinished(self, watch: Watch) -> Json:
+        """Returns, for a step that stores this context now, the edits of other tools that it includes."""
+        tries = [*self._failed, *self._running]
+        parts = watch.part_ids() if tries else set()
+        found: Json = {}
+        for one in tries:
+            if edits := [edit.value for edit in one.edits if one.watch is watch or edit.holder in parts]:
+                found.setdefault(one.step, {})[one.id] = bounded(edits)
+        return found
+
+    def restore(self, unfinished: Json) -> None:
+        for step, tries in unfinished.items():
+            self._stored[step].update(tries)
+
+
+class _InStretches(Generator[Any, Any, Any]):
+    """Awaits a coroutine, and enters `around` whenever it runs. `frames_of` finds the coroutine in its slots."""
+
+    __slots__ = ("_around", "_work")
+
+    def __init__(self, work: Coroutine[Any, Any, Any], around: Callable[[], AbstractContextManager[None]]) -> None:
+        self._work = work
+        self._around = around
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        return self
+
+    def send(self, value: Any) -> Any:
+        with self._around():
+            return self._work.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        with self._around():
+            return self._work.throw(*error)
+
+
+async def _called(body: Callable[[], Awaitable[object]]) -> object:
+    return await body()
 
 
 def _changed_twice(tool: str, members: set[str]) -> Permanent:
     fault = f"the tool {tool} may have changed its context twice ({', '.join(sorted(members))})"
     cause = "an earlier try ran in parallel with another tool and could not be undone"
-    return Permanent(f"{fault}: {cause}; run these tools one at a time, or return the values", category="step_refused")
+    remedy = "make the tools async and change the context after their last await, or run them one at a time"
+    return Permanent(f"{fault}: {cause}; {remedy}", category="step_refused")

@@ -26,13 +26,19 @@ class _ToolStep(Step):
     _shared: Shared = field(repr=False, compare=False)
     _inner: dict[object, Step] = field(repr=False, compare=False, default_factory=dict)
 
+    def idempotency_key(self) -> str:
+        return inner.idempotency_key() if (inner := self._inner_step()) else super().idempotency_key()
+
     def key(self) -> str:
+        return inner.key() if (inner := self._inner_step()) else super().key()
+
+    def _inner_step(self) -> Step | None:
         ctx = get_current_run_context()
         if not ctx or ctx.run_id == self._run_id or not ctx.tool_name:
-            return super().key()
+            return None
         if (call := (ctx.run_id, ctx.run_step, ctx.tool_call_id)) not in self._inner:
             self._inner[call] = self._shared.inner_step(self, ctx.tool_name, _arguments(ctx))
-        return self._inner[call].key()
+        return self._inner[call]
 
 
 def _arguments(ctx: RunContext[Any]) -> object:

@@ -1,7 +1,7 @@
 """Gives each run of an agent the scope of steps that it had in earlier runs of the handler.
 
 Runs are numbered in the order of their first starts: `support`, `support#2`. Parallel branches may start in another
-order next time, so a run looks for the stored one with its input.
+order next time, so a run looks for the stored one with its input. Among equal inputs, the branch decides.
 """
 
 from __future__ import annotations
@@ -12,16 +12,16 @@ from collections import defaultdict
 from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import Any
 
 from .._values import Json, decode
 from ..errors import Permanent
 from ..steps.api import Steps
-from ..steps.awaits import _chain, _module
 from ..steps.order import START
 from ..steps.run import Run
+from ._branches import UNORDERED, Ancestry, Branch, awaits_step, line, open_branches
 from ._names import clean, numbered
 
 FIRST = "start"
@@ -30,8 +30,9 @@ FIRST = "start"
 SAME_AS = "same_as"
 """Lists the earlier runs whose input has changed to this run's. They would otherwise take its steps after a resume."""
 
-_HELPERS = "pydantic_ai."
-"""Begins the names of the tasks that this library makes for its own hooks."""
+_INPUT = ("prompt", "data", "settings")
+
+_AMBIGUOUS = "may belong to a parallel run with equal input, because the runs start in a different order than before"
 
 _name: ContextVar[str | None] = ContextVar("name", default=None)
 
@@ -46,6 +47,11 @@ def named(name: object) -> Iterator[None]:
         _name.reset(outer)
 
 
+def qualified(agent: str) -> str:
+    own = _name.get()
+    return clean(agent if own is None else f"{agent}:{own}")
+
+
 @dataclass(frozen=True)
 class _Stored:
     prompt: str | None = None
@@ -54,17 +60,75 @@ class _Stored:
     was_beside: bool = False
     seq: int = 0
     """The position of its first step in the journal."""
+    data: str | None = None
+    """Replaces `context`, in which 0.4.0 identifies a history by an id that depends on the order of the runs."""
+    branch: str | None = None
+    ancestry: Ancestry = field(default_factory=dict)
+
+    @property
+    def arguments(self) -> list[str]:
+        return sorted(self.ancestry.values())
 
     def differences(self, digests: Json) -> tuple[bool, ...]:
         """Compares the digests, the most telling first. Older SDKs stored only some of them."""
         return (
             self.prompt != digests["prompt"],
-            self.context not in (None, digests["context"]),
+            not self.has_context(digests),
             self.settings not in (None, digests["settings"]),
         )
 
+    def has_context(self, digests: Json) -> bool:
+        return self.data == digests["data"] if self.data else self.context in (None, digests["context"])
+
     def matches(self, digests: Json) -> bool:
         return not any(self.differences(digests))
+
+
+@dataclass(frozen=True)
+class _Claim:
+    """A run of an agent that is looking for its number."""
+
+    run: Run
+    name: str
+    digests: Json
+    branch: Branch
+
+    @property
+    def input(self) -> tuple[str, ...]:
+        return self.name, *(self.digests[key] for key in _INPUT)
+
+    def refusal(self, fault: str) -> Permanent:
+        reason = f"the stored calls of agent {self.name!r} {fault}; start each run in its own `with named(...)`"
+        return Permanent(reason, category="step_refused")
+
+
+class _Equals:
+    """Notices when neither their branches nor their order tell the runs with one input apart."""
+
+    def __init__(self) -> None:
+        self.branches: list[Branch] = []
+        self._guessed: list[_Stored] = []
+        self._is_reordered = False
+
+    def take(self, claim: _Claim, stored: _Stored, *, is_first: bool, is_guess: bool) -> None:
+        branch = claim.branch
+        self._is_reordered |= not is_first
+
+        # A branch that repeats an input may take its work from a queue. In another order, it then has other work.
+        is_repeat = any(one.id == branch.id != UNORDERED for one in self.branches)
+        is_recognised = stored.arguments == branch.arguments and all(
+            one.arguments != branch.arguments for one in self.branches
+        )
+        if self._is_reordered and (is_repeat or (is_guess and not is_recognised)):
+            raise claim.refusal(_AMBIGUOUS)
+
+        if is_guess:
+            self.refuse_if_taken(claim)
+            self._guessed.append(stored)
+
+    def refuse_if_taken(self, claim: _Claim) -> None:
+        if any(one.ancestry == claim.branch.ancestry for one in self._guessed):
+            raise claim.refusal(_AMBIGUOUS)
 
 
 class Runs:
@@ -78,37 +142,43 @@ class Runs:
         """The stored runs that were claimed with a different input."""
         self._changed_to: dict[tuple[str, ...], list[int]] = defaultdict(list)
         """The numbers of those runs, by their name and new input."""
-        self._starters: dict[tuple[str, ...], asyncio.Task[Any] | None] = {}
-        """The branch that first started a run, by its name and input."""
+        self._equals: dict[tuple[str, ...], _Equals] = defaultdict(_Equals)
+        self._arrived: dict[str, set[str]] = defaultdict(set)
+        """For each name, the branches that have started a run, and their creators."""
 
-    async def claim(self, steps: Steps, agent: str, digests: Json) -> str:
-        """Takes the digests of a run's input, and returns the name of its scope. It may add `SAME_AS` to them."""
+    async def claim(self, steps: Steps, agent: str, digests: Json, branch: Branch) -> str:
+        """Takes the digests of a run's input, and returns the name of its scope. It adds what else to store."""
         run = steps._run
-        own = _name.get()
-        name = clean(agent if own is None else f"{agent}:{own}")
+        name = qualified(agent)
         if name not in self._unclaimed:
             self._unclaimed[name] = _stored_runs(run, name)
         stored = self._unclaimed[name]
 
-        if is_beside := _is_beside(run):
-            self._warn_if_equal(run, name, digests)
-        if is_beside or self._reassigned[name] or any(one.was_beside for one in stored.values()):
-            number = self._exact(name, digests, is_beside=is_beside) or await self._changed(run, name, digests)
-            same = self._changed_to[name, *digests.values()]
-            if same:
-                digests[SAME_AS] = list(same)
-            if number in stored and not stored[number].matches(digests):
-                same.append(number)
-                self._reassigned[name].append(stored[number])
+        claim = _Claim(run, name, digests, branch)
+        self._arrived[name].update(branch.ancestry)
+        if branch.has_sibling or any(one.was_beside for one in stored.values()):
+            number = await self._exact(claim) or await self._changed(claim)
         else:
-            number = self._in_order(name, digests)
+            number = await self._exact(claim) or self._in_order(claim)
 
-        self._claimed[name].add(number)
+        found = stored.pop(number, None)
+        self._record(claim, number, found)
         scope = numbered(name, number)
-        is_new = stored.pop(number, None) is None
-        if (is_new and is_beside) or f"{scope}/{FIRST}" in run.journal.records:
+        if (not found and branch.has_sibling) or f"{scope}/{FIRST}" in run.journal.records:
             await steps.run(f"{scope}/{FIRST}", lambda _: digests)
         return scope
+
+    def _record(self, claim: _Claim, number: int, found: _Stored | None) -> None:
+        self._claimed[claim.name].add(number)
+        self._equals[claim.input].branches.append(claim.branch)
+        claim.digests.update(branch=claim.branch.id, ancestry=claim.branch.ancestry)
+
+        same = self._changed_to[claim.input]
+        if same:
+            claim.digests[SAME_AS] = list(same)
+        if found and not found.matches(claim.digests):
+            same.append(number)
+            self._reassigned[claim.name].append(found)
 
     def _next(self, name: str, skipped: Container[int] = ()) -> int:
         return next(free for free in count(1) if free not in self._claimed[name] and free not in skipped)
@@ -118,66 +188,119 @@ class Runs:
         number = self._next(name)
         return None if self._unclaimed[name].get(number, _Stored()).prompt else number
 
-    def _in_order(self, name: str, digests: Json) -> int:
+    def _new(self, name: str) -> int:
+        return self._next(name, {number for number, one in self._unclaimed[name].items() if one.prompt})
+
+    def _in_order(self, claim: _Claim) -> int:
         """Runs in a row keep their order, so their context may hold a time or a random id."""
-        alike = (number for number, one in self._unclaimed[name].items() if one.prompt == digests["prompt"])
-        return self._unanswered(name) or next(alike, self._next(name))
+        name = claim.name
+        alike = (number for number, one in self._unclaimed[name].items() if one.prompt == claim.digests["prompt"])
+        number = self._unanswered(name) or next(alike, self._next(name))
 
-    def _exact(self, name: str, digests: Json, *, is_beside: bool) -> int | None:
+        if _name.get() is None and not self._unclaimed[name].get(number, _Stored()).has_context(claim.digests):
+            remedy = "compute the context in steps, or start the run in `with named(...)`"
+            claim.run.lease.warn_once(name, f"%s resumes agent %r with a different context; {remedy}", name)
+        return number
+
+    async def _exact(self, claim: _Claim) -> int | None:
+        """Finds the number of a run whose input is stored."""
+        name = claim.name
         stored = self._unclaimed[name]
-        matching = [number for number, one in stored.items() if one.matches(digests)]
-        if not matching:
-            if any(one.matches(digests) for one in self._reassigned[name]):
-                fault = f"the stored calls of agent {name!r} went to a run with different input that started earlier"
-                raise Permanent(f"{fault}; start each run in its own `with named(...)`", category="step_refused")
-            return None
+        if matching := [number for number, one in stored.items() if one.matches(claim.digests)]:
+            number = min(matching, key=lambda number: stored[number].context is None)
+            if not (claim.branch.has_sibling and stored[number].context):
+                # Version 0.3.0 and the handler's own task store no input before the first response. They rely on order.
+                if unanswered := self._unanswered(name):
+                    return unanswered
+                number = matching[0]
+            return number if stored[number].branch is None else await self._by_branch(claim, matching)
 
-        number = min(matching, key=lambda number: stored[number].context is None)
-        if is_beside and stored[number].context:
+        if any(one.matches(claim.digests) for one in self._reassigned[name]):
+            raise claim.refusal("went to a run with different input that started earlier")
+        self._equals[claim.input].refuse_if_taken(claim)
+        return None
+
+    async def _by_branch(self, claim: _Claim, matching: list[int]) -> int:
+        """Chooses among runs with equal input. They may still differ, for example in the closure of a tool."""
+        stored = self._unclaimed[claim.name]
+        branch = claim.branch
+        same_arguments = [number for number in matching if stored[number].arguments == branch.arguments]
+        is_told_apart = len(same_arguments) == 1 and len(matching) > 1
+        if branch.id == UNORDERED and len(same_arguments) > 1:
+            raise claim.refusal(_AMBIGUOUS)
+
+        for number in sorted(same_arguments or matching, key=lambda number: stored[number].branch != branch.id):
+            if not (one := stored.get(number)):
+                continue
+            is_in_place = one.branch == branch.id != UNORDERED
+            if not (is_told_apart or (same_arguments and is_in_place)):
+                # Either this run is new, or its branch has moved or has other arguments than before.
+                await _let_branches_reach(claim, one)
+                if number not in stored or self._is_awaited(claim, one):
+                    continue
+
+            is_first = number == min(stored.keys() & matching)
+            self._equals[claim.input].take(claim, one, is_first=is_first, is_guess=not (is_in_place or is_told_apart))
             return number
-        # Version 0.3.0 and the handler's own task store no input before the first response, and rely on their order.
-        return self._unanswered(name) or matching[0]
 
-    async def _changed(self, run: Run, name: str, digests: Json) -> int:
+        self._equals[claim.input].refuse_if_taken(claim)
+        return self._new(claim.name)
+
+    def _is_awaited(self, claim: _Claim, stored: _Stored) -> bool:
+        """Returns true if the branch that stored a run is still on its way, for example behind a semaphore."""
+        if _name.get() is not None:
+            return False
+
+        others = claim.branch.others()
+        owners = (stored.ancestry.keys() & others.keys()) - self._arrived[claim.name]
+        if not stored.matches(claim.digests):
+            return bool(owners)
+        return any(claim.branch.differs_from(others[id], stored.ancestry[id]) for id in owners)
+
+    async def _changed(self, claim: _Claim) -> int:
         """Finds the number of a run that is either new or has a changed input."""
+        run = claim.run
+        name = claim.name
         stored = self._unclaimed[name]
-        while alike := [number for number, one in stored.items() if one.prompt == digests["prompt"]]:
-            if number := self._unanswered(name):
-                return number
-            number = min(alike, key=lambda number: stored[number].differences(digests))
-            await _let_branches_reach(run, stored[number], digests)
+
+        def distance(number: int) -> tuple[bool, ...]:
+            return *stored[number].differences(claim.digests), stored[number].branch != claim.branch.id
+
+        alike = [number for number, one in stored.items() if one.prompt == claim.digests["prompt"]]
+        for number in sorted(alike, key=distance):
+            if unanswered := self._unanswered(name):
+                return unanswered
             if number in stored:
+                await _let_branches_reach(claim, stored[number])
+            if number in stored and not self._is_awaited(claim, stored[number]):
                 if _name.get() is None:
                     fault = "%s resumes a parallel run of agent %r with a different context or model"
                     run.lease.warn_once(name, f"{fault}; start it in `with named(...)` to rule out a mix-up", name)
                 return number
 
-        taken = set[int]()
-        if _name.get() is None and stored and await self._may_others_come(run):
-            taken = {number for number, one in stored.items() if one.prompt}
-        if taken:
+        return self._new(name) if stored.keys() & alike else await self._with_new_prompt(claim)
+
+    async def _with_new_prompt(self, claim: _Claim) -> int:
+        run = claim.run
+        name = claim.name
+        stored = self._unclaimed[name]
+        may_others_come = _name.get() is None and stored and await self._may_others_come(run)
+        if may_others_come and any(one.prompt for one in stored.values()):
             remedy = "if its prompt has only changed, its calls are repeated; start it in `with named(...)`"
             run.lease.warn_once(name, f"%s starts agent %r beside a stored run of another prompt; {remedy}", name)
-            return self._next(name, taken)
+            return self._new(name)
 
-        # The prompt has changed, but the context may still tell the runs apart.
+        # The context or the branch may still tell the runs apart.
         while not self._unanswered(name):
-            for number, one in stored.items():
-                if one.prompt and one.context in (None, digests["context"]):
+            answered = [number for number, one in stored.items() if one.prompt]
+            answered.sort(key=lambda number: stored[number].branch != claim.branch.id)
+            for number in answered:
+                if stored[number].has_context(claim.digests):
                     return number
-            number = self._next(name)
-            await _let_branches_reach(run, stored[number], digests)
-            if number in stored:
-                break
+            await _let_branches_reach(claim, stored[answered[0]])
+            if answered[0] in stored:
+                return answered[0]
         return self._next(name)
-
-    def _warn_if_equal(self, run: Run, name: str, digests: Json) -> None:
-        branches = _branches(run)
-        branch = next((task for task in _line(run, asyncio.current_task()) if task in branches), None)
-        if self._starters.setdefault((name, *digests.values()), branch) is not branch:
-            risk = "they swap answers if they start in a different order after a wait"
-            text = f"%s has parallel runs of agent %r with equal input, so {risk}; start each in `with named(...)`"
-            run.lease.warn_once(name, text, name)
 
     async def _may_others_come(self, run: Run) -> bool:
         """Lets the other branches catch up. Returns true if one may still be on its way to its run."""
@@ -186,39 +309,18 @@ class Runs:
         try:
             await run.order.turn(0, lambda: START)
             if self._waiting[task] is None:  # The first to wake decides for all, before any of them moves on.
-                others = _branches(run).difference(*(_line(run, waiting) for waiting in self._waiting))
-                self._waiting = dict.fromkeys(self._waiting, not all(map(_awaits_step, others)))
+                others = open_branches(run).difference(*(line(run, waiting) for waiting in self._waiting))
+                self._waiting = dict.fromkeys(self._waiting, not all(map(awaits_step, others)))
             return bool(self._waiting[task])
         finally:
             del self._waiting[task]
 
 
-async def _let_branches_reach(run: Run, stored: _Stored, digests: Json) -> None:
+async def _let_branches_reach(claim: _Claim, stored: _Stored) -> None:
     """Waits until branches with a closer input have had time to claim this run. Later outcomes keep their order."""
-    distance = sum(stored.differences(digests))
-    await run.order.turn(0, lambda: (stored.seq + 0.5, distance))
-
-
-def _branches(run: Run) -> set[asyncio.Task[Any]]:
-    return {task for task in run.branches.tasks if not task.get_name().startswith(_HELPERS)}
-
-
-def _line(run: Run, task: asyncio.Task[Any] | None) -> Iterator[asyncio.Task[Any]]:
-    """Yields a task and its creators."""
-    while task and task in run.branches.tasks:
-        yield task
-        task = run.branches.tasks[task]
-
-
-def _awaits_step(task: asyncio.Task[Any]) -> bool:
-    return task.done() or any(_module(frame).startswith("leasehold.steps") for _, frame in _chain(task))
-
-
-def _is_beside(run: Run) -> bool:
-    """Returns true in a branch that has a sibling. The handler's own task keeps its order."""
-    branches = _branches(run)
-    line = branches.intersection(_line(run, asyncio.current_task()))
-    return line != {next(iter(run.branches.tasks))} and line != branches
+    distance = 4 * sum(stored.differences(claim.digests))
+    distance += 2 * (stored.arguments != claim.branch.arguments) + (stored.branch != claim.branch.id)
+    await claim.run.order.turn(0, lambda: (stored.seq + 0.5, distance))
 
 
 def _stored_runs(run: Run, name: str) -> dict[int, _Stored]:
@@ -235,7 +337,10 @@ def _stored_runs(run: Run, name: str) -> dict[int, _Stored]:
             digests.get("settings"),
             was_beside=first is not None,
             seq=earliest.seq if (earliest := first or model) else 0,
+            data=digests.get("data"),
+            branch=digests.get("branch"),
+            ancestry=digests.get("ancestry", {}),
         )
         for earlier in stored.keys() & digests.get(SAME_AS, ()):
-            stored[earlier] = replace(stored[number], seq=stored[earlier].seq)
+            stored[earlier] = replace(stored[earlier], **{key: digests[key] for key in _INPUT})
     return stored

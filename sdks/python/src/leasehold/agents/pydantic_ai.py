@@ -24,7 +24,7 @@ from pydantic_ai._run_context import get_current_run_context
 from pydantic_ai.agent import AbstractAgent, EventStreamHandler
 from pydantic_ai.capabilities import AbstractCapability, CapabilityOrdering, CombinedCapability, OutputContext
 from pydantic_ai.exceptions import ToolRetryError
-from pydantic_ai.messages import AgentStreamEvent
+from pydantic_ai.messages import AgentStreamEvent, TextPart, UserPromptPart
 from pydantic_ai.models import Model
 from pydantic_ai.usage import RequestUsage
 
@@ -131,7 +131,11 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
         """Finds the steps of one run of the agent."""
         if (state := shared()) and ctx.run_id not in state.runs:
             history = [len(ctx.messages), ctx.messages[-1].run_id if ctx.messages else None]
-            calls = await Calls.start(state, self.name, self._options, ctx.deps, ctx.prompt, history, _settings(ctx))
+            parts = (part for message in ctx.messages for part in message.parts)
+            texts = [part.content for part in parts if isinstance(part, UserPromptPart | TextPart)]
+            calls = await Calls.start(
+                state, self.name, self._options, ctx.deps, ctx.prompt, history, _settings(ctx), texts
+            )
             state.runs[ctx.run_id] = _Run(calls, state, is_inner=get_current_run_context() is not None)
         return self
 

@@ -25,8 +25,11 @@ _LIBRARIES = tuple(sysconfig.get_path(name) for name in ("stdlib", "purelib", "p
 
 
 def _chain(task: asyncio.Task[Any]) -> Iterator[tuple[object, FrameType]]:
+    return frames_of(task.get_coro())
+
+
+def frames_of(link: object) -> Iterator[tuple[object, FrameType]]:
     """Yields the coroutines with their frames, from the outermost to the call of a step or to the innermost."""
-    link: object = task.get_coro()
     while link is not None:
         if isinstance(link, CoroutineType):
             frame, inner = link.cr_frame, link.cr_await

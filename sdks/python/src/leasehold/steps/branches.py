@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 from .._worker.threads import guest
 from .awaits import timers_of
+from .positions import Position
 
 T = TypeVar("T")
 
@@ -42,6 +43,7 @@ class Branches:
         self._changed, self._loop = changed, asyncio.get_running_loop()
         self.tasks: dict[asyncio.Task[Any], asyncio.Task[Any] | None] = {}
         """The open tasks, each with its creator. The first is the handler's own."""
+        self.positions: dict[asyncio.Task[Any] | None, Position] = {}
         self.threads = 0
         """The threads that run the handler's code, and may still call a step."""
         self.holds = 0
@@ -61,11 +63,14 @@ class Branches:
     def add(self, task: asyncio.Task[Any]) -> None:
         if task not in self.tasks:
             self.tasks[task] = asyncio.current_task()
+            creator = self.positions.get(self.tasks[task])
+            self.positions[task] = creator.child(task.get_coro()) if creator else Position()
             self.moves += 1
             task.add_done_callback(self._remove)
 
     def _remove(self, task: asyncio.Task[Any]) -> None:
         del self.tasks[task]
+        del self.positions[task]
         self.count()
 
     def count(self, threads: int = 0, holds: int = 0) -> None:

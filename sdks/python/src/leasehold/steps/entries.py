@@ -19,6 +19,9 @@ EARLIER_WAIT = "leasehold.wait/"
 DEFAULTS = "leasehold.defaults"
 """The name of the result that keeps the unstable defaults of an actor's state for later runs of a message."""
 
+INNER = "leasehold.inner/"
+"""Begins the names of the results that an agent stores from the body of a step."""
+
 HOLDS_KEY = (
     "it waits for a person or a topic, which blocks all messages of its key; note the question in the state "
     "and take the answer in another method, or declare holds_key"

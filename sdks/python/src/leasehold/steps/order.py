@@ -18,6 +18,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .awaits import awaited_by
+from .entries import INNER
 from .journal import Place
 
 if TYPE_CHECKING:
@@ -165,7 +166,8 @@ class Order:
 
     @cached_property
     def _uncalled(self) -> list[tuple[int, str]]:
-        return sorted(((record.seq, name) for name, record in self._run.journal.records.items()), reverse=True)
+        records = self._run.journal.records.items()
+        return sorted(((record.seq, name) for name, record in records if not name.startswith(INNER)), reverse=True)
 
     def _follows_a_busy_branch(self, turn: _Turn) -> bool:
         """Returns true if a branch may still be on its way to a step that was stored earlier."""

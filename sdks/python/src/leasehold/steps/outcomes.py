@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._worker.threads import users_line
 from ..errors import StepFailed
-from .entries import DEFAULTS, EARLIER_WAIT, Entry, Need, Rerun, StepBug, other_kind
+from .entries import DEFAULTS, EARLIER_WAIT, INNER, Entry, Need, Rerun, StepBug, other_kind
 from .journal import Place
 from .order import START
 
@@ -127,7 +127,7 @@ class Outcomes:
         Call it when nothing else can move. A step that this run has called meanwhile is no fallback for them.
         """
         run, records = self._run, self._journal.records
-        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS)))
+        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER)))
         fallback = max((records[name].seq for name in uncalled), default=0)
         lifted = sorted(seq for seq in self.pending.values() if seq > fallback)
         for seq in lifted:
@@ -240,6 +240,6 @@ class Outcomes:
         if run.order.count:
             results = (name for name, record in self._journal.records.items() if record.kind == "result")
             passed = (name for name in results if name not in run.named and name not in self._journal.given_up)
-            if name := next((name for name in passed if not name.startswith((EARLIER_WAIT, DEFAULTS))), None):
+            if name := next((name for name in passed if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER))), None):
                 remedy = "unless new code dropped it, a race has another winner; race only steps, and cancel the losers"
                 run.lease.warn_once("", f"%s has passed over its stored step %r; {remedy}", name)

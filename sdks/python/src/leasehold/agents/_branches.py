@@ -1,0 +1,76 @@
+"""Describes the branch of a handler that starts an agent, so that a later run of the handler can recognise it."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Iterator
+from typing import Any
+
+from ..steps.awaits import _chain, _module
+from ..steps.run import Run
+from ._context import Watch
+from ._names import digest_of
+
+_HELPERS = "pydantic_ai."
+"""Begins the names of the tasks that this library makes for its own hooks."""
+
+UNORDERED = "unordered"
+"""The id of a branch whose position may differ in each run of the handler."""
+
+Ancestry = dict[str, str]
+"""The ids of a branch and of its creators, each with a digest of its function and arguments."""
+
+
+def open_branches(run: Run) -> set[asyncio.Task[Any]]:
+    return {task for task in run.branches.tasks if not task.get_name().startswith(_HELPERS)}
+
+
+def line(run: Run, task: asyncio.Task[Any] | None) -> Iterator[asyncio.Task[Any]]:
+    """Yields a task and its creators."""
+    while task and task in run.branches.tasks:
+        yield task
+        task = run.branches.tasks[task]
+
+
+def awaits_step(task: asyncio.Task[Any]) -> bool:
+    return task.done() or any(_module(frame).startswith("leasehold.steps") for _, frame in _chain(task))
+
+
+class Branch:
+    """The branch that runs the caller."""
+
+    def __init__(self, run: Run) -> None:
+        branches = open_branches(run)
+        own = [task for task in line(run, asyncio.current_task()) if task in branches]
+        self._run = run
+        self.is_handler = own == [next(iter(run.branches.tasks))]
+        self.has_sibling = not self.is_handler and set(own) != branches
+
+        created = [task for task in own if run.branches.positions[task].creator]
+        self.ancestry: Ancestry = {self._id_of(task): _arguments(task) for task in created}
+        self.id = next(iter(self.ancestry), "")
+        self.arguments = sorted(self.ancestry.values())
+
+    def others(self) -> dict[str, asyncio.Task[Any]]:
+        """Returns the unfinished branches that are not among this one's creators, by their ids."""
+        tasks = {self._id_of(task): task for task in open_branches(self._run) if not task.done()}
+        return {id: task for id, task in tasks.items() if id != UNORDERED and id not in self.ancestry}
+
+    def differs_from(self, task: asyncio.Task[Any], stored: str) -> bool:
+        """Returns true if that task still has its stored arguments, and this branch has different ones."""
+        return stored not in self.ancestry.values() and _arguments(task) == stored
+
+    def _id_of(self, task: asyncio.Task[Any]) -> str:
+        positions = list(self._run.branches.positions[task].line())
+        if any(position.number is None for position in positions):
+            return UNORDERED
+        return digest_of([(position.function, position.number) for position in positions])
+
+
+def _arguments(task: asyncio.Task[Any]) -> str:
+    if not (frame := getattr(task.get_coro(), "cr_frame", None)):
+        return ""
+    names, _, _, values = inspect.getargvalues(frame)
+    # An agent is a large dataclass that changes while it runs.
+    return Watch([frame.f_code.co_qualname, *(values.get(name) for name in names if name != "self")]).digest()

@@ -1,0 +1,54 @@
+"""Gives each task of a handler a position that does not depend on how fast the other tasks run."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterator, Mapping, Sequence
+
+
+class Position:
+    """Identifies a task by its creator, its function, and how often that creator has started the function before."""
+
+    def __init__(self, creator: Position | None = None, function: str = "", number: int | None = 0) -> None:
+        self.creator = creator
+        self.function = function
+        self.number = number
+        """None if the task and its siblings were created in a random order."""
+        self._counts: dict[str, int] = {}
+        self._reserved: dict[object, Position] = {}
+
+    def line(self) -> Iterator[Position]:
+        """Yields this position and those of its creators, without the handler's own."""
+        position = self
+        while position.creator:
+            yield position
+            position = position.creator
+
+    def child(self, coroutine: object) -> Position:
+        """Call it while the task of `coroutine` is being created."""
+        if coroutine not in self._reserved and (given := _given_to_as_completed()) is not None:
+            # That function puts its arguments into a set, which orders them by their memory addresses.
+            ordered = given if isinstance(given, Sequence | Mapping) else ()
+            self._reserved |= {one: self._next(one) for one in ordered if inspect.iscoroutine(one)}
+            self._reserved.setdefault(coroutine, Position(self, _function(coroutine), None))
+
+        return self._reserved.pop(coroutine, None) or self._next(coroutine)
+
+    def _next(self, coroutine: object) -> Position:
+        function = _function(coroutine)
+        self._counts[function] = self._counts.get(function, 0) + 1
+        return Position(self, function, self._counts[function])
+
+
+def _function(coroutine: object) -> str:
+    return getattr(coroutine, "__qualname__", "")
+
+
+def _given_to_as_completed() -> object:
+    """Returns the argument of `asyncio.as_completed`, if that is creating a task."""
+    frame = inspect.currentframe()
+    while frame and frame.f_globals.get("__name__", "").startswith(("asyncio.", "leasehold.")):
+        if frame.f_code.co_name == "as_completed":
+            return frame.f_locals.get("fs")
+        frame = frame.f_back
+    return None
