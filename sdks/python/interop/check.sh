@@ -14,7 +14,10 @@ pytest -q -m interop tests/test_parallel_agents.py
 pytest -q -p no:cacheprovider ../../examples/chat
 
 # The adapters use private names of their libraries, so try the newest releases too. They go into a folder of their own.
+# A failure means that an adapter needs a change. If a new minor release of openai-agents passes, allow it in
+# pyproject.toml and _openai_version.py.
 newest=$(mktemp -d)
 trap 'rm -r "$newest"' EXIT
 pip install --quiet --disable-pip-version-check --no-compile --target "$newest" openai-agents 'pydantic-ai-slim[openai]'
-PYTHONPATH="$newest${PYTHONPATH:+:$PYTHONPATH}" pytest -q tests/test_twins.py tests/test_agent_usage.py
+PYTHONPATH="$newest${PYTHONPATH:+:$PYTHONPATH}" python interop/newest.py -q \
+    tests/test_twins.py tests/test_agents.py tests/test_openai_agents.py tests/test_agent_*.py
