@@ -4,14 +4,16 @@
 //! categories and times stay, so every reader still finds the records that it expects.
 
 use crate::access::{AuditDetail, AuditEntry};
-use crate::error::EngineError;
+use crate::error::{EngineError, RefusalCause};
 use crate::event::{Fact, LeaseFact};
 use crate::ids::{ExecutionId, LeaseId};
 use crate::log::{LogEntry, Notice};
 use crate::mailbox::digest;
 use crate::record::{
-    Attempt, Execution, Extension, Kinded, Lineage, Loss, Lost, NamedRecord, Pending, Record, Signal, Tag, WaitRecord,
+    Attempt, Execution, Extension, Kinded, Lineage, Loss, Lost, NamedRecord, Pending, Record, Seed, Signal, Tag,
+    WaitRecord,
 };
+use crate::state::PublicState;
 use crate::steps::{ChildRequest, StepEntry, StoredStep};
 use bincode::{Decode, Encode};
 use std::sync::Arc;
@@ -45,6 +47,19 @@ impl Extension for Told {
     const TAG: u16 = Tag::Told as u16;
 }
 
+/// The message of another mailbox that has told this execution.
+#[derive(Encode, Decode)]
+pub(crate) struct ToldBy(pub ExecutionId);
+
+impl Extension for ToldBy {
+    const TAG: u16 = Tag::ToldBy as u16;
+}
+
+/// Returns the error for a reader of an erased result, who must not mistake it for an empty one.
+pub fn result_erased(id: ExecutionId) -> EngineError {
+    RefusalCause::ResultErased.error(&[&id])
+}
+
 /// Returns the uuid of a message's tell.
 pub(crate) fn tell_uuid(lease: LeaseId, sender: ExecutionId, index: usize) -> Uuid {
     digest(&[lease.as_uuid().as_bytes(), sender.uuid().as_bytes(), &(index as u64).to_be_bytes()])
@@ -71,6 +86,11 @@ impl Execution {
         matches!(self.extension(), Ok(Some(Erasure { is_complete: true })))
     }
 
+    /// Returns true if it completed and was then erased.
+    pub fn is_result_erased(&self) -> bool {
+        self.is_erased() && self.vector().public_state() == PublicState::Completed
+    }
+
     /// Refuses to run an erased execution again, or to pass its outcome on.
     pub(crate) fn check_not_erased(&self) -> Result<(), EngineError> {
         if !self.is_erased() {
@@ -92,6 +112,11 @@ impl Execution {
         Ok(partitions.into_iter().enumerate().map(id).collect())
     }
 
+    /// Returns the message of another mailbox that has told it, unless that was before format 7.
+    pub fn told_by(&self) -> Result<Option<ExecutionId>, EngineError> {
+        Ok(self.extension()?.map(|ToldBy(sender)| sender))
+    }
+
     /// Returns the id of the hook that a failure after so many replays starts.
     pub fn hook_id(&self, replays: u32) -> ExecutionId {
         let created_at = self.spec.created_at.0.to_be_bytes();
@@ -105,6 +130,8 @@ impl Execution {
         self.result_encoding = None;
         self.progress.message = None;
         self.clear_codec_fault();
+        // The seed hashes the payload, so it could confirm a guess.
+        self.remove_extension::<Seed>();
         blank_any(&mut self.blocking_detail);
         blank_any(&mut self.lease_revoke_reason);
         blank_any(&mut self.failure_reason);

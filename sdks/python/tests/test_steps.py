@@ -337,7 +337,7 @@ def test_a_key_of_a_spend_that_is_given_by_name_is_refused(leasehold):
         except TypeError as error:
             return str(error)
 
-    assert "write ctx.spend(budget, step.key()" in start(leasehold, handler).result()
+    assert "write ctx.spend(budget, step.idempotency_key()" in start(leasehold, handler).result()
 
 
 def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):

@@ -5,7 +5,7 @@ import { Client, fairLanes, schedule, StillRunning, task, Unreachable } from "le
 import { expect, onTestFinished, test } from "vitest";
 import { fairLane } from "../src/client/submit.js";
 import { encodeRow, type InboxCreate, partitionOf } from "../src/database/inbox.js";
-import { stepKey } from "../src/steps/run.js";
+import { stepKey } from "../src/steps/keys.js";
 import { mayBePrefetched } from "../src/worker/earned.js";
 import { type Assignment, type Host, Lease } from "../src/worker/lease.js";
 import { Delivery } from "../src/worker/start.js";

@@ -70,6 +70,7 @@ mod revoke_lease;
 mod rule;
 #[doc(hidden)]
 pub mod schedules;
+mod seeds;
 mod set_execution_tag;
 mod settle;
 mod standing;
@@ -182,6 +183,7 @@ pub use settle::{Settle, SettleOutcome};
 #[doc(hidden)]
 pub use start_hook::StartHook;
 #[doc(hidden)]
+pub use steps::stranded::{ChildStatus, RecoverChild};
 pub use steps::{AdvanceJournal, AppendSteps};
 #[doc(hidden)]
 pub use store_renewal::{RenewalStored, StoreRenewal};
@@ -313,6 +315,7 @@ commands! {
         SettleDelivery => bool, "settle_delivery", FOUR;
         GrantGrace => (), "grant_grace", SIX;
         AdvanceJournal => (), "advance_journal", FOUR;
+        RecoverChild => (), "advance_journal", SEVEN;
         StartHook => (), "start_hook", FIVE;
         SendMessages => Vec<Result<CreateOutcome, EngineError>>, "send_to_actor", FIVE;
         ReadMailbox => ActorRecords, "read_actor", FIVE;

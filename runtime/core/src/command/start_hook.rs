@@ -3,16 +3,15 @@
 //! That commit only stores a timer, because a full store must still let work end. The timer holds all that the hook
 //! needs, so a replay or a removal in between changes nothing.
 
-use super::create_execution::Writer;
 use super::flow::{FlowView, Halt, On};
-use super::{CreateExecution, Sender, Step, Subject};
+use super::{CreateExecution, Sender, Step, Subject, seeds};
 use crate::error::EngineError;
 use crate::full_policy::Role;
 use crate::hook::{Failure, HOOK_TAG, Hook, HookStarted, refusal};
 use crate::ids::{ExecutionId, Namespace};
 use crate::mailbox::{OnFailure, digest};
 use crate::partition::PartitionConfig;
-use crate::record::{AT_ONCE, Record, RecordKey, StoredCommand, Timer};
+use crate::record::{AT_ONCE, Record, RecordKey, Seed, StoredCommand, Timer};
 use crate::steps::{ChildRequest, JsonText};
 use crate::view::View;
 use serde_json::{Value, json};
@@ -30,6 +29,9 @@ pub struct StartHook {
     pub create: CreateExecution,
     /// The payload. With the escapes of JSON it might not fit into a timer.
     pub failure: Failure,
+    /// The seed of the hook's idempotency keys. It needs format 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seed: Option<Seed>,
 }
 
 /// Returns a fault, which keeps a timer. The hook was checked when it was stored, so no refusal is expected.
@@ -81,7 +83,8 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
         let mut create = hook.create(Sender::Execution(&failed), id.plain()).map_err(|error| fault(&error))?;
         create.execution_id = failed.hook_id(replays);
         let uuid = create.execution_id.uuid();
-        let command = StoredCommand::of(&StartHook { create, failure: Failure::of(&failed)? })?;
+        let seed = seeds::of_hook(view, &failed, &create.execution_kind)?;
+        let command = StoredCommand::of(&StartHook { create, failure: Failure::of(&failed)?, seed })?;
         view.set_timer(Timer::new(AT_ONCE, &[uuid.as_bytes(), b"hook".as_slice()].concat(), command));
         failed.set_extension(&HookStarted(replays))?;
         view.put_execution(Arc::new(failed));
@@ -106,7 +109,7 @@ impl Step for StartHook {
         }
         let input_payload = json!(self.failure).to_string().into();
         let create = CreateExecution { execution_id: id, input_payload, ..self.create.clone() };
-        create.create(view, on.context, Writer::Committed).map_err(|refused| fault(&refused.error))?;
+        create.create_seeded(view, on.context, self.seed).map_err(|refused| fault(&refused.error))?;
         Ok(())
     }
 }

@@ -101,6 +101,12 @@ tags! {
     TimeoutOnCall = 232 since SEVEN,
     UsedAllowance = 233 since SEVEN,
     StartOptions = 240 since SEVEN,
+    Seed = 250 since SEVEN,
+    Forgotten = 251 since SEVEN,
+    ReminderOrigins = 252 since SEVEN,
+    Arrival = 270 since SEVEN,
+    ReplayProgress = 271 since SEVEN,
+    ToldBy = 272 since SEVEN,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

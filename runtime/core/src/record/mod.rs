@@ -28,6 +28,7 @@ mod loss;
 mod named;
 mod post;
 pub(crate) mod schedule;
+mod seed;
 mod signal;
 mod start_deadline;
 mod stored_command;
@@ -69,6 +70,8 @@ pub use named::{Kinded, Named, NamedKey};
 pub(crate) use post::{Hop, PostBody, Replay};
 #[doc(hidden)]
 pub use post::{Post, PostMark, PostPlace};
+#[doc(hidden)]
+pub use seed::Seed;
 pub use signal::{
     INLINE_PAYLOAD_BYTES_MAX, Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, SignalPayload,
 };

@@ -19,7 +19,7 @@ pub struct Post {
     pub(crate) body: PostBody,
 }
 
-/// The content of a post. A create has the form that it has in the inbox.
+/// The content of a post. A create has the form that it has in the inbox, after its seed if it has one.
 // Stores keep the index of a variant, so a new one goes last.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum PostBody {
@@ -43,6 +43,10 @@ pub(crate) enum PostBody {
     Detach(Parent),
     /// A probe from format 6 on. It has the stake of each hop, by which it chooses the ask that fails.
     RankedProbe { path: Vec<Hop>, stakes: Vec<i64>, entries: u32 },
+    /// A create from format 7 on, which names the message that has told it.
+    Tell { create: Vec<u8>, sender: ExecutionId },
+    /// Tells a parent that the child of a spawn is not stored, from format 7 on.
+    Missing { child: ExecutionId, seq: u64 },
 }
 
 /// The arguments of a replay that waits for a parent's consent.
@@ -68,13 +72,23 @@ pub(crate) struct Hop {
 impl Post {
     /// Returns true if it may create its execution.
     pub const fn creates(&self) -> bool {
-        matches!(self.body, PostBody::Create(_) | PostBody::Spawn { .. })
+        matches!(self.body, PostBody::Create(_) | PostBody::Tell { .. } | PostBody::Spawn { .. })
+    }
+
+    /// Returns the child that it starts, or whose end it reports.
+    pub fn child(&self) -> Option<ExecutionId> {
+        match &self.body {
+            PostBody::Ended { entry, .. } => entry.child_id,
+            PostBody::Missing { child, .. } => Some(*child),
+            PostBody::GrantReplay { .. } => Some(self.to),
+            _ => self.creates().then_some(self.to),
+        }
     }
 
     /// Returns about its stored bytes.
     pub fn size(&self) -> usize {
         128 + match &self.body {
-            PostBody::Create(create) | PostBody::Spawn { create, .. } => create.len(),
+            PostBody::Create(create) | PostBody::Tell { create, .. } | PostBody::Spawn { create, .. } => create.len(),
             PostBody::Cancel { reason: text, .. } | PostBody::Break { cycle: text, .. } => text.len(),
             PostBody::Ended { entry, .. } => entry.size(),
             PostBody::AskReplay { replay, .. } | PostBody::GrantReplay { replay, .. } => {
@@ -83,7 +97,7 @@ impl Post {
             PostBody::Probe { path, .. } | PostBody::RankedProbe { path, .. } => {
                 path.iter().map(|hop| 64 + hop.label.len()).sum()
             }
-            PostBody::Detach(_) => 0,
+            PostBody::Detach(_) | PostBody::Missing { .. } => 0,
         }
     }
 }

@@ -182,12 +182,20 @@ pub struct TaskSteps {
     /// 3 if it also takes `names` on a `result`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
+    /// The source of the steps' idempotency keys, which survives a restore. It changes only at a restart.
+    /// Without it, the keys derive from the execution's id and creation time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub seed: Option<uuid::Uuid>,
+    /// True if a codec hides the payload from the engine. The keys then also include a digest of the decoded payload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub seed_lacks_payload: bool,
 }
 
 impl TaskSteps {
     /// Returns the steps of a task.
     pub const fn new(floor: u64, length: u64, items: Option<Vec<StepEntry>>) -> Self {
-        Self { floor, length, items, version: None }
+        Self { floor, length, items, version: None, seed: None, seed_lacks_payload: false }
     }
 }
 

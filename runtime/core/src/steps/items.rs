@@ -6,6 +6,7 @@ use crate::ids::ExecutionId;
 use crate::record::{Execution, Record, RecordKey};
 use crate::view::Source;
 use std::ops::RangeInclusive;
+use uuid::Uuid;
 
 /// The most bytes of the items.
 const ITEMS_BYTES_MAX: usize = 64 << 10;
@@ -48,5 +49,11 @@ pub fn task_steps(execution: &Execution, source: &dyn Source) -> Result<TaskStep
     let is_whole = |items: &Vec<StepEntry>| items.len() as u64 == journal.entries();
     let whole = (journal.bytes <= WHOLE_BYTES_MAX).then(|| from(journal.floor)).flatten().filter(is_whole);
     let items = whole.or_else(|| from(journal.parked_at.max(journal.floor)));
-    Ok(TaskSteps::new(journal.floor, journal.length, items))
+
+    let seed = execution.seed()?;
+    Ok(TaskSteps {
+        seed: seed.map(|seed| Uuid::from_bytes(seed.hash)),
+        seed_lacks_payload: seed.is_some_and(|seed| seed.lacks_payload),
+        ..TaskSteps::new(journal.floor, journal.length, items)
+    })
 }

@@ -31,7 +31,7 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
         let read = if overlaps {
             since(context, items, cached.length).await?
         } else {
-            context.list_steps(cached.length - 1).await?.items
+            read_entries(context, cached.length - 1).await?
         };
         // After a restored backup, the same numbers may stand for other entries.
         if cached.is_continued_by(&read) {
@@ -59,9 +59,16 @@ async fn since(context: &Coded, items: &[StepEntry], seq: u64) -> EngineResult<V
     Ok(items)
 }
 
+async fn read_entries(context: &Coded, after: u64) -> EngineResult<Vec<StepEntry>> {
+    let items = context.list_steps(after).await?.items;
+    // A restart after the claim is another worker's. The steps behind it need a seed that this lease does not have.
+    let claimed = context.steps().map_or(0, |steps| steps.length);
+    Ok(items.into_iter().take_while(|entry| entry.seq <= claimed || entry.floor.is_none()).collect())
+}
+
 /// Reads entries that are known to follow `after`.
 pub(super) async fn next_page(context: &Coded, after: u64) -> EngineResult<Vec<StepEntry>> {
-    let items = context.list_steps(after).await?.items;
+    let items = read_entries(context, after).await?;
     if items.first().is_none_or(|first| first.seq != after + 1) {
         return Err(EngineError::invalid_input(format!("the journal has no entry {}", after + 1)));
     }
@@ -107,7 +114,7 @@ pub(super) async fn news(context: &Coded, after: u64, wake_at: Option<TimestampM
     {
         return Ok(News::Due);
     }
-    Ok(News::Entries(context.list_steps(after).await?.items))
+    Ok(News::Entries(read_entries(context, after).await?))
 }
 
 /// Returns the engine's time of the claim or the last renewal. A remote worker's own clock may differ by any amount.

@@ -62,7 +62,7 @@ impl Steps {
     /// Returns the stored outcome of this name. Without one, calls `body` and returns once its result is durable.
     ///
     /// The value is stored as JSON, and every run gets the decoded form. A body runs at least once:
-    /// pass [`Step::key`] to outside services.
+    /// pass [`Step::idempotency_key`] to outside services.
     ///
     /// A failed try is repeated by the [`StepDefaults`], and uses none of the execution's retries.
     /// A permanent error, the last error and a value that cannot be stored are a [`StepFailed`].
@@ -344,8 +344,15 @@ impl Site {
     }
 
     pub fn step(&self, journal: &Journal, retry_count: u32) -> Step {
-        let (task, name, generation) = (&self.run.task, self.name.clone(), journal.generation(&self.name));
-        Step { execution_id: task.claimed.execution_id, created_at: task.created_at, name, generation, retry_count }
+        let task = &self.run.task;
+        Step {
+            execution_id: task.claimed.execution_id,
+            created_at: task.created_at,
+            name: self.name.clone(),
+            seed: self.run.key_seed.clone(),
+            generation: journal.generation(&self.name),
+            retry_count,
+        }
     }
 
     /// Waits until a try has used its time, and returns its error.
@@ -389,7 +396,8 @@ impl Site {
         if !context.may_begin_step() {
             return self.end(Stop::Leave).await;
         }
-        let (begun, span) = (self.run.now(), tracing::info_span!("step", name = step.name()));
+        let begun = self.run.now();
+        let span = leasehold_fleet::step_span(step.name());
         let body = match options.on_error {
             Some(react) => body.or_else(move |error| self.react(react, error).map(Err)).boxed(),
             None => body,

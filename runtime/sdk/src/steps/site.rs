@@ -3,6 +3,7 @@
 use super::Name;
 use super::failed::StepFailed;
 use super::journal::{Failure, Journal, Stored};
+use super::name::KeySeed;
 use super::options::{OnBug, StepDefaults};
 use super::order::{Place, Turn};
 use super::state::{Need, State, Stop, Ticket};
@@ -28,6 +29,7 @@ tokio::task_local! {
 pub(crate) struct Shared {
     pub(super) context: Coded,
     pub(super) task: Task,
+    pub(super) key_seed: Option<Arc<KeySeed>>,
     pub(super) defaults: StepDefaults,
     pub(super) on_bug: OnBug,
     /// The monotonic time at which half of the attempt timeout is used.
@@ -49,9 +51,11 @@ impl Shared {
             state.void_labels = state.journal.void_labels();
             state.order.inherited = context.steps().map_or(0, |steps| steps.length);
         }
+        let key_seed = context.steps().and_then(|steps| KeySeed::of(steps, &task.payload));
         Self {
             context,
             task,
+            key_seed,
             defaults,
             on_bug,
             half_time,

@@ -118,11 +118,11 @@ class Context(_Facts):
     async def spend(self, budget: str | UUID, key: str | None = None, /, **amounts: int) -> None:
         """Counts amounts such as `tokens=350`, also after a cancellation. Raises `BudgetExceeded`.
 
-        Each call counts, unless the budget has counted its `key` within a day. Pass `step.key()` for a charge
-        that a repeated body does not cause again.
+        Each call counts, unless the budget has counted its `key` within a day. Pass `step.idempotency_key()`
+        for a charge that a repeated body does not cause again.
         """
         if isinstance(amounts.get("key"), str):
-            raise TypeError("key= would be a dimension; write ctx.spend(budget, step.key(), tokens=350)")
+            raise TypeError("key= would be a dimension; write ctx.spend(budget, step.idempotency_key(), tokens=350)")
         await _count(self._lease, "report_usage", budget, uuid4().hex if key is None else key, amounts)
 
     @asynccontextmanager

@@ -5,7 +5,7 @@ import { LeaseholdError, messageOf } from "../core/errors.js";
 import { isUuid } from "../core/names.js";
 import { ORDERED } from "../core/task.js";
 import { isInSeconds } from "../core/time.js";
-import { sha1Uuid } from "../steps/run.js";
+import { sha1Uuid } from "../steps/keys.js";
 import { inDialect, type Transaction } from "./drivers.js";
 import { isCausedBy } from "./proof.js";
 

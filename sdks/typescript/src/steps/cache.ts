@@ -15,7 +15,9 @@ export async function readEntries(lease: Lease, after: number): Promise<Entry[]>
   const page = await lease.repeat((beforeRetry) =>
     lease.host.connection.send({ ...call, beforeRetry }, withValueTexts<Wire["StepPage"]>),
   );
-  return decodeEntries(lease, page.items);
+  // A restart after the claim is another worker's. The steps behind it need a seed that this lease does not have.
+  const end = page.items.findIndex(({ seq, floor }) => typeof floor === "number" && seq > lease.task.steps!.length);
+  return decodeEntries(lease, end < 0 ? page.items : page.items.slice(0, end));
 }
 
 /** Reads entries that are known to follow. */

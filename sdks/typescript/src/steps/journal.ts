@@ -65,6 +65,14 @@ function recordsBug({ kind, reason, of, value }: Entry): boolean {
   return kind === "result" && !!of && typeof value === "string" && value.startsWith("{");
 }
 
+/** Tells the keys of a step from those that the same name had earlier. */
+interface Generation {
+  /** The last restart or forgotten result of this name, or 0. */
+  seq: number;
+  /** Counts since the last restart. Unlike a `seq`, it does not shift after a restore. */
+  forgottenResults: number;
+}
+
 export class Journal {
   /** The `seq` of the last known entry. */
   length: number;
@@ -91,11 +99,11 @@ export class Journal {
   /** The `seq` of the failure after which a run in this worker has last thrown `Delay`. */
   delayedOn?: number;
   /** The results whose undo has started, with the generation of their key. One whose undo fails comes back. */
-  readonly #undoing = new Map<string, { step: Step; generation: number }>();
+  readonly #undoing = new Map<string, { step: Step; generation: Generation }>();
   #last?: Entry;
   #restart = 0;
-  /** The `seq` of each name's last forgotten result. */
-  readonly #forgotten = new Map<string, number>();
+  /** The generation of each name that has a forgotten result. */
+  readonly #forgotten = new Map<string, Generation>();
   readonly #bodiesForgotten = new Set<string>();
   /** The names of open children, by the `seq` of their spawn. */
   readonly #spawns = new Map<number, string>();
@@ -136,9 +144,8 @@ export class Journal {
     return this.steps.get(name)?.isBug ?? false;
   }
 
-  /** Returns the `seq` that a step's key includes. */
-  generation(name: string): number {
-    return this.#forgotten.get(name) ?? this.#restart;
+  generation(name: string): Generation {
+    return this.#forgotten.get(name) ?? { seq: this.#restart, forgottenResults: 0 };
   }
 
   /** Returns the `correlation_id` of a step's frames. After a restart, a name stands for another step. */
@@ -293,7 +300,7 @@ export class Journal {
     if (step?.kind === "close") this.closedTopics.delete(step.topic);
     if (step?.kind !== "result") return;
     if (!step.isBug) this.forgotAt = this.#last!.at;
-    this.#forgotten.set(name, step.seq);
+    this.#forgotten.set(name, { seq: step.seq, forgottenResults: this.generation(name).forgottenResults + 1 });
     const topic = step.of && this.messages.get(step.of)?.topic;
     if (topic) this.#untaken.set(topic, new Set([...this.#untaken.get(topic)!, step.of!].sort((a, b) => a - b)));
   }

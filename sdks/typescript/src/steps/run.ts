@@ -1,10 +1,10 @@
 // Runs the body of a step until it has a result or a final error.
 import { checkSize, decode, encode, type Encoded, type Schema, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
-import { builtin } from "../core/node.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
 import { TOO_OLD } from "../worker/outcome.js";
 import { Attempt, type Queued, unstorable, type Work } from "./attempt.js";
+import { stepKey } from "./keys.js";
 import { VALUE_BYTES_MAX } from "./plan.js";
 import { type Checked, currentBody, RENAME, type Site, unfit } from "./site.js";
 import { type Body, type NewEntry, signalOf, START } from "./state.js";
@@ -20,7 +20,9 @@ export interface Step {
   readonly retryCount: number;
   /** Aborts at the step's timeout, and when the handler should stop. A body with an undo first gets the grace. */
   readonly signal: AbortSignal;
-  /** Returns an idempotency key for outside services, as a UUID. All tries have the same one. */
+  /** Returns a key for outside services, as a UUID. All tries have the same key, also if a restore repeats the work. */
+  idempotencyKey(): string;
+  /** Returns the key of releases before 0.5.0, which a restore can change. Use `idempotencyKey` in new code. */
   key(): string;
 }
 
@@ -32,21 +34,6 @@ export interface RunOptions<T> extends StepDefaults {
   undo?: (value: T) => Child;
   /** Names an earlier step of this scope that this one reverses. The commit of this result drops that step's undo. */
   undoes?: StepName;
-}
-
-/** A UUID of version 5 in the nil namespace, as in every SDK. */
-export function stepKey(executionId: string, createdAt: number, generation: number, name: string): string {
-  const text = `${executionId}\n${createdAt}\n${generation}\n${name}`;
-  return Buffer.from(sha1Uuid("\0".repeat(16) + text))
-    .toString("hex")
-    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
-}
-
-export function sha1Uuid(text: string): Uint8Array {
-  const hash = builtin("node:crypto").createHash("sha1").update(text).digest();
-  hash[6] = (hash[6]! & 0x0f) | 0x50;
-  hash[8] = (hash[8]! & 0x3f) | 0x80;
-  return hash.subarray(0, 16);
 }
 
 export interface Try {
@@ -140,11 +127,13 @@ function nextTry(site: Site, queued: Queued | undefined, isShielded: boolean): C
   state.backoffs.delete(name);
   const { execution_id, created_at } = state.lease.task;
   const generation = state.journal.generation(name);
+  const key = () => stepKey(execution_id, created_at, generation.seq, name);
   const body = state.beginBody(isShielded);
   const step = {
     name,
     retryCount: (state.journal.parkedSteps.get(name) ?? 0) + (stored?.errors ?? 0),
-    key: () => stepKey(execution_id, created_at, generation, name),
+    idempotencyKey: () => state.lease.keySeed?.key(name, generation.forgottenResults) ?? key(),
+    key,
     get signal() {
       state.lease.mayHaveNoticed = true;
       return signalOf(body);

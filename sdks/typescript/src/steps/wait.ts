@@ -15,7 +15,8 @@ import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/t
 import { isLockout, type Lease } from "../worker/lease.js";
 import { Attempt } from "./attempt.js";
 import { SAVED_WAIT } from "./journal.js";
-import { encodeValue, repeat, resultEntry, stepKey, type Try } from "./run.js";
+import { stepKey } from "./keys.js";
+import { encodeValue, repeat, resultEntry, type Try } from "./run.js";
 import type { Site } from "./site.js";
 import type { Body } from "./state.js";
 
@@ -178,7 +179,7 @@ async function saveOutcome(site: Site, last: Wire["SuspensionAnswer"] | undefine
   const name = SAVED_WAIT + pointer;
   if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || named.has(name)) return;
   const { execution_id, created_at } = lease.task;
-  const hasKey = (name: string) => stepKey(execution_id, created_at, journal.generation(name), name) === pointer;
+  const hasKey = (name: string) => stepKey(execution_id, created_at, journal.generation(name).seq, name) === pointer;
   if ([...journal.steps.keys(), ...named].findLast(hasKey) !== undefined) return;
   named.add(name);
   site.state.push({ kind: "result", name, value: JSON.stringify(kept) });

@@ -5,10 +5,11 @@ import { decodeAnswer, encodeRequest, needsEncoding, STORED } from "../codec/cal
 import { type Codec, hasMark, isSet, MARK, toText } from "../codec/envelope.js";
 import { ownerOf } from "../codec/notes.js";
 import { type Holder, type Places, WORKERS_ENTRY, WORKERS_SUSPENSION } from "../codec/places.js";
-import type { IsAbandoned } from "../codec/transfers.js";
+import type { Waiter } from "../codec/transfers.js";
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
 import { CodecError, hasFault, messageOf, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
+import { KeySeed } from "../steps/keys.js";
 import type { Assignment, Lease } from "./lease.js";
 
 const VALUE: Places = { value: ["json", "value"] };
@@ -16,9 +17,21 @@ const VALUE: Places = { value: ["json", "value"] };
 /** Unlike the error of a handler's own client, it fails no step. */
 export class UndecodedSignal extends CodecError {}
 
-/** After a cancel, the server still takes the result of a step, whose undo must run. */
-function endOf(lease: Lease, operation?: string): IsAbandoned {
-  return () => lease.isDropped || (lease.isLost && !(lease.mayLinger && operation === "write_steps"));
+function waiterOf(lease: Lease, operation?: string): Waiter {
+  return {
+    // The lease is not renewed while the task makes up for lost time, so a retry must come before it expires.
+    patienceMs: () => Math.max(lease.limitMs / 2 - lease.ageMs, lease.task.lease_ttl_ms / 6),
+    waiting: (wait) => lease.losingTime(wait),
+    hasLeft(stalls) {
+      // After a cancel, the server still takes the result of a step, whose undo must run.
+      const isNeeded = lease.mayLinger && operation === "write_steps" && stalls < 2;
+      return lease.isDropped || (lease.isLost && !isNeeded);
+    },
+    report(stall) {
+      if (stall) lease.log.warn(`It waits: ${stall}`);
+      return show(lease, stall);
+    },
+  };
 }
 
 /** Sends the JSON of a call with its values encoded, and decodes those of the answer. */
@@ -30,7 +43,7 @@ export async function coded<T>(lease: Lease, operation: string, body: string, se
       operation,
       body,
       lease.task.actor?.name,
-      endOf(lease, operation),
+      waiterOf(lease, operation),
     );
   const answer = await send(
     needsEncoding(lease.codec, operation, body) ? JSON.stringify(await patiently(lease, encode)) : body,
@@ -57,14 +70,14 @@ export function complete(lease: Lease, result: Encoded): Promise<unknown> {
   const data = isText ? utf8(result) : result;
   const owner = ownerOf(lease.host.connection);
   const encoding = patiently(lease, () =>
-    lease.codec.encode(data, lease.task.handle, { owner, isAbandoned: endOf(lease) }),
+    lease.codec.encode(data, lease.task.handle, { owner, waiter: waiterOf(lease) }),
   );
   return encoding.then((encoded) => lease.complete(isText ? toText(encoded) : encoded));
 }
 
 /** Waits for an absent store while the lease lasts. Giving the task back would repeat the work behind the value. */
 async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> {
-  for (let failures = 0; ; await pause(backoffMs(failures++, 5000))) {
+  for (let failures = 0; ; await lease.losingTime(pause(backoffMs(failures++, 5000)))) {
     try {
       const encoded = await encode();
       if (failures > 0) await show(lease);
@@ -82,7 +95,7 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
 }
 
 export const decodeEntries = <T>(lease: Lease, entries: T[]): Promise<T[]> =>
-  decodeAnswer(lease.codec, entries, WORKERS_ENTRY, true, endOf(lease));
+  decodeAnswer(lease.codec, entries, WORKERS_ENTRY, true, waiterOf(lease));
 
 /** Returns true if the engine has put the payload together from other values. */
 const isComposed = ({ payload_encoding, tags }: Assignment) =>
@@ -98,9 +111,11 @@ export async function openTask(lease: Lease): Promise<void> {
   lease.isDecoded = true;
   if (!isDecoded) {
     let opened = payload;
-    if (hasMark(payload)) opened = await codec.decode(payload, endOf(lease));
+    if (hasMark(payload)) opened = await codec.decode(payload, waiterOf(lease));
     else if (isComposed(task) && Buffer.from(payload).includes("$leasehold")) opened = await openParts(lease, payload);
     Object.assign(task, { payload: opened });
+    const { seed, seed_lacks_payload } = task.steps ?? {};
+    if (seed) lease.keySeed = new KeySeed(seed, seed_lacks_payload ? opened : undefined);
     if (task.suspension) await decodeAnswer(codec, task.suspension, WORKERS_SUSPENSION);
   }
   const { actor } = task;
@@ -109,7 +124,7 @@ export async function openTask(lease: Lease): Promise<void> {
     const { state, ...rest } = JSON.parse(actor.stored) as Holder;
     const data = utf8(JSON.stringify(state));
     // The state stays text, so that a number beyond JavaScript's range is noticed.
-    const opened = await codec.open(data, endOf(lease));
+    const opened = await codec.open(data, waiterOf(lease));
     lease.hasStaleState = opened.isStale;
     if (opened.data !== data) actor.stored = withValue(rest, toText(opened.data), "state", "");
   }
@@ -120,13 +135,13 @@ export async function openTask(lease: Lease): Promise<void> {
 async function openParts(lease: Lease, payload: Uint8Array): Promise<Uint8Array> {
   const { codec } = lease;
   const whole = JSON.parse(toText(payload)) as Record<string, Holder | null | undefined>;
-  await decodeAnswer(codec, whole, { payload: ["json", "value"], reason: ["text", "reason"] }, true, endOf(lease));
+  await decodeAnswer(codec, whole, { payload: ["json", "value"], reason: ["text", "reason"] }, true, waiterOf(lease));
   if (whole.payload_base64) whole.payload = null;
   const results = Object.entries(whole.results ?? {}).map(([name, value]): Holder & { name: string } => ({
     name,
     value,
   }));
-  for (const { name, ...opened } of await decodeAnswer(codec, results, VALUE, true, endOf(lease))) {
+  for (const { name, ...opened } of await decodeAnswer(codec, results, VALUE, true, waiterOf(lease))) {
     whole.results![name] = opened.value;
     if (opened.value_base64) (whole.results_base64 ??= {})[name] = opened.value_base64;
   }

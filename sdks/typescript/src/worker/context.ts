@@ -82,8 +82,8 @@ export class Context {
 
   /**
    * Counts amounts against a budget. A breach of a hard limit throws a `Permanent` of the category `budget_exceeded`.
-   * Each call counts, unless the budget has counted its `key` within a day. Pass `step.key()` for a charge that a
-   * repeated body does not cause again.
+   * Each call counts, unless the budget has counted its `key` within a day. Pass `step.idempotencyKey()`
+   * for a charge that a repeated body does not cause again.
    */
   readonly spend = async (budget: string, amounts: Amounts, options?: { key?: string }): Promise<void> => {
     const usage = { ...usageOf(budget, options?.key), handle: this.#lease.task.handle, dimensions: amounts };

@@ -9,7 +9,7 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_sdk::contract::{Suspension, Work};
 use leasehold_sdk::ids::{BudgetId, ExecutionId, LaneId, QuotaPolicyId, WorkerId, WorkerInstanceId};
 use leasehold_sdk::time::TimestampMs;
-use leasehold_sdk::{FleetOptions, HandlerError, Json, Payload, Steps, Transcript, Wait, Waits, WorkerRuntime};
+use leasehold_sdk::{Child, FleetOptions, HandlerError, Json, Payload, Steps, Transcript, Wait, Waits, WorkerRuntime};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -133,6 +133,43 @@ async fn steps_have_these_keys() {
         stage.client.submit_json("key", &row).execution_id(id).await.unwrap();
         stage.settle().await;
         let outcome = stage.client.wait(id, Duration::ZERO).await.unwrap();
+        assert_eq!(outcome.json::<Value>().unwrap(), row["key"], "{row}");
+        stage.engine.shutdown().await;
+    }
+}
+
+async fn spawn_pay(Payload(row): Payload<Value>, steps: Steps) -> Result<Json<ExecutionId>, HandlerError> {
+    // A payload that looks like an envelope is wrapped in one, which hides it from the engine as a codec would.
+    let child = Child::new("pay", cell::<String>(&row, "payload")).detached();
+    Ok(Json(steps.spawn("pay", child).id().await?))
+}
+
+async fn pay(row: Value, steps: Steps) -> Result<Json<String>, HandlerError> {
+    if row["has_restarted"] == true && steps.carried::<bool>().await?.is_none() {
+        return steps.restart(&true).await;
+    }
+    let name: String = cell(&row, "name");
+    Ok(Json(steps.run(name, |step| async move { Ok::<_, HandlerError>(step.idempotency_key()) }).await?))
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_steps_of_a_child_have_these_idempotency_keys() {
+    for row in rows("idempotency_keys") {
+        let stage = Stage::at(cell(&row, "created_at")).await;
+        let case = row.clone();
+        let worker = WorkerRuntime::builder(stage.engine.clone()).on("order", spawn_pay);
+        worker.on("pay", move |steps: Steps| pay(case.clone(), steps)).start().await.unwrap();
+
+        let parent = cell(&row, "parent_id");
+        stage.client.submit_json("order", &row).execution_id(parent).await.unwrap();
+        stage.settle().await;
+        let child: ExecutionId = stage.client.wait(parent, Duration::ZERO).await.unwrap().json().unwrap();
+        for _ in 0..cell::<u32>(&row, "forgotten_results") {
+            stage.client.replay(child, "again").await.unwrap();
+            stage.settle().await;
+        }
+
+        let outcome = stage.client.wait(child, Duration::ZERO).await.unwrap();
         assert_eq!(outcome.json::<Value>().unwrap(), row["key"], "{row}");
         stage.engine.shutdown().await;
     }

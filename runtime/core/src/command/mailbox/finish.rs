@@ -3,9 +3,8 @@
 use super::ending::{begin, end};
 use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
-use crate::command::create_execution::Writer;
 use crate::command::fencing::{self, OnLapse, Override};
-use crate::command::{CommandSource, CreateExecution, CreateOutcome, Decide, posts};
+use crate::command::{CommandSource, CreateExecution, CreateOutcome, Decide, posts, seeds};
 use crate::decision::{Context, Rejection};
 use crate::erasure::tell_uuid;
 use crate::error::EngineError;
@@ -15,7 +14,7 @@ use crate::mailbox::{
     FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FOLLOWERS_MAX, FinishMessages, FinishOutcome, FinishedMessage, MailboxAddress,
     Message, MessagesFinished, OnFailure, TELL_BYTES_MIN, may_follow,
 };
-use crate::record::RecordKey;
+use crate::record::{PostBody, RecordKey};
 use crate::state::PublicState;
 use crate::steps::JsonText;
 use crate::view::View;
@@ -74,15 +73,22 @@ impl FinishMessages {
         for (index, tell) in finished.tells.iter().enumerate() {
             let create =
                 CreateExecution::requested(tell, Sender::Execution(&sender), OnFailure::Pause, uuid(index), &config)?;
+            let seed = seeds::of_tell(view, &sender, index, &create)?;
             partitions.push(create.execution_id.partition());
             let is_own = create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key));
+            if !is_own && view.format() >= Format::SEVEN {
+                // An erasure of the receiver lists the sender as a copy.
+                let body = PostBody::Tell { create: posts::encode(&create, seed)?, sender: sender.id };
+                view.post(create.execution_id, context.now, body);
+                continue;
+            }
             // Each own one is several rows of this commit, so any further ones follow by post.
             if !is_own || own.count == FINISH_ITEMS_MAX {
-                posts::create(view, &create, context.now)?;
+                posts::create(view, &create, seed, context.now)?;
                 continue;
             }
             own.count += 1;
-            let is_new = matches!(create.create(view, context, Writer::Committed)?, CreateOutcome::Created { .. });
+            let is_new = matches!(create.create_seeded(view, context, seed)?, CreateOutcome::Created { .. });
             // An actor that keeps telling itself must not starve its other senders.
             if is_new && sender.message()?.is_some_and(|message| !message.has_cut_in) {
                 move_up(view, context, create.execution_id, own.place)?;
@@ -100,7 +106,7 @@ impl FinishMessages {
 }
 
 /// Moves a waiting message ahead of others.
-fn move_up(view: &mut View<'_>, context: &Context, id: ExecutionId, at: usize) -> Result<(), EngineError> {
+pub(super) fn move_up(view: &mut View<'_>, context: &Context, id: ExecutionId, at: usize) -> Result<(), EngineError> {
     let mut next = Arc::unwrap_or_clone(view.execution(id)?);
     let Some(message) = next.message()? else { return Ok(()) };
     let mut mailbox = open(view, &message.address);

@@ -1,8 +1,8 @@
 //! Sets, forgets and fires the reminders of an actor. Each is a timer that holds the create of its message.
 
 use super::{Sender, open};
-use crate::command::create_execution::Writer;
 use crate::command::flow::{FlowView, Halt, On};
+use crate::command::seeds::ReminderOrigin;
 use crate::command::{CancelExecution, CommandSource, CreateExecution, Decide, FenceTriple, Step, Subject, text};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
@@ -30,13 +30,13 @@ pub struct FireReminder {
     pub create: CreateExecution,
 }
 
-/// Applies the changes that one finished message makes to the reminders. `seed` is unique to that end.
+/// Applies the changes that one finished message makes to the reminders. `uuid` is unique to that end.
 pub(super) fn change(
     view: &mut View<'_>,
     context: &Context,
     (sender, address): (&Execution, &MailboxAddress),
     finished: &FinishedMessage,
-    seed: Uuid,
+    uuid: Uuid,
 ) -> Result<(), Rejection> {
     if !finished.forget_all && finished.reminders.is_empty() {
         return Ok(());
@@ -55,11 +55,11 @@ pub(super) fn change(
             continue;
         };
         let default = if change.every_ms.is_some() { OnFailure::Skip } else { OnFailure::Pause };
-        let create = CreateExecution::requested(request, Sender::Execution(sender), default, seed, &view.partitions())?;
+        let create = CreateExecution::requested(request, Sender::Execution(sender), default, uuid, &view.partitions())?;
         if !create.mailbox()?.is_some_and(|to| to.actor && (&to.name, &to.key) == (&address.name, &address.key)) {
             return Err(invalid(change, "its message must go to the actor itself; tell others from that method").into());
         }
-        mailbox.remind(view, context, change, create)?;
+        mailbox.remind(view, context, sender, change, create)?;
     }
     if mailbox.due_reminders() > REMINDERS_MAX {
         let detail =
@@ -100,6 +100,7 @@ impl Mailbox {
         let gone: Vec<_> =
             self.reminders.extract_if(.., |reminder| name.is_none_or(|name| reminder.name == name)).collect();
         for reminder in gone {
+            self.set_reminder_origin(view, &reminder.name, None)?;
             if let Some(at) = reminder.due_at {
                 view.cancel_timer(at, &self.timer_name(&reminder.name));
             }
@@ -114,6 +115,7 @@ impl Mailbox {
         &mut self,
         view: &mut View<'_>,
         context: &Context,
+        sender: &Execution,
         change: &ReminderChange,
         create: CreateExecution,
     ) -> Result<(), Rejection> {
@@ -130,6 +132,7 @@ impl Mailbox {
             }
         };
         let mut message = None;
+        let mut keeps_rhythm = false;
         if let Some(old) = self.reminders.iter_mut().find(|old| old.name == change.name) {
             if change.within_ms.is_some() && (old.due_at.is_some_and(|at| at <= due_at) || waiting(view, old).is_some())
             {
@@ -139,9 +142,18 @@ impl Mailbox {
                 // A time that is due but has not fired yet must not be skipped.
                 due_at = old.due_at.filter(|old| change.at.is_none() || *old <= context.now).unwrap_or(due_at);
                 message = old.message.take();
+                keeps_rhythm = old.due_at == Some(due_at);
             }
         }
+
+        // A restore may lose the message that only confirms a rhythm, so that message must not change the keys.
+        let origin = match self.reminder_origin(&change.name)? {
+            Some(origin) if keeps_rhythm => origin,
+            _ => ReminderOrigin::new(sender, change.at.map_or(due_at, |at| at.min(due_at)))?,
+        };
         self.forget(view, context, Some(&change.name))?;
+        self.set_reminder_origin(view, &change.name, Some(origin))?;
+
         let (name, kind, due_at) = (change.name.clone(), create.execution_kind.to_string(), due_at.min(NEVER));
         FireReminder { address: self.address.clone(), name: name.clone(), create }.set(view, self, due_at)?;
         self.reminders.push(ActorReminder { name, kind, due_at: Some(due_at), every_ms: change.every_ms, message });
@@ -180,25 +192,30 @@ impl Step for FireReminder {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         let (view, now) = (&mut view.view, on.context.now);
         let mut mailbox = open(view, &self.address);
+        let stored_id = self.create.execution_id;
+        let origin = mailbox.reminder_origin(&self.name)?.unwrap_or_else(|| ReminderOrigin::of_timer(stored_id));
         let Some(reminder) = mailbox.reminders.iter_mut().find(|reminder| reminder.name == self.name) else {
             return Ok(());
         };
         let Some(at) = reminder.due_at.filter(|at| *at <= now) else { return Ok(()) };
-        let seed = self.create.execution_id;
-        let uuid = digest(&[seed.uuid().as_bytes(), self.name.as_bytes(), &at.0.to_be_bytes()]);
-        let (execution_id, is_open) = (ExecutionId::from_parts(seed.partition(), uuid), reminder.message.is_some());
+        let seed = origin.seed(&self.name, at, reminder.every_ms, &self.create)?;
+        let uuid = digest(&[stored_id.uuid().as_bytes(), self.name.as_bytes(), &at.0.to_be_bytes()]);
+        let (execution_id, is_open) =
+            (ExecutionId::from_parts(stored_id.partition(), uuid), reminder.message.is_some());
         reminder.message.get_or_insert(execution_id);
         reminder.due_at = reminder.every_ms.map(|every| next_period(at, every, now));
         let mut create = CreateExecution { execution_id, ..self.create.clone() };
         if let Some(next) = reminder.due_at {
             create.retry_by_default(&RetryPolicy::default())?;
             self.set(view, &mailbox, next)?;
+        } else {
+            mailbox.set_reminder_origin(view, &self.name, None)?;
         }
         mailbox.close(view, now)?;
         if !is_open {
             // It was checked when it was set. A plain refusal would delete the timer and lose the reminder.
             create
-                .create(view, on.context, Writer::Committed)
+                .create_seeded(view, on.context, Some(seed))
                 .map_err(|refused| EngineError::corruption("mailbox", "reminder", &refused.error.to_string()))?;
         }
         Ok(())

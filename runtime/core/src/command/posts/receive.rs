@@ -1,12 +1,12 @@
 //! Applies the posts of one sender in order, and moves its mark in the same commit.
 
-use crate::command::create_execution::Writer;
+use super::send::decode;
 use crate::command::deferred::is_fault;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::steps::{self, posted, probe};
-use crate::command::{Step, Subject, losses};
+use crate::command::steps::{self, posted, probe, stranded};
+use crate::command::{CreateOutcome, Step, Subject, losses};
+use crate::erasure::ToldBy;
 use crate::error::EngineError;
-use crate::inbox;
 use crate::log::Notice;
 use crate::partition::Partition;
 use crate::record::{Extensions, Post, PostBody, PostMark, PostPlace, RecordKey};
@@ -31,11 +31,27 @@ fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> 
     let (id, context, now) = (post.to, on.context, on.context.now);
     let plain = &mut view.view;
     match &post.body {
-        PostBody::Create(create) => _ = inbox::decode(create)?.create(plain, context, Writer::Committed)?,
-        PostBody::Spawn { create, tie, keeps_steps } => {
-            posted::land(plain, context, &inbox::decode(create)?, tie, *keeps_steps)?;
+        PostBody::Create(create) => {
+            let (create, seed) = decode(create)?;
+            create.create_seeded(plain, context, seed)?;
         }
-        PostBody::Cancel { parent, seq, reason } => _ = steps::cancel_child(view, on, id, (*parent, *seq), reason)?,
+        PostBody::Tell { create, sender } => {
+            let (create, seed) = decode(create)?;
+            if let CreateOutcome::Created { execution_id, .. } = create.create_seeded(plain, context, seed)? {
+                let mut told = Arc::unwrap_or_clone(plain.execution(execution_id)?);
+                told.set_extension(&ToldBy(*sender))?;
+                plain.put_execution(Arc::new(told));
+            }
+        }
+        PostBody::Spawn { create, tie, keeps_steps } => {
+            let (create, seed) = decode(create)?;
+            posted::land(plain, context, &create, seed, tie, *keeps_steps)?;
+        }
+        PostBody::Cancel { parent, seq, reason } => {
+            stranded::respond_to_cancel(plain, id, (*parent, *seq), now)?;
+            steps::cancel_child(view, on, id, (*parent, *seq), reason)?;
+        }
+        PostBody::Missing { child, seq } => stranded::end_missing(plain, *child, (id, *seq), now)?,
         PostBody::Ended { link, entry, remains } => posted::hear(plain, link, entry, *remains, now)?,
         PostBody::AskReplay { link, undo, replay } => posted::grant_replay(plain, link, *undo, replay, now)?,
         PostBody::GrantReplay { link, tie, replay } => {
@@ -56,9 +72,9 @@ fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampM
         return Ok(());
     }
     view.notify_of(post.to, now, Notice::PostRefused { code: error.code().to_owned(), message: error.to_string() });
-    let PostBody::Create(create) = &post.body else { return Ok(()) };
-    let create = inbox::decode(create).ok();
-    let names = create.as_ref().map(|create| (&create.namespace, &*create.execution_kind));
+    let (PostBody::Create(create) | PostBody::Tell { create, .. }) = &post.body else { return Ok(()) };
+    let create = decode(create).ok();
+    let names = create.as_ref().map(|(create, _)| (&create.namespace, &*create.execution_kind));
     losses::note_create(view, post.to, names, error, now)
 }
 

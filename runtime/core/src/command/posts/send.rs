@@ -4,25 +4,41 @@ use crate::command::{CreateExecution, steps};
 use crate::error::EngineError;
 use crate::inbox;
 use crate::mailbox::MESSAGE_BYTES_MAX;
-use crate::record::{Execution, PostBody};
+use crate::record::{Execution, PostBody, Seed};
 use crate::time::TimestampMs;
 use crate::view::View;
 
+/// Opens a create that has a seed. Any other begins with the version of the inbox.
+const SEEDED: u8 = 0xFF;
+
 /// Checks a create, and returns it as a post holds it.
-pub(in crate::command) fn encode(create: &CreateExecution) -> Result<Vec<u8>, EngineError> {
+pub(in crate::command) fn encode(create: &CreateExecution, seed: Option<Seed>) -> Result<Vec<u8>, EngineError> {
     steps::check_size("the payload of a message or a spread child", create.input_payload.len(), MESSAGE_BYTES_MAX)?;
     let bytes = inbox::encode(create)?;
     steps::check_size("its tags and its policy", bytes.len() - create.input_payload.len(), MESSAGE_BYTES_MAX)?;
-    Ok(bytes)
+
+    let Some(seed) = seed else { return Ok(bytes) };
+    Ok([&[SEEDED, u8::from(seed.lacks_payload)][..], &seed.hash, &bytes].concat())
+}
+
+/// Reverses [`encode`].
+pub(in crate::command) fn decode(bytes: &[u8]) -> Result<(CreateExecution, Option<Seed>), EngineError> {
+    if let [SEEDED, lacks_payload, rest @ ..] = bytes
+        && let Some((hash, create)) = rest.split_first_chunk()
+    {
+        return Ok((inbox::decode(create)?, Some(Seed { hash: *hash, lacks_payload: *lacks_payload != 0 })));
+    }
+    Ok((inbox::decode(bytes)?, None))
 }
 
 /// Stages the creation of an execution without a parent, in any partition.
 pub(in crate::command) fn create(
     view: &mut View<'_>,
     create: &CreateExecution,
+    seed: Option<Seed>,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    view.post(create.execution_id, now, PostBody::Create(encode(create)?));
+    view.post(create.execution_id, now, PostBody::Create(encode(create, seed)?));
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use super::loaded;
 use crate::command::flow::{CancelFlow, DecideFlow, FlowCommand, FlowView, Halt, On, SetFlowTag, member_step};
-use crate::command::{CancelExecution, Command, CommandSource, FenceTriple, Operation};
+use crate::command::{CancelExecution, Command, CommandSource, CreateExecution, FenceTriple, Operation, seeds};
 use crate::error::EngineError;
 use crate::flow::StateCounts;
 use crate::ids::{ExecutionId, FlowId};
@@ -74,6 +74,8 @@ pub(super) struct Run {
     /// Its id as an execution and as a flow. An earlier target may have been of the other sort.
     ids: [RunId; 2],
     command: Command,
+    /// True if an operator repeats the run on purpose. It then gets no seed, so its keys include its creation time.
+    pub is_repeat: bool,
 }
 
 impl Run {
@@ -100,7 +102,7 @@ impl Run {
             Target::Flow(flow) => flow.build(address, salt, id, time)?.into_command(),
         };
         let ids = [RunId::Execution(ExecutionId::from_parts(address.partition, id)), RunId::Flow(FlowId::from(id))];
-        Ok(Self { time, ids, command })
+        Ok(Self { time, ids, command, is_repeat: false })
     }
 
     /// Returns the number of its members, if it is a flow.
@@ -108,6 +110,15 @@ impl Run {
         match &self.command {
             Command::Flow(FlowCommand::BuildFlow(build)) => Some(build.nodes.len()),
             _ => None,
+        }
+    }
+
+    /// Returns the creates of its executions.
+    fn creates(&self) -> Vec<&CreateExecution> {
+        match &self.command {
+            Command::CreateExecution(create) => vec![create],
+            Command::Flow(FlowCommand::BuildFlow(build)) => build.nodes.iter().map(|node| &node.create).collect(),
+            _ => Vec::new(),
         }
     }
 
@@ -161,6 +172,13 @@ impl Run {
             self.command.rule(view, on)?;
             self.ids[0]
         };
+
+        if !self.is_repeat {
+            for create in self.creates() {
+                seeds::assign(&mut view.view, create.execution_id, Some(seeds::of_run(create)))?;
+            }
+        }
+
         schedule.runs.insert(0, PastRun { id, time: self.time, created_at: on.context.now, cause });
         schedule.runs.truncate(REMEMBERED);
         Ok(id)

@@ -113,7 +113,7 @@ impl Step for BackfillRuns {
         loaded(&view.view)?;
         let mut schedule = Arc::unwrap_or_clone(schedule);
         let mut done = RunsBackfilled { next: left.next(), ..RunsBackfilled::default() };
-        for run in runs {
+        for mut run in runs {
             if run.stored(&mut view.view).is_some() {
                 done.existing += 1;
                 continue;
@@ -124,6 +124,7 @@ impl Step for BackfillRuns {
                 let detail = format!("from_at: {time} may have had a run that retention has removed; {remedy}");
                 return Err(EngineError::invalid_input(detail).into());
             }
+            run.is_repeat = self.again;
             run.create(view, on, &mut schedule, RunCause::Backfill)?;
             done.created += 1;
         }

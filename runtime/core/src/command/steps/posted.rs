@@ -10,9 +10,8 @@
 
 use super::ledger::{self, Ledger};
 use super::{adopt, follow, spawn};
-use crate::command::create_execution::Writer;
 use crate::command::replay_choice::Selection;
-use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, losses, mailbox, posts};
+use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, losses, mailbox, posts, seeds};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{Fingerprint, Form, Likeness, MARK};
 use crate::error::EngineError;
@@ -20,7 +19,7 @@ use crate::format::Format;
 use crate::full_policy::Policy;
 use crate::ids::ExecutionId;
 use crate::mailbox::{RepeatOf, digest};
-use crate::record::{BlobKey, BlobKind, LossCause, PostBody, RecordKey, Replay};
+use crate::record::{BlobKey, BlobKind, LossCause, PostBody, RecordKey, Replay, Seed};
 use crate::state::PublicState;
 use crate::steps::{ChildRole, EntryKind, NOT_STARTED, Parent, PostedSpawn, Remains, StepEntry, StoredStep, Tie};
 use crate::time::TimestampMs;
@@ -95,9 +94,11 @@ impl Ledger {
         view: &mut View<'_>,
         entry: StepEntry,
         (wanted, tag): (&CreateExecution, PostedSpawn),
+        seed: Option<Seed>,
         now: TimestampMs,
     ) -> Result<(), EngineError> {
-        let (create, id) = (posts::encode(wanted)?, wanted.execution_id);
+        let create = posts::encode(wanted, seed)?;
+        let id = wanted.execution_id;
         let tie = self.tie_posted(view, entry, (id, tag), now)?;
         view.post(id, now, PostBody::Spawn { create, tie, keeps_steps: self.execution.keeps_steps() });
         Ok(())
@@ -146,6 +147,7 @@ pub(in crate::command) fn land(
     view: &mut View<'_>,
     context: &Context,
     wanted: &CreateExecution,
+    seed: Option<Seed>,
     tie: &Tie,
     keeps_steps: bool,
 ) -> Result<(), Rejection> {
@@ -158,15 +160,20 @@ pub(in crate::command) fn land(
                 adopt::resume(view, context, &child, tie.link.id, keeps_steps)?;
             }
         }
-        _ if wanted.idempotency_key.is_some() => create_keyed(view, context, wanted)?,
-        _ => spawn::create_new(view, context, wanted)?,
+        _ if wanted.idempotency_key.is_some() => create_keyed(view, context, wanted, seed)?,
+        _ => spawn::create_new(view, context, wanted, seed)?,
     }
     Ok(tie.apply(view, id)?)
 }
 
 /// Creates a message with an idempotency key. A repeat is created too, so that its parent has a child that ends.
-fn create_keyed(view: &mut View<'_>, context: &Context, wanted: &CreateExecution) -> Result<(), Rejection> {
-    let CreateOutcome::Duplicate { execution_id: first } = wanted.create(view, context, Writer::Committed)? else {
+fn create_keyed(
+    view: &mut View<'_>,
+    context: &Context,
+    wanted: &CreateExecution,
+    seed: Option<Seed>,
+) -> Result<(), Rejection> {
+    let CreateOutcome::Duplicate { execution_id: first } = wanted.create_seeded(view, context, seed)? else {
         return Ok(());
     };
     let repeat = CreateExecution { idempotency_key: None, ..wanted.clone() };
@@ -177,7 +184,8 @@ fn create_keyed(view: &mut View<'_>, context: &Context, wanted: &CreateExecution
         return Err(EngineError::invalid_input(format!("the id {} is taken", repeat.id)).into());
     }
     view.put_blob(payload, Some(wanted.input_payload.clone()));
-    Ok(mailbox::join(view, repeat, context.now).map(drop)?)
+    mailbox::join(view, repeat, context.now)?;
+    Ok(seeds::assign(view, wanted.execution_id, seed)?)
 }
 
 /// Posts a failed end for a child that could not be started.

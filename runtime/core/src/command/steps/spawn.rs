@@ -2,8 +2,7 @@
 
 use super::check;
 use super::ledger::Ledger;
-use crate::command::create_execution::Writer;
-use crate::command::{CreateExecution, CreateOutcome, Sender, groups};
+use crate::command::{CreateExecution, CreateOutcome, Sender, groups, seeds};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::format::Format;
@@ -11,7 +10,7 @@ use crate::full_policy::{Policy, Role};
 use crate::ids::{ExecutionId, LaneId};
 use crate::mailbox::{OnFailure, patient_retries};
 use crate::policy::{POLICY_BYTES_MAX, RetryPolicy};
-use crate::record::{Execution, PRIORITY_MAX};
+use crate::record::{Execution, PRIORITY_MAX, Seed};
 use crate::steps::{
     BlocksMailbox, ChildRequest, ChildRole, DEPTH_MAX, Parent, Posted, PostedSpawn, STEPS_2_CAPABILITY, Span,
     StepEntry, Tie, UNDO_TAG,
@@ -110,8 +109,13 @@ pub(super) fn check_undo(view: &View<'_>, parent: &Execution, undo: Option<&Chil
 }
 
 /// Creates a child in this partition, whatever the state of its lane. In a cancelled group it ends at once.
-pub(super) fn create_new(view: &mut View<'_>, context: &Context, wanted: &CreateExecution) -> Result<(), Rejection> {
-    match wanted.create(view, context, Writer::Committed)? {
+pub(super) fn create_new(
+    view: &mut View<'_>,
+    context: &Context,
+    wanted: &CreateExecution,
+    seed: Option<Seed>,
+) -> Result<(), Rejection> {
+    match wanted.create_seeded(view, context, seed)? {
         CreateOutcome::Created { execution_id, .. } => {
             let child = view.execution(execution_id)?;
             groups::cancel_if_covered(view, context, &child, None).map(drop)
@@ -126,7 +130,9 @@ impl Tie {
     /// Stages the child with its tags.
     pub(super) fn apply(&self, view: &mut View<'_>, child_id: ExecutionId) -> Result<(), EngineError> {
         let mut child = Arc::unwrap_or_clone(view.execution(child_id)?);
-        child.check_not_erased()?;
+        if !child.is_result_erased() {
+            child.check_not_erased()?;
+        }
         child.set_extension(&self.link)?;
         child.remove_extension::<BlocksMailbox>();
         if self.blocks_mailbox {
@@ -171,6 +177,7 @@ impl Ledger {
             wanted.tags.insert(UNDO_TAG.0.to_owned(), UNDO_TAG.1.to_owned());
         }
         let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, view.format(), context.now)).transpose()?;
+        let seed = seeds::of_child(view, &self.execution, &entry, role, &wanted)?;
         if let Some(of) = entry.of {
             match self.adopt(view, context, (entry.name.as_deref(), of), (&wanted, posted.as_ref()))? {
                 Ok(id) => {
@@ -181,10 +188,10 @@ impl Ledger {
             }
         }
         if let Some(tag) = posted {
-            return Ok(self.post_child(view, entry, (&wanted, tag), context.now)?);
+            return Ok(self.post_child(view, entry, (&wanted, tag), seed, context.now)?);
         }
         if entry.of.is_none() {
-            create_new(view, context, &wanted)?;
+            create_new(view, context, &wanted, seed)?;
         }
         Ok(self.link(view, entry, (wanted.execution_id, role), context.now)?)
     }

@@ -3,7 +3,7 @@
 use super::ledger::{self, Ledger};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
 use crate::command::fencing::{self, OnLapse, Override, Source};
-use crate::command::{Decide, fitted, leasing, losses};
+use crate::command::{Decide, fitted, leasing, losses, seeds};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
@@ -167,6 +167,7 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
         let notice = Notice::StepFailed { name: name.clone(), reason, category: category.clone(), retry_at: wake_at };
         view.notify_of(ledger.execution.id, now, notice);
     }
+    seeds::note_entry(view, &mut ledger.execution, new)?;
     let floor = floor.map(|floor| floor.max(ledger.journal.floor));
     let from = floor.map_or(from, |_| Some(1));
     let entry = StepEntry {

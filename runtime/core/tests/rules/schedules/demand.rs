@@ -6,6 +6,7 @@ use leasehold_core::command::schedules::{BackfillRuns, TriggerRun};
 use leasehold_core::record::{Kinded, RecordKey};
 use leasehold_core::retention::Horizon;
 use leasehold_core::trace::TraceContext;
+use std::collections::BTreeSet;
 
 fn trigger(w: &mut World, key: &str) -> (ScheduleOutcome, RunId) {
     let (outcome, id) =
@@ -87,4 +88,22 @@ fn each_member_of_a_triggered_flow_gets_the_trace() {
     w.run(TriggerRun { address: address("a"), key: "k".to_owned(), minted_at: None, trace: trace.clone() }).unwrap();
     let found: Vec<_> = executions(&w).iter().map(|run| run.extras.get()?.trace_context.clone()).collect();
     assert_eq!(found, [trace.clone(), trace]);
+}
+
+#[test]
+fn runs_keep_their_seeds_after_a_restore_unless_a_backfill_repeats_them() {
+    for (target, members) in [(job(), 1), (chain(), 2)] {
+        let backup = world(&every(10), Conduct::default(), &target);
+        let seeds = |now: i64, again: bool| {
+            let mut w = backup.clone();
+            leap(&mut w, second(now));
+            trigger(&mut w, "k");
+            backfill(&mut w, -10, 0, again).unwrap();
+            executions(&w).iter().filter_map(|run| Some(run.seed().unwrap()?.hash)).collect::<BTreeSet<_>>()
+        };
+
+        assert_eq!(seeds(11, false).len(), 3 * members);
+        assert_eq!(seeds(11, false), seeds(17, false));
+        assert_eq!(seeds(11, true).len(), 2 * members);
+    }
 }

@@ -139,6 +139,7 @@ samples! {
         "execution_id": draw.any::<ids::ExecutionId>(), "kind": "a", "lane": "b", "tags": {"c.d": "e"},
         "outcome": "failed", "reason": "f", "category": draw.any::<Option<String>>(), "replays": 1, "undos_failed": 2,
     })).unwrap();
+    record::Seed => Self { hash: draw.dice.uuid().into_bytes(), lacks_payload: draw.any() };
     StateCounts, SweepProgress => Self::default();
     Rfc3339 => Self(TimestampMs(draw.dice.below(1 << 42) as i64));
     CapabilitySet => Self::parse_required(draw.pick(&["gpu"][..], &[&[], &["a\u{a0}", "b"]]).iter().copied()).unwrap();

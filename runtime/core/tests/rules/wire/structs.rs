@@ -5,8 +5,8 @@
 use leasehold_core::command::{flow::*, limits::*, *};
 use leasehold_core::record::{flow::*, limits::*, *};
 use leasehold_core::{
-    bulk::*, error::*, event::EventId, flow::*, handle::*, ids::*, log::LogStart, partition::*, retention::*,
-    search::Filter, time::*,
+    bulk::*, error::*, event::EventId, flow::*, handle::*, ids::*, log::LogStart, mailbox::MessageOrder, partition::*,
+    retention::*, search::Filter, time::*,
 };
 
 use super::sample::structs;
@@ -58,7 +58,8 @@ structs! {
     Delayed { execution_id public_state }
     SettleDelivery { execution_id fence is_delivered }
     AdvanceJournal { execution_id }
-    StartHook { create failure }
+    RecoverChild { execution_id seq }
+    StartHook { create failure seed }
     NameLimit { home limit name }
     FreeSlot { execution_id lease_epoch }
     WaitChildren { execution_id fence source }
@@ -233,7 +234,8 @@ structs! {
     Slot { ticket at audit_at }
     Alarm { at limit about }
     Target { execution_id replay_count }
-    BulkTurn { number acted found incomplete }
+    BulkTurn { number acted found incomplete last_message }
+    MessageOrder { created_at arrival end }
     Order { action filter limit priority reason }
     LaneOrder { lane_id state reason set_at version settled extensions }
     RegisterWorker {

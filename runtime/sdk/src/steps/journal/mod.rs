@@ -73,6 +73,15 @@ pub(super) struct GivenUp {
     pub failure: Option<(u64, Failure)>,
 }
 
+/// Tells the keys of a step from those that the same name had earlier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Generation {
+    /// The `seq` of the last restart or forgotten result of this name, or 0.
+    pub seq: u64,
+    /// The number of its forgotten results since the last restart. Unlike a `seq`, it does not shift after a restore.
+    pub count: u64,
+}
+
 /// A journal from its floor up to `length`.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
@@ -103,13 +112,13 @@ pub(super) struct Journal {
     /// The time of the last restart, or of the last replay from a step.
     pub reset_at: Option<TimestampMs>,
     /// The results whose undo has started, by their `seq`, each with the generation of its key.
-    undone: HashMap<u64, (Record, u64)>,
+    undone: HashMap<u64, (Record, Generation)>,
     last: Option<StepEntry>,
     /// The `seq` of the last restart, or 0.
     restart: u64,
     records: HashMap<Name, Record>,
-    /// The `seq` of each name's last forgotten result.
-    forgotten: HashMap<Name, u64>,
+    /// The generation of each name that has a forgotten result.
+    forgotten: HashMap<Name, Generation>,
     /// The bodies that were forgotten, and have not run again.
     void: BTreeSet<Name>,
     /// The names of open children, by the `seq` of their spawn.
@@ -166,9 +175,8 @@ impl Journal {
         self.records.iter().filter(|(name, _)| matches(name)).map(|(_, record)| record.seq).max().unwrap_or(0)
     }
 
-    /// Returns the `seq` that a step's key includes.
-    pub fn generation(&self, name: &str) -> u64 {
-        self.forgotten.get(name).copied().unwrap_or(self.restart)
+    pub fn generation(&self, name: &str) -> Generation {
+        self.forgotten.get(name).copied().unwrap_or(Generation { seq: self.restart, count: 0 })
     }
 
     /// Returns the `correlation_id` of a step's frames. After a restart, a name stands for another step.
@@ -381,7 +389,8 @@ impl Journal {
         }
         match self.remove(name) {
             Some(Record { seq, stored: Stored::Result { of, .. }, .. }) => {
-                self.forgotten.insert(name.into(), seq);
+                let count = self.generation(name).count + 1;
+                self.forgotten.insert(name.into(), Generation { seq, count });
                 self.untaken.extend(of.and_then(|of| Some((self.messages.get(&of)?.0.clone(), of))));
             }
             Some(Record { seq, stored: Stored::Child { .. }, .. }) => {

@@ -65,9 +65,9 @@ fn a_forgotten_result_changes_the_key_and_a_forgotten_error_does_not() {
     let names = ["kept", "again", "failed"];
     let forgotten = journal(lines);
     assert_eq!(names.map(|name| forgotten.stored(name).is_some()), [true, false, false]);
-    assert_eq!(names.map(|name| forgotten.generation(name)), [0, 2, 0]);
+    assert_eq!(names.map(|name| forgotten.generation(name).seq), [0, 2, 0]);
     let restarted = journal(&format!("{lines}\n\"kind\":\"forget\",\"floor\":5"));
-    assert_eq!(names.map(|name| restarted.generation(name)), [5; 3]);
+    assert_eq!(names.map(|name| restarted.generation(name).seq), [5; 3]);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn an_unwinding_forgets_undone_steps_and_the_children_that_it_cancels() {
            "kind":"spawn","name":"charge","undoes":1
            "kind":"ended","of":6,"outcome":"completed""#,
     );
-    assert_eq!((journal.stored("charge"), journal.generation("charge"), journal.stored("cut")), (None, 1, None));
+    assert_eq!((journal.stored("charge"), journal.generation("charge").seq, journal.stored("cut")), (None, 1, None));
     let Some(Stored::Child { end: Some((4, Err(failure))), .. }) = journal.stored("cancelled") else { panic!() };
     assert_eq!(failure.category, "cancelled");
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
+from itertools import takewhile
 
 from .._values import Json
 from .._worker import coding
@@ -17,7 +18,9 @@ HANDOVER_MAX = 1
 
 async def read(lease: Lease, after: int) -> list[Json]:
     page = await lease.repeat("list_steps", {"execution_id": lease.id, "after": after})
-    return list(page["items"])
+    # A restart after the claim is another worker's. The steps behind it need a seed that this lease does not have.
+    claimed = lease.task["steps"]["length"]
+    return list(takewhile(lambda entry: entry["seq"] <= claimed or entry.get("floor") is None, page["items"]))
 
 
 async def _since(lease: Lease, items: list[Json], seq: int) -> list[Json]:

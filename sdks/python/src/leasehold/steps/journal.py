@@ -56,6 +56,15 @@ class GivenUp(NamedTuple):
     error: Record | None
 
 
+class Generation(NamedTuple):
+    """Tells the keys of a step from those that the same name had earlier."""
+
+    seq: int
+    """The last restart or forgotten result of this name, or 0."""
+    forgotten_results: int
+    """Counts since the last restart. Unlike a `seq`, it does not shift after a restore."""
+
+
 def value_of(entry: Json) -> bytes | None:
     """Returns the bytes of an entry that `loads_verbatim` has read."""
     if (encoded := entry.get("value_base64")) is not None:
@@ -94,10 +103,10 @@ class Journal:
         self.given_up: dict[str, GivenUp] = {}
         self.former_children: dict[str, int] = {}
         """The forgotten spawns whose children a new spawn of the same name may adopt."""
-        self._undone: dict[int, tuple[Record, int]] = {}
+        self._undone: dict[int, tuple[Record, Generation]] = {}
         """The results whose undos have started, with the generations of their keys."""
         self._restart = restart
-        self._forgotten: dict[str, int] = {}
+        self._forgotten: dict[str, Generation] = {}
         self._bodies_forgotten: set[str] = set()
         self._spawns: dict[int, str] = {}
         self._timers: list[tuple[int, int, str]] = []
@@ -124,9 +133,8 @@ class Journal:
         """Returns true if a step has failed with a programming error, or has taken a message that it cannot decode."""
         return name in self.records and self.records[name].is_bug
 
-    def generation(self, name: str) -> int:
-        """Returns the `seq` that a step's key includes."""
-        return self._forgotten.get(name, self._restart)
+    def generation(self, name: str) -> Generation:
+        return self._forgotten.get(name) or Generation(self._restart, 0)
 
     def label(self, name: str) -> str:
         """Returns the `correlation_id` of a step's frames. After a restart, a name stands for another step."""
@@ -265,7 +273,7 @@ class Journal:
         if record.kind == "child":
             self.former_children[name] = record.seq
         elif record.kind == "result":
-            self._forgotten[name] = record.seq
+            self._forgotten[name] = Generation(record.seq, self.generation(name).forgotten_results + 1)
             if record.of in self.messages:
                 topic = self.messages[record.of][0]
                 self._untaken[topic] = dict.fromkeys(sorted([*self._untaken[topic], record.of]))

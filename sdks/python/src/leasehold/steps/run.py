@@ -17,6 +17,7 @@ from ..errors import REJECTED, StepFailed
 from .branches import Branches, current_body
 from .entries import CALM, Ending, Entry, Misuse, Need, error_entry
 from .journal import NAME_BYTES_MAX, Journal, Record
+from .keys import KeySeed
 from .order import Order
 from .outcomes import Outcomes
 
@@ -50,6 +51,8 @@ class Run:
     ) -> None:
         self.lease, self.journal, self.settings, self.step_defaults = lease, journal, settings, step_defaults
         self.parks_on_bug = parks_on_bug
+        steps = lease.task.get("steps") or {}
+        self.key_seed = KeySeed(steps, lease.payload) if steps.get("seed") else None
         self.is_stopping = settings.is_stopping
         self.queue: deque[Entry] = deque()
         self.final_errors: dict[str, Entry] = {}

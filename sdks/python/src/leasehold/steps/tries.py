@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-import uuid
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -26,6 +25,7 @@ from .branches import current_body
 from .bugs import is_programming_error, marked_as_bug
 from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, error_entry, other_kind
 from .journal import TIMED_OUT
+from .keys import KeySeed, key_of
 from .parking import hold_max, spare_time
 from .run import Run
 
@@ -42,16 +42,21 @@ class Step:
     _execution_id: str = field(repr=False)
     _created_at: int = field(repr=False)
     _generation: int = field(repr=False)
+    _seed: KeySeed | None = field(default=None, repr=False, compare=False, kw_only=True)
+    _forgotten_results: int = field(default=0, repr=False, kw_only=True)
 
     @staticmethod
     def current() -> Step | None:
         """Returns the step in whose body the caller runs."""
         return step if isinstance(step := _current.step.get(), Step) else None
 
+    def idempotency_key(self) -> str:
+        """Returns a key for outside services. All tries have the same key, also if a restore repeats the work."""
+        return self._seed.key(self.name, self._forgotten_results) if self._seed else self.key()
+
     def key(self) -> str:
-        """Returns an idempotency key for outside services. All tries have the same, on every worker."""
-        text = f"{self._execution_id}\n{self._created_at}\n{self._generation}\n{self.name}"
-        return str(uuid.uuid5(uuid.UUID(int=0), text))
+        """Returns the key of releases before 0.5.0, which a restore can change. Use `idempotency_key` in new code."""
+        return key_of(self._execution_id, self._created_at, self._generation, self.name)
 
 
 class StepOptions(StepDefaults, total=False):
@@ -97,7 +102,16 @@ def result_of(value: Any, returns: Any, lease: Lease, name: str) -> Encoded:
 
 def step_of(run: Run, name: str, retry_count: int = 0) -> Step:
     task = run.lease.task
-    return Step(name, retry_count, task["execution_id"], task["created_at"], run.journal.generation(name))
+    generation = run.journal.generation(name)
+    return Step(
+        name,
+        retry_count,
+        task["execution_id"],
+        task["created_at"],
+        generation.seq,
+        _seed=run.key_seed,
+        _forgotten_results=generation.forgotten_results,
+    )
 
 
 Try = Callable[[Step], Awaitable[Encoded]]

@@ -2,9 +2,11 @@
 
 mod children;
 mod deadlocks;
+mod erased;
 mod once;
 mod options;
 mod payloads;
+mod seeds;
 mod tries;
 mod undos;
 mod unhandled;

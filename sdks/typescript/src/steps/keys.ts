@@ -1,0 +1,43 @@
+// Derives the idempotency keys of steps. All SDKs must get the same results.
+import { canonical } from "../codec/canonical.js";
+import { builtin } from "../core/node.js";
+
+export function sha1Uuid(text: string): Uint8Array {
+  const hash = builtin("node:crypto").createHash("sha1").update(text).digest();
+  hash[6] = (hash[6]! & 0x0f) | 0x50;
+  hash[8] = (hash[8]! & 0x3f) | 0x80;
+  return hash.subarray(0, 16);
+}
+
+/** Returns a UUID of version 5 in the nil namespace. */
+function uuidOf(...parts: (string | number)[]): string {
+  return Buffer.from(sha1Uuid("\0".repeat(16) + parts.join("\n")))
+    .toString("hex")
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+}
+
+/** Returns the key of a step whose execution has no seed. */
+export const stepKey = (executionId: string, createdAt: number, generation: number, name: string): string =>
+  uuidOf(executionId, createdAt, generation, name);
+
+const digestOf = (payload: Uint8Array) =>
+  `sha256:${builtin("node:crypto").createHash("sha256").update(canonical(payload)).digest("base64")}`;
+
+/** The part of an execution's idempotency keys that is the same for all steps. */
+export class KeySeed {
+  readonly #seed: string;
+  readonly #payload?: Uint8Array;
+  #digest?: string;
+
+  /** `payload` is the decoded payload, if a codec has hidden it from the engine. */
+  constructor(seed: string, payload?: Uint8Array) {
+    this.#seed = seed;
+    // A handler that takes bytes may change them in place.
+    this.#payload = payload && new Uint8Array(payload);
+  }
+
+  key(name: string, forgottenResults: number): string {
+    this.#digest ??= this.#payload ? digestOf(this.#payload) : "";
+    return uuidOf(this.#seed, this.#digest, forgottenResults, name);
+  }
+}
