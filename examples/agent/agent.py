@@ -49,13 +49,13 @@ async def answer_question(question: Question, steps: Steps, ctx: Context) -> str
     draft: str = await steps.run("draft", lambda step: think(question, f"Answer: {plan}", ctx))
     if not (await steps.wait("review", Wait.approval())).is_approved:
         raise Permanent("the draft was rejected")
-    await steps.run("send", lambda step: mocks.mail(question.customer, draft, step.key()))
+    await steps.run("send", lambda step: mocks.mail(question.customer, draft, step.idempotency_key()))
     return draft
 
 
 @worker.on(digest)
 async def send_digest(_: None, steps: Steps) -> None:
-    await steps.run("send", lambda step: mocks.mail("support", "The day's answers", step.key()))
+    await steps.run("send", lambda step: mocks.mail("support", "The day's answers", step.idempotency_key()))
 
 
 worker.schedules("agent", [Schedule("nightly", digest, cron="0 2 * * *", time_zone="Europe/Berlin")])

@@ -11,7 +11,7 @@ export interface Order {
 
 // After a bug in the handler, an order waits for new code and is not refunded.
 export const order = task<Order, string>("order", { stepDefaults: { retries: 5 }, onBug: "park" });
-export const ship = task<Order, string>("ship", { retries: 3 });
+export const ship = task<Order, string>("ship");
 export const release = task<string, null>("release");
 export const refund = task<string, null>("refund");
 
@@ -19,11 +19,11 @@ export const worker = new Worker("shop");
 
 worker.on(order, async (placed, steps) => {
   for (const item of placed.items) {
-    await steps.run(["reserve", item], (step) => stock.reserve(item, step.key()), {
+    await steps.run(["reserve", item], (step) => stock.reserve(item, step.idempotencyKey()), {
       undo: (hold) => child(release, hold),
     });
   }
-  await steps.run("charge", (step) => bank.charge(placed.cents, step.key()), {
+  await steps.run("charge", (step) => bank.charge(placed.cents, step.idempotencyKey()), {
     undo: (payment) => child(refund, payment),
   });
   // The customer may cancel the execution meanwhile. That starts the undos too.
@@ -31,9 +31,9 @@ worker.on(order, async (placed, steps) => {
   return steps.call("ship", ship, placed);
 });
 
-worker.on(ship, ({ address }, _steps, ctx) => {
+worker.on(ship, ({ address }, steps) => {
   if (!carrier.serves(address)) throw new Permanent(`nobody delivers to ${address}`);
-  return carrier.send(address, ctx.id);
+  return steps.run("send", (step) => carrier.send(address, step.idempotencyKey()));
 });
 
 // Undos are tasks of their own, with retries. They run newest first.

@@ -25,7 +25,7 @@ pub struct Shipment {
 pub async fn checkout(order: Order, database: Data<Database>, steps: Steps) -> anyhow::Result<Shipment> {
     // Registering the refund first also covers a charge that succeeds but whose response is lost.
     let reference = steps
-        .run("reference", |step| async move { anyhow::Ok(step.key()) })
+        .run("reference", |step| async move { anyhow::Ok(step.idempotency_key()) })
         .undo(|reference| REFUND.child(reference))
         .await?;
     steps.run(("charge", &reference), |_| database.charge(&reference, order.cents.into())).await?;

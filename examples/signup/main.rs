@@ -21,7 +21,7 @@ async fn signup(name: String, db: Data<SqlitePool>, steps: Steps) -> Result<Stri
     let account: i64 = steps
         .transact("open", &db, async |mut tx| sqlx::query_scalar(insert).bind(&name).fetch_one(&mut *tx).await)
         .await?;
-    steps.run("welcome", |step| mail(&name, "Your trial has begun", step.key())).await?;
+    steps.run("welcome", |step| mail(&name, "Your trial has begun", step.idempotency_key())).await?;
 
     let paid: Option<String> = steps.receive_within("payment", "paid", TRIAL).await?;
     let plan = paid.unwrap_or_else(|| "lapsed".to_owned());

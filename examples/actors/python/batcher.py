@@ -23,5 +23,5 @@ class Batcher(Actor, name="batcher"):
             self.tell(Batcher.flush)
 
     def flush(self, steps: SyncSteps) -> None:
-        steps.run("write", lambda step: mocks.write(self.items, step.key()))
+        steps.run("write", lambda step: mocks.write(self.items, step.idempotency_key()))
         self.delete()

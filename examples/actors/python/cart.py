@@ -16,7 +16,7 @@ class Cart(Actor, name="cart"):
 
     async def pay(self, steps: Steps) -> None:
         await steps.ask("debit", Wallet.at(self.key), Wallet.debit, price(self.items), undo=Wallet.credit)
-        await steps.run("ship", lambda step: ship(self.items, step.key()))
+        await steps.run("ship", lambda step: ship(self.items, step.idempotency_key()))
         self.clear()
 
     def clear(self) -> None:

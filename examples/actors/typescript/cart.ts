@@ -13,7 +13,7 @@ worker.actor(Cart, {
   },
   async pay(me, _, steps) {
     await steps.ask("debit", Wallet.at(me.key)).debit(price(me.state.items), { undo: "credit" });
-    await steps.run("ship", (step) => ship(me.state.items, step.key()));
+    await steps.run("ship", (step) => ship(me.state.items, step.idempotencyKey()));
     me.delete();
   },
   clear: (me) => me.delete(),

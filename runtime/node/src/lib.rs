@@ -26,7 +26,7 @@
 //! const ORDER: TaskDef<u64, String> = TaskDef::new("order").retries(3);
 //!
 //! async fn order(cents: u64, steps: Steps) -> anyhow::Result<String> {
-//!     let receipt = steps.run("charge", |step| charge(cents, step.key())).await?;
+//!     let receipt = steps.run("charge", |step| charge(cents, step.idempotency_key())).await?;
 //!     steps.sleep("cool-off", Duration::from_secs(1)).await?; // frees its slot, and could last a month
 //!     Ok(format!("shipped with {receipt}"))
 //! }
@@ -160,6 +160,9 @@ mod manual;
 #[cfg(feature = "http")]
 mod metrics;
 mod runtime;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod store_move;
 #[cfg(feature = "memory")]
 pub mod testing;
 

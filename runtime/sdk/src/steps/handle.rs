@@ -27,7 +27,7 @@ use std::sync::atomic::Ordering;
 /// # use std::time::Duration;
 /// # async fn send_mail(_: &str, _idempotency_key: String) -> anyhow::Result<()> { Ok(()) }
 /// async fn trial(address: String, steps: Steps) -> anyhow::Result<String> {
-///     steps.run("welcome", |step| send_mail(&address, step.key())).retries(10).await?;
+///     steps.run("welcome", |step| send_mail(&address, step.idempotency_key())).retries(10).await?;
 ///
 ///     // Your application sends this message with `client.send(task.id(), "paid", &plan)`.
 ///     let plan: Option<String> = steps.receive_within("payment", "paid", Duration::from_hours(14 * 24)).await?;

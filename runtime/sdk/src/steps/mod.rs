@@ -15,7 +15,7 @@
 //! const REFUND: TaskDef<u64> = TaskDef::new("refund");
 //!
 //! async fn order(order: Order, steps: Steps) -> anyhow::Result<Label> {
-//!     steps.run("charge", |step| pay(&order, step.key())).undo(|paid| REFUND.child(paid)).await?;
+//!     steps.run("charge", |step| pay(&order, step.idempotency_key())).undo(|paid| REFUND.child(paid)).await?;
 //!     let packs = order.items.iter().map(|item| steps.spawn_task(("pack", item.id), PACK, item));
 //!     let parcels = steps.all_tasks(packs).await?;
 //!     steps.sleep("cool-off", Duration::from_hours(24)).await?;
