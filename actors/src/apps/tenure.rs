@@ -8,10 +8,13 @@ use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::RwLock;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The interval at which a task looks for a tenure, or for the return of the node's lease.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The previous owner counts as still forwarding for this long after its last message.
+const FORWARDING_GAP: Duration = Duration::from_secs(1);
 
 /// One partition on this node under one epoch.
 #[derive(Clone)]
@@ -20,6 +23,7 @@ pub struct Tenure {
     pub(crate) epoch: u64,
     pub(crate) ended: CancellationToken,
     pub(crate) lease: Arc<NodeLease>,
+    pub(crate) departure: Arc<Departure>,
     lease_losses: u64,
     predecessors: Arc<Mutex<Option<Vec<NodeId>>>>,
 }
@@ -35,9 +39,42 @@ impl Tenure {
         self.lease.holds() && self.lease.losses() == self.lease_losses
     }
 
+    /// Continues an ended tenure for one key, whose next actor cannot start yet. The caller must end it.
+    pub(crate) fn extended(&self) -> Self {
+        Self { ended: CancellationToken::new(), departure: Arc::default(), ..self.clone() }
+    }
+
     /// Returns true if no other node can own the partition now.
     pub(crate) fn holds(&self) -> bool {
         !self.ended.is_cancelled() && self.lease.holds()
+    }
+}
+
+/// Lets a move pause and stop the keyed actors of one tenure.
+#[derive(Default)]
+pub(crate) struct Departure {
+    /// A supervisor shares this lock while it runs a message or a hook.
+    pub turns: Arc<RwLock<()>>,
+    /// A supervisor shares this lock from its first turn until it has obeyed `stop`.
+    pub actors: RwLock<()>,
+    pub stop: CancellationToken,
+    times: Mutex<DepartureTimes>,
+}
+
+#[derive(Default)]
+pub(crate) struct DepartureTimes {
+    pub forwarding_until: Duration,
+    pub needed_since: Option<Duration>,
+}
+
+impl Departure {
+    pub fn times(&self) -> MutexGuard<'_, DepartureTimes> {
+        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps the partition here for a moment. The previous owner has checked only that this node can read its messages.
+    pub fn note_forwarding(&self, now: Duration) {
+        self.times().forwarding_until = now + FORWARDING_GAP;
     }
 }
 
@@ -57,6 +94,7 @@ impl Issued {
                 ended: ended.clone(),
                 lease_losses: lease.losses(),
                 lease,
+                departure: Arc::default(),
                 predecessors: Arc::default(),
             },
             _ends: ended.drop_guard(),

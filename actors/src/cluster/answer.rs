@@ -4,8 +4,8 @@ use super::callers::NOT_A_MEMBER;
 use super::member::Member;
 use super::peer::cut;
 use super::protocol::{
-    AwaitActors, COMMANDS_ROUTE, Call, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen, Offer,
-    OpenFeed, OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, ToActor, Want, Watch,
+    AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen,
+    Offer, OpenFeed, OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, ToActor, Want, Watch,
 };
 use super::{demand, moves, news, relay};
 use crate::engine::remote_answers;
@@ -134,6 +134,9 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         Call::ROUTE => one(body, |call: Call| remote_answers::answer(engine.clone(), call)),
         OpenFeed::ROUTE => many(body, |open: OpenFeed| remote_answers::feed(engine.clone(), open).try_flatten_stream()),
         ToActor::ROUTE => one(body, |request: ToActor| crate::apps::keyed::answer(engine.clone(), request)),
+        CheckMessage::ROUTE => {
+            one(body, |request: CheckMessage| crate::apps::keyed::check_message(engine.clone(), request))
+        }
         AwaitActors::ROUTE => one(body, |request: AwaitActors| async move {
             Ok(crate::apps::keyed::await_actors(&member.engine, &request).await)
         }),

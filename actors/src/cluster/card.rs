@@ -44,6 +44,8 @@ pub struct Card {
     pub writes: u8,
     /// True once the process is ending.
     pub leaving: bool,
+    /// True if it waits for the previous actor of a key. A node before 0.5.0 does not.
+    pub awaits_actors: bool,
 }
 
 impl Card {

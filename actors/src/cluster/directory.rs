@@ -124,8 +124,13 @@ impl Cluster {
 
     /// Returns the peer that owns a partition, if it can be reached.
     pub(crate) fn way_to(&self, partition: Partition) -> Option<Arc<Peer>> {
+        self.owner_of(partition).filter(|peer| peer.is_up())
+    }
+
+    /// Returns the peer that owns a partition, even if it cannot be reached.
+    pub(crate) fn owner_of(&self, partition: Partition) -> Option<Arc<Peer>> {
         let directory = self.directory();
-        directory.peers.get(&directory.owners.get(&partition)?.node).filter(|peer| peer.is_up()).cloned()
+        directory.peers.get(&directory.owners.get(&partition)?.node).cloned()
     }
 
     /// Lists all other members. Fails while this node has not read the roster in its present life.

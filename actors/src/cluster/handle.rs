@@ -75,6 +75,7 @@ impl EngineHandle {
     /// `timeout` if partitions are still here after `grace`.
     pub async fn leave_cluster(&self, grace: Duration) -> EngineResult<()> {
         let Some(cluster) = &self.env.cluster else { return Ok(()) };
+        crate::apps::keyed::begin_leaving(self, grace);
         cluster.is_leaving.store(true, Ordering::Release);
         cluster.news.note();
         // A node that has just started may be missing in the last roster.

@@ -17,6 +17,7 @@ use super::patience::{Patience, move_size};
 use super::peer::Peer;
 use super::placement::{Gift, Seat};
 use super::protocol::{Go, Held, Offer};
+use crate::apps::keyed;
 #[cfg(any(test, feature = "chaos"))]
 use crate::env::observer::{MoveStep, Sighting};
 use crate::supervision::Role;
@@ -46,6 +47,8 @@ const ARRIVING_MOVES: usize = 2;
 /// The rest of a receiver after a move that came to nothing. It doubles with each further one.
 const REST_MIN: Duration = Duration::from_millis(50);
 const REST_MAX: Duration = Duration::from_secs(10);
+/// The longest rest after keyed actors have postponed a move, which is not the receiver's fault.
+const POSTPONED_REST_MAX: Duration = Duration::from_secs(1);
 
 /// Runs the moves of one node, one at a time.
 #[derive(Default)]
@@ -98,7 +101,8 @@ impl Giver {
         member.life.tasks.spawn(Role::Peer, async move {
             let (member, reason) = (&*owned, if gift.is_needed { "leave" } else { "balance" });
             let (offered, mut moved) = (gift.partitions.len(), 0);
-            let given = give(member, &peer, gift, &mut moved).await;
+            let is_postponed = AtomicBool::new(false);
+            let given = give(member, &peer, gift, &mut moved, &is_postponed).await;
             let now = member.now();
             let mut rests = lock(&giver.rests);
             rests.retain(|_, (until, _)| now < *until + REST_MAX);
@@ -108,7 +112,8 @@ impl Giver {
                 tracing::warn!(to = %peer.node, count = stayed, %error, "a move of partitions failed; they stay here");
             }
             if given.is_err() || moved == 0 {
-                let length = last.map_or(REST_MIN, |last| (last * 2).min(REST_MAX));
+                let longest = if is_postponed.into_inner() { POSTPONED_REST_MAX } else { REST_MAX };
+                let length = last.map_or(REST_MIN, |last| (last * 2).min(longest));
                 rests.insert(peer.node, (now + length, length));
                 member.cluster.doubt_owners();
             }
@@ -121,7 +126,13 @@ impl Giver {
 }
 
 /// Runs one move. Adds the partitions that the peer has taken to `moved`, also if a later step fails.
-async fn give(member: &Member, peer: &Peer, gift: Gift, moved: &mut usize) -> EngineResult<()> {
+async fn give(
+    member: &Member,
+    peer: &Peer,
+    gift: Gift,
+    moved: &mut usize,
+    is_postponed: &AtomicBool,
+) -> EngineResult<()> {
     // No turn of retention may go on here once another node can change its rules.
     let has_system = gift.partitions.contains(&Partition::SYSTEM);
     let _plan = if has_system { Some(member.env().retention.plan.lock().await) } else { None };
@@ -136,7 +147,14 @@ async fn give(member: &Member, peer: &Peer, gift: Gift, moved: &mut usize) -> En
     let began = member.now();
     #[cfg(any(test, feature = "chaos"))]
     member.env().sight_move(MoveStep::Accepted, [member.life.node, peer.node], accepted.iter().copied());
-    let mut releases: FuturesUnordered<_> = accepted.into_iter().map(|at| release(member, at)).collect();
+    let release_when_ready = |partition| async move {
+        let Some(_ready) = keyed::prepare_move(&member.engine, partition, peer, gift.is_needed).await else {
+            is_postponed.store(true, Ordering::Relaxed);
+            return None;
+        };
+        release(member, partition).await
+    };
+    let mut releases: FuturesUnordered<_> = accepted.into_iter().map(release_when_ready).collect();
     let mut given = Ok(());
     while let Some(first) = releases.next().await {
         let mut released = Vec::from_iter(first);

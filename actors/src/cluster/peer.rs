@@ -1,6 +1,6 @@
 //! Sends requests to another node, and holds whether it answers.
 
-use super::lock;
+use super::{Card, lock};
 
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
@@ -39,6 +39,8 @@ pub(super) enum Reach {
 pub(crate) struct Peer {
     pub node: NodeId,
     pub address: String,
+    /// See [`Card::awaits_actors`].
+    pub awaits_actors: bool,
     /// True if it is in another zone than this node.
     pub(super) is_far: bool,
     pub(super) link: Link,
@@ -63,8 +65,16 @@ pub(super) fn cut(message: impl Into<String>) -> EngineError {
 }
 
 impl Peer {
-    pub(super) const fn new(node: NodeId, address: String, is_far: bool, link: Link) -> Self {
-        Self { node, address, is_far, link, reach: Mutex::new(Reach::Untried), has_left: AtomicBool::new(false) }
+    pub(super) fn new(node: NodeId, card: &Card, is_far: bool, link: Link) -> Self {
+        Self {
+            node,
+            address: card.address.clone(),
+            awaits_actors: card.awaits_actors,
+            is_far,
+            link,
+            reach: Mutex::new(Reach::Untried),
+            has_left: AtomicBool::new(false),
+        }
     }
 
     /// Returns true if the same request may succeed at the partition's next owner, or on the next connection.
@@ -87,7 +97,7 @@ impl Peer {
         self.has_left.load(Ordering::Relaxed)
     }
 
-    pub(super) fn is_up(&self) -> bool {
+    pub fn is_up(&self) -> bool {
         matches!(*lock(&self.reach), Reach::Up { .. })
     }
 

@@ -112,6 +112,8 @@ requests! {
         actor: Option<(String, String)>,
         until_stopped: bool
     } -> bool;
+    /// Asks the owner of a partition whether it has a kind of keyed actors, and can decode a message for it.
+    Data CheckMessage("check-message") { partition: Partition, kind: String, message: Bytes } -> bool;
     /// Lists or changes the receiver's fleets of one name, or all.
     Control OrderFleets("fleets") { worker_id: Option<WorkerId>, order: FleetOrder } -> Vec<FleetView>;
     /// Reads the receiver's view of the cluster.

@@ -141,6 +141,7 @@ impl Steward {
             record: leasehold_core::codec::RECORD_VERSION,
             writes: leasehold_core::codec::RECORD_VERSION,
             leaving: cluster.is_leaving(),
+            awaits_actors: true,
         };
         self.member.store().publish_card(self.member.life.node, &card.encode()).await?;
         cluster.directory().members.insert(self.member.life.node, Some(card.clone()));
@@ -237,7 +238,7 @@ impl Steward {
             let link =
                 Link::new(member.endpoint.clone(), *node, card.address.clone(), member.env().options.permit_wait);
             let is_far = card.zone != member.cluster.options.zone;
-            let peer = Arc::new(Peer::new(*node, card.address.clone(), is_far, link));
+            let peer = Arc::new(Peer::new(*node, card, is_far, link));
             directory.peers.insert(*node, peer.clone());
             self.listeners.insert(*node, member.life.tasks.hold(Role::Peer, news::listen(member.clone(), peer)));
         }

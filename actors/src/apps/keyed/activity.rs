@@ -62,6 +62,8 @@ pub(super) struct State {
     /// Actors whose start hook has ended and whose stop hook has not.
     pub started: u64,
     pub failed_stop_hooks: u64,
+    /// The time from which actors no longer postpone the moves of a leaving node.
+    pub leave_by: Option<Duration>,
 }
 
 impl State {

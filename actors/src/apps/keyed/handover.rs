@@ -23,12 +23,12 @@ use leasehold_core::partition::Partition;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The time that a running message or start hook gets after a graceful move.
-pub(super) const AFTER_MOVE: Duration = Duration::from_secs(30);
+/// The time for which an old actor may go on while the next owner does not wait for it.
+pub(super) const OVERLAP_MAX: Duration = Duration::from_secs(5);
 /// The time limit of a stop hook, outside a shutdown.
 pub(super) const STOP_HOOK_MAX: Duration = Duration::from_secs(30);
-/// The longest wait. The old actor's own limits are shorter, but cannot fire while its runtime is blocked.
-const WAIT_MAX: Duration = Duration::from_secs(AFTER_MOVE.as_secs() + STOP_HOOK_MAX.as_secs() + 5);
+/// The longest wait for forwarded messages. The wait for a running message has no limit, just as without a move.
+const FORWARDING_MAX: Duration = Duration::from_secs(65);
 
 /// The step that the earlier actors must have finished.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,11 +79,23 @@ fn peers_to_ask(engine: &EngineHandle, tenure: &Tenure) -> Vec<Arc<Peer>> {
 }
 
 async fn wait_at(engine: &EngineHandle, tenure: &Tenure, peer: &Peer, request: &AwaitActors) {
+    let clock = &engine.env.clock;
+    let mut retry_until = Duration::ZERO;
     loop {
-        match peer.ask_once("await_actors", request).await {
+        let sent_at = clock.monotonic();
+        let response = peer.ask_once("await_actors", request).await;
+
+        // The old actor goes on through a short break of the connection, so a wait that had begun must too.
+        let was_waiting =
+            matches!(response, Err(EngineError::OutcomeUnknown { .. })) && clock.monotonic() > sent_at + LOOK_EVERY;
+        if was_waiting && peer.awaits_actors {
+            retry_until = clock.monotonic() + OVERLAP_MAX;
+        }
+        match response {
             Ok(true) => return,
             Ok(false) => break,
-            Err(EngineError::ResourceExhausted { .. }) => engine.env.clock.sleep(LOOK_EVERY).await,
+            Err(EngineError::ResourceExhausted { .. }) => clock.sleep(LOOK_EVERY).await,
+            Err(_) if clock.monotonic() < retry_until => clock.sleep(LOOK_EVERY).await,
             // The node has stopped or is cut off, or it runs a release before 0.5.0, which has no hooks.
             Err(error) => {
                 tracing::debug!(node = %peer.node, %error, "a node did not report its keyed actors");
@@ -119,7 +131,7 @@ pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -
     tokio::select! {
         biased;
         () = done => {}
-        () = activity.phases.time_limit(&*engine.env.clock, WAIT_MAX) => {
+        () = activity.phases.time_limit(&*engine.env.clock, FORWARDING_MAX), if !request.until_stopped => {
             tracing::warn!(actor = ?request.actor, "a keyed actor's handover took too long; its next owner goes ahead");
         }
     }

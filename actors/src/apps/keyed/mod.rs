@@ -16,11 +16,13 @@
 //! # Failures
 //!
 //! Messages that have not started follow their partition. One that may have arrived is never sent again.
-//! The next owner waits for those messages and for the stop hook (`handover.rs`).
+//! The next owner waits for those messages and for the stop hook (`handover.rs`). If it cannot read the messages, the
+//! old owner runs them under its old epoch, and the next actor waits for that too.
 
 mod activity;
 mod address;
 mod delivery;
+mod departure;
 mod handover;
 mod kind;
 mod letter;
@@ -29,7 +31,8 @@ mod shell;
 mod shutdown;
 
 pub use address::ActorAddress;
-pub(crate) use delivery::answer;
+pub(crate) use delivery::{answer, check_message};
+pub(crate) use departure::{begin_leaving, prepare_move};
 pub(crate) use handover::await_actors;
 pub(crate) use kind::Kinds;
 pub(crate) use shutdown::{Shutdown, finish_messages};

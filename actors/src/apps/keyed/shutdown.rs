@@ -82,10 +82,10 @@ pub(crate) async fn finish_messages(engine: &EngineHandle, limit: Duration) {
     within(engine, limit, engine.node.kinds.activity.until(|state| state.pending == 0)).await;
 }
 
-async fn within(engine: &EngineHandle, limit: Duration, work: impl Future<Output = ()>) {
+pub(super) async fn within<T>(engine: &EngineHandle, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;
-        () = work => {}
-        () = engine.env.clock.sleep(limit) => {}
+        done = work => Some(done),
+        () = engine.env.clock.sleep(limit) => None,
     }
 }

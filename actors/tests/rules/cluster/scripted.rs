@@ -56,6 +56,7 @@ impl Peer {
         let roster = store.roster().await.unwrap();
         let mut card = Card::decode(roster.members[0].card.as_ref().unwrap()).unwrap();
         ADDRESS.clone_into(&mut card.address);
+        card.awaits_actors = false;
         store.register_node(node, LEASE_MS).await.unwrap();
         store.publish_card(node, &serde_json::to_vec(&card).unwrap()).await.unwrap();
         let endpoint = Endpoint {
@@ -89,8 +90,8 @@ impl Peer {
                 "await-actors" => return Answer::One(ready(Err("unknown route".to_owned())).boxed()),
                 "actor" => match wire::decode_request::<OlderToActor>(&request) {
                     Ok(tell) => {
-                        mailbox.lock().unwrap().push(wire::decode_request(&tell.message).unwrap());
-                        answer(())
+                        let told = wire::decode_request(&tell.message).map(|item| mailbox.lock().unwrap().push(item));
+                        wire::encode(&told).unwrap()
                     }
                     Err(error) => return Answer::One(ready(Err(error.to_string())).boxed()),
                 },

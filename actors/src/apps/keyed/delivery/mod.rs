@@ -1,6 +1,9 @@
 //! Takes a message to the mailbox at the owner of its key, at most once.
 
+mod successor;
 mod supervisor;
+
+pub(crate) use successor::check_message;
 
 use super::handover::{self, Until};
 use super::kind::{Kind, full};
@@ -228,6 +231,9 @@ impl Target {
             let tenure = engine.tenure(partition).await?;
             let kind = engine.node.kinds.get(&self.kind);
             if kind.is_some() {
+                if mode.forwarded_from().is_some() {
+                    tenure.departure.note_forwarding(engine.env.clock.monotonic());
+                }
                 handover::wait(engine, &tenure, Some((&self.kind, &self.key)), until).await;
             }
             if engine.node.stopped.is_cancelled() || closed.is_cancelled() {

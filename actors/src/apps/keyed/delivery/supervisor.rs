@@ -2,7 +2,7 @@
 
 use super::Target;
 use crate::apps::keyed::activity::{Activity, Registration};
-use crate::apps::keyed::handover::{self, AFTER_MOVE, STOP_HOOK_MAX, Until};
+use crate::apps::keyed::handover::{self, STOP_HOOK_MAX, Until};
 use crate::apps::keyed::kind::Kind;
 use crate::apps::keyed::letter::{Delivery, Head, Letter, Receipt};
 use crate::apps::keyed::shell::{Running, Turned};
@@ -10,16 +10,16 @@ use crate::apps::keyed::{ActorContext, HookError};
 use crate::apps::tenure::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
+use futures::future::join;
 use leasehold_backend::Clock;
 use leasehold_contract::EngineError;
 use leasehold_core::error::{BackendErrorKind, BugKind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc};
+use tokio_util::sync::CancellationToken;
 
-/// The time that a running message or start hook gets after the node has lost its lease. No next owner waits for it.
-const AFTER_LEASE_LOSS: Duration = Duration::from_secs(5);
-/// The time that it gets after the grace period of a shutdown.
+/// The time that a running message or start hook gets after the grace period of a shutdown.
 const AFTER_GRACE: Duration = Duration::from_secs(2);
 /// The longest pause before a failed start hook is retried.
 const START_PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -81,24 +81,88 @@ impl Supervisor {
     }
 
     /// Runs until the key is idle, the epoch ends or the node stops.
-    async fn run(self, seat: OwnedSemaphorePermit) {
+    async fn run(mut self, seat: OwnedSemaphorePermit) {
+        let stopped = self.engine.node.stopped.clone();
+        let run = async {
+            let mut kept = self.run_tenure(Some(seat)).await;
+            while !kept.is_empty() {
+                kept = Box::pin(self.run_kept(kept)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = stopped.cancelled() => {}
+            () = run => {}
+        }
+    }
+
+    /// Serves the mailbox, and then hands it over. Returns the tells if the next owner cannot run them.
+    async fn run_tenure(&self, seat: Option<OwnedSemaphorePermit>) -> Vec<Letter> {
         let progress = &self.registration.progress;
+        let served = CancellationToken::new();
         let serve = async {
             self.serve().await;
             // The forwarded messages may need this seat, if the next actor is on this node too.
             drop(seat);
-            progress.stopped.cancel();
+            served.cancel();
         };
+
         // Forwarding does not wait for the running message, which may itself be sending to the next owner.
-        let forward = async {
-            self.while_open(progress.stopped.cancelled()).await;
-            Box::pin(self.forward_queue()).await;
-            progress.forwarded.cancel();
+        let hand_over = async {
+            self.while_open(served.cancelled()).await;
+            let mut tells = self.close_queue().await;
+            if Box::pin(self.must_keep(&mut tells)).await {
+                progress.forwarded.cancel();
+                return tells;
+            }
+
+            let forward = async {
+                self.target.forward(&self.engine, tells, self.context.fence()).await;
+                progress.forwarded.cancel();
+            };
+            let stop = async {
+                served.cancelled().await;
+                progress.stopped.cancel();
+            };
+            join(forward, stop).await;
+            Vec::new()
         };
+        join(serve, hand_over).await.1
+    }
+
+    /// The borrow is mutable only because a message need not be `Sync`.
+    async fn must_keep(&self, tells: &mut [Letter]) -> bool {
+        if tells.is_empty() || self.engine.env.cluster.is_none() {
+            return false;
+        }
+        let messages: Option<Vec<_>> = tells.iter().map(|tell| tell.message.encode().ok()).collect();
+        self.target.must_keep(&self.engine, &self.context.tenure, messages.as_deref()).await
+    }
+
+    /// Runs tells after their key has moved, for as long as no later actor can start.
+    async fn run_kept(&mut self, tells: Vec<Letter>) -> Vec<Letter> {
+        let Target { kind, key } = &self.target;
+        tracing::info!(%kind, %key, count = tells.len(), "an actor's next owner cannot read its messages, so they run here");
+        let (sender, queue) = mpsc::channel(tells.len());
+        for tell in tells {
+            sender.try_reserve().expect("the queue has room for all").send(tell);
+        }
+        drop(sender);
+        self.queue = Mutex::new(queue);
+        self.context.tenure = self.context.tenure.extended();
+
+        let tenure = &self.context.tenure;
+        let mut run = std::pin::pin!(self.run_tenure(None));
         tokio::select! {
             biased;
-            () = self.engine.node.stopped.cancelled() => {}
-            _ = futures::future::join(serve, forward) => {}
+            kept = &mut run => {
+                tenure.ended.cancel();
+                kept
+            }
+            () = self.target.overlapped(&self.engine, tenure) => {
+                tenure.ended.cancel();
+                run.await
+            }
         }
     }
 
@@ -117,14 +181,7 @@ impl Supervisor {
         let phases = &self.activity().phases;
         let after_move = async {
             self.context.superseded().await;
-            let deadline = self.clock().monotonic() + AFTER_MOVE;
-            loop {
-                phases.time_limit(self.clock(), AFTER_LEASE_LOSS).await;
-                let is_over = self.clock().monotonic() >= deadline || phases.aborted.is_cancelled();
-                if is_over || !self.context.tenure.has_kept_lease() {
-                    break;
-                }
-            }
+            Box::pin(self.target.overlapped(&self.engine, &self.context.tenure)).await;
         };
         if phases.expired.run_until_cancelled(after_move).await.is_none() {
             self.clock().sleep(AFTER_GRACE).await;
@@ -135,9 +192,26 @@ impl Supervisor {
         let Target { kind, key } = &self.target;
         self.while_open(handover::wait(&self.engine, &self.context.tenure, Some((kind, key)), Until::Stopped)).await;
 
+        let departure = &self.context.tenure.departure;
         let mut actor = None;
         let mut failing_since = None;
-        while let Some(has_message) = self.while_open(self.next_message()).await {
+        let mut alive = None;
+        loop {
+            let next_turn = async { (self.next_message().await, departure.turns.read().await) };
+            let next = tokio::select! {
+                biased;
+                next = self.while_open(next_turn) => next,
+                () = departure.stop.cancelled(), if alive.is_some() => {
+                    self.stop(actor.take()).await;
+                    alive = None;
+                    continue;
+                }
+            };
+            let Some((has_message, _turn)) = next else { break };
+            if alive.is_none() {
+                alive = Some(departure.actors.read().await);
+            }
+
             if has_message {
                 tokio::select! {
                     biased;
@@ -166,7 +240,10 @@ impl Supervisor {
                 let mut queue = self.queue.lock().await;
                 tokio::select! {
                     biased;
-                    Some(letter) = queue.recv() => *self.head.lock() = Some(letter),
+                    letter = queue.recv() => match letter {
+                        None => return false,
+                        letter => *self.head.lock() = letter,
+                    },
                     () = self.activity().phases.stopping.cancelled() => return false,
                     () = async { self.clock().sleep(self.kind.options.idle).await } => return false,
                 }
@@ -283,8 +360,8 @@ impl Supervisor {
         state.failed_stop_hooks += u64::from(result.is_err());
     }
 
-    /// Closes the mailbox. Returns asks to their callers, and sends tells to the next epoch in their order.
-    async fn forward_queue(&self) {
+    /// Closes the mailbox. Returns asks to their callers, and collects the tells for the next epoch in their order.
+    async fn close_queue(&self) -> Vec<Letter> {
         let has_moved = self.context.tenure.ended.is_cancelled();
         if has_moved {
             self.kind.retire(&self.context.key, &self.context.tenure, || false);
@@ -299,8 +376,6 @@ impl Supervisor {
         drop(queue);
 
         // Without a next owner the tells are dropped, and the shutdown logs their number.
-        if has_moved {
-            self.target.forward(&self.engine, tells, self.context.fence()).await;
-        }
+        if has_moved { tells } else { Vec::new() }
     }
 }

@@ -66,16 +66,22 @@ async fn a_running_message_is_cancelled_five_seconds_after_its_node_has_lost_the
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_running_message_is_cancelled_thirty_seconds_after_a_graceful_move() {
+async fn a_graceful_move_never_cancels_a_running_message_and_the_next_actor_waits_for_it() {
     let rig = Rig::start(2).await;
-    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].key());
-    let running = shop.hold(&rig.nodes[0], &key).await;
-    let left = Instant::now();
-    rig.leave(1).await;
-    assert!(running.failed().await.starts_with("outcome_unknown"));
-    assert_eq!(left.elapsed().as_secs(), 30);
-    until("the actor stops", || shop.living() == 0).await;
-    assert_eq!(shop.holds(), 1);
+    let shop = Shop::open(&rig, ActorOptions::default());
+    let cart = rig.nodes[1].client.actor::<CartMsg>("cart", &rig.nodes[1].key());
+    let moving = async {
+        until("it runs", || shop.holds() == 1).await;
+        rig.leave(1).await;
+        cart.tell(Add(1)).await.unwrap();
+        pass(Duration::from_secs(100)).await;
+        assert!(shop.added().is_empty());
+        shop.gate.cancel();
+    };
+
+    let (reply, ()) = tokio::join!(cart.ask(CartMsg::Hold, Duration::from_secs(200)), moving);
+    assert_eq!(reply.unwrap().node, 1);
+    until("the next actor runs", || shop.added() == [1]).await;
 }
 
 #[tokio::test(start_paused = true)]

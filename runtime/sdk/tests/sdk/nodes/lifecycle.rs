@@ -14,11 +14,11 @@ use std::time::Duration;
 use tracing::Instrument;
 use tracing_subscriber::registry::{LookupSpan, Registry};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub const SECOND: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(30);
 
 #[derive(Serialize, Deserialize)]
-enum Message {
+pub enum Message {
     /// Takes one second.
     Push(u32),
     /// Waits some seconds, then tells a key to push that number.
@@ -34,7 +34,7 @@ impl ActorMessage for Message {
 }
 
 #[derive(Default)]
-struct Database {
+pub struct Database {
     rows: Mutex<BTreeMap<String, Vec<u32>>>,
     is_down: AtomicBool,
     hangs: AtomicBool,
@@ -42,7 +42,7 @@ struct Database {
 }
 
 impl Database {
-    fn serve(nodes: &[Node]) -> Arc<Self> {
+    pub fn serve(nodes: &[Node]) -> Arc<Self> {
         let database = Arc::<Self>::default();
         for node in nodes {
             database.register(node);
@@ -66,7 +66,7 @@ impl Database {
         Actors::new(node.engine.clone()).on_with("list", options, construct).unwrap();
     }
 
-    fn row(&self, key: &str) -> Vec<u32> {
+    pub fn row(&self, key: &str) -> Vec<u32> {
         self.rows.lock().unwrap().get(key).cloned().unwrap_or_default()
     }
 
@@ -126,11 +126,11 @@ impl KeyedActor for List {
     }
 }
 
-fn list(node: &Node, key: &str) -> ActorAddress<Message> {
+pub fn list(node: &Node, key: &str) -> ActorAddress<Message> {
     node.client.actor("list", key)
 }
 
-async fn push(node: &Node, key: &str, items: std::ops::Range<u32>) {
+pub async fn push(node: &Node, key: &str, items: std::ops::Range<u32>) {
     for item in items {
         list(node, key).tell(Push(item)).await.unwrap();
     }
@@ -144,11 +144,11 @@ fn keys() -> Vec<String> {
     (0..12).map(|key| key.to_string()).collect()
 }
 
-fn up_to(end: u32) -> Vec<u32> {
+pub fn up_to(end: u32) -> Vec<u32> {
     (0..end).collect()
 }
 
-async fn shut_down(node: &Node) {
+pub async fn shut_down(node: &Node) {
     assert_eq!(node.engine.shutdown_gracefully(GRACE).await, ShutdownReport::default());
 }
 
@@ -215,7 +215,9 @@ async fn new_messages_stay_behind_forwarded_ones_through_two_moves_in_a_row() {
 
     rig.leave(0).await;
     pass(SECOND).await;
-    tokio::join!(rig.leave(rig.owner(&key)), push(&rig.nodes[0], &key, 30..33));
+    // With a grace period, the second move would wait for the forwarding.
+    rig.nodes[rig.owner(&key)].engine.leave_cluster(Duration::ZERO).await.unwrap_err();
+    push(&rig.nodes[0], &key, 30..33).await;
     assert_eq!(read(&rig.nodes[0], &key).await, up_to(33));
 }
 
@@ -392,19 +394,18 @@ async fn the_next_owner_waits_for_a_long_message_and_then_a_long_stop_hook() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn forwarded_messages_wait_for_a_slow_rollout_of_their_kind() {
-    let log = Log::start();
+async fn an_owner_that_registers_a_kind_late_waits_for_the_messages_that_stayed_behind() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes[..1]);
     let key = rig.nodes[0].key();
     push(&rig.nodes[0], &key, 0..10).await;
     rig.leave(0).await;
-    pass(2 * PATIENCE).await;
+    pass(5 * SECOND).await;
 
     database.register(&rig.nodes[1]);
     push(&rig.nodes[1], &key, 10..12).await;
     assert_eq!(read(&rig.nodes[1], &key).await, up_to(12));
-    log.has(1, &["keeps retrying", "has not registered"]);
+    assert_eq!(database.row(&key), up_to(10), "the old owner has saved the first ten");
 }
 
 #[tokio::test(start_paused = true)]

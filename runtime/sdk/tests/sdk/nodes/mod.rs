@@ -8,4 +8,5 @@ mod keyed;
 mod keyed_alone;
 mod lifecycle;
 mod rig;
+mod rollback;
 mod submissions;

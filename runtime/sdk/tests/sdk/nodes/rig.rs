@@ -2,7 +2,7 @@
 
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
-use leasehold_backend::{Clock, SeededEntropy};
+use leasehold_backend::{Clock, Membership, SeededEntropy};
 use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use leasehold_core::time::TimestampMs;
 use leasehold_link::Pipes;
@@ -46,6 +46,14 @@ pub struct Node {
 impl Node {
     pub fn owns(&self, name: &str) -> bool {
         self.engine.router().routes().get(partition_of(name)).is_some()
+    }
+
+    /// Makes nodes that join later treat this one as a 0.4.0 node. It must be the only member.
+    pub async fn publish_older_card(&self) {
+        let member = self.backend.roster().await.unwrap().members.remove(0);
+        let mut card: serde_json::Map<_, _> = serde_json::from_slice(&member.card.unwrap()).unwrap();
+        card.remove("awaits_actors");
+        self.backend.publish_card(member.row.node, &serde_json::to_vec(&card).unwrap()).await.unwrap();
     }
 
     /// Returns a key whose partition is on this node.

@@ -1,0 +1,112 @@
+//! Finds out whether the next owner of a key can run its queued messages, and whether it waits for the old actor.
+
+use super::{TELL, Target, is_not_registered};
+use crate::apps::keyed::handover::OVERLAP_MAX;
+use crate::apps::keyed::parcel::Encoded;
+use crate::apps::tenure::{LOOK_EVERY, Tenure};
+use crate::cluster::Peer;
+use crate::cluster::protocol::{CheckMessage, ToActor};
+use crate::engine::EngineHandle;
+use bytes::Bytes;
+use futures::future::try_join_all;
+use leasehold_contract::EngineResult;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time in which a node that has just started registers its kinds.
+const REGISTRATION_TIME: Duration = Duration::from_secs(1);
+/// The number of messages that are checked at once.
+const CHECKS_MAX: usize = 16;
+
+impl Target {
+    /// Returns true if this node must run its queued messages itself, and no later actor can start meanwhile.
+    ///
+    /// All are checked before any is forwarded, so that they keep their order. `None` means that one has no encoding.
+    pub(super) async fn must_keep(&self, engine: &EngineHandle, tenure: &Tenure, messages: Option<&[Bytes]>) -> bool {
+        let once = |peer: Option<Arc<Peer>>| async move {
+            match peer {
+                None => engine.tenure(tenure.partition).await.map(|_| false),
+                Some(peer) if peer.awaits_actors => self.rejects_any(&peer, tenure, messages).await,
+                Some(peer) if self.lacks_kind(&peer).await? => {
+                    engine.env.clock.sleep(REGISTRATION_TIME).await;
+                    self.lacks_kind(&peer).await
+                }
+                Some(_) => Ok(false),
+            }
+        };
+        while tenure.has_kept_lease() {
+            match engine.router.at_owner(tenure.partition, once).await {
+                Ok(must_keep) => return must_keep,
+                Err(error) => tracing::debug!(%error, "the next owner of a keyed actor did not check its messages"),
+            }
+            engine.env.clock.sleep(LOOK_EVERY).await;
+        }
+        false
+    }
+
+    async fn rejects_any(&self, peer: &Peer, tenure: &Tenure, messages: Option<&[Bytes]>) -> EngineResult<bool> {
+        let Some(messages) = messages else { return Ok(true) };
+        let check = |message| async move {
+            peer.ask(&CheckMessage { partition: tenure.partition, kind: self.kind.to_string(), message }).await
+        };
+        for chunk in messages.chunks(CHECKS_MAX) {
+            if try_join_all(chunk.iter().cloned().map(check)).await?.contains(&false) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// A node before 0.5.0 does not report its kinds. So it gets an empty message, which no kind can decode.
+    async fn lacks_kind(&self, peer: &Peer) -> EngineResult<bool> {
+        let request = ToActor {
+            kind: self.kind.to_string(),
+            key: self.key.to_string(),
+            message: Bytes::new(),
+            is_ask: false,
+            forwarded_from: None,
+        };
+        match peer.ask_if_known(TELL, &request).await {
+            Err(error) if error.code() == "invalid_input" => Ok(is_not_registered(&error)),
+            response => response.map(|_| false),
+        }
+    }
+
+    /// After a move, waits until another actor of this key may have been running for [`OVERLAP_MAX`].
+    pub(super) async fn overlapped(&self, engine: &EngineHandle, tenure: &Tenure) {
+        let clock = &engine.env.clock;
+        // The test kit has one node, and its clock would race through this loop.
+        if clock.skips() {
+            return std::future::pending().await;
+        }
+
+        let mut alone_at = clock.monotonic();
+        while clock.monotonic() < alone_at + OVERLAP_MAX {
+            clock.sleep(LOOK_EVERY).await;
+            let is_alone = tokio::select! {
+                biased;
+                is_alone = self.is_alone(engine, tenure) => is_alone,
+                () = clock.sleep_until(alone_at + OVERLAP_MAX) => false,
+            };
+            if is_alone {
+                alone_at = clock.monotonic();
+            }
+        }
+    }
+
+    async fn is_alone(&self, engine: &EngineHandle, tenure: &Tenure) -> bool {
+        match engine.env.cluster.as_ref().and_then(|cluster| cluster.owner_of(tenure.partition)) {
+            Some(owner) if !owner.awaits_actors => self.lacks_kind(&owner).await.is_ok_and(|lacks| lacks),
+            // When a whole cluster stops, the next owner may be gone before this node.
+            _ if engine.node.kinds.activity.phases.begun.is_cancelled() => true,
+            owner => tenure.has_kept_lease() && owner.is_none_or(|owner| owner.is_up()),
+        }
+    }
+}
+
+/// Returns true if this node could run a message that the partition's previous owner wants to forward.
+pub(crate) async fn check_message(engine: EngineHandle, request: CheckMessage) -> EngineResult<bool> {
+    engine.tenure(request.partition).await?.departure.note_forwarding(engine.env.clock.monotonic());
+    let kind = engine.node.kinds.get(&request.kind);
+    Ok(kind.is_some_and(|kind| kind.convert(Box::new(Encoded(request.message))).is_ok()))
+}
