@@ -7,20 +7,16 @@ use super::extract::Call;
 use super::handler::{IntoHandler, KindHandler};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::fleet::{HandlerContext, HandlerOutcome};
-use leasehold_contract::Task;
+use leasehold_contract::{Engine, GiveBack, Leases, RevokeLease, Task};
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use mailbox::Ended;
 use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The interval at which a fleet checks whether its actor is back.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-
-/// The number of stops that a handler remembers.
-const STOPS_MAX: usize = 1024;
 
 type Resolve<M> = Arc<dyn Fn() -> Option<ActorRef<M>> + Send + Sync>;
 
@@ -31,15 +27,15 @@ pub struct ActorTask {
     pub task: Task,
     /// Under which lease. The actor looks at its token, or hands it on.
     pub context: HandlerContext,
-    /// The port for the outcome. Dropping it fails the attempt at once.
+    /// The port for the outcome. Dropping it fails the attempt, unless the actor dies within a second.
     pub reply: RpcReplyPort<HandlerOutcome>,
 }
 
 /// Sends tasks to your own ractor actor, and waits for its replies.
 ///
-/// When the actor dies, the attempts that it was working on fail with `actor_died`. The tasks behind them return to
-/// their queue and use no retry. The fleet is then unhealthy and claims nothing, until [`Self::resolving`] finds a
-/// running actor again. If you stop the actor between two tasks, all tasks in its mailbox return to their queue.
+/// An actor that crashes or stops is treated like a lost worker: its unanswered tasks run again and use no retry.
+/// A task that keeps crashing it fails with `actor_died` after its `max_reclaim_count`. The fleet is unhealthy and
+/// claims nothing until [`Self::resolving`] finds a running actor again.
 ///
 /// ```
 /// # use leasehold_sdk::{ActorHandler, ActorTask};
@@ -48,7 +44,6 @@ pub struct ActorTask {
 /// ```
 pub struct ActorHandler<M> {
     resolve: Resolve<M>,
-    stops: Arc<Stops>,
 }
 
 impl<M: Message + From<ActorTask>> ActorHandler<M> {
@@ -60,7 +55,7 @@ impl<M: Message + From<ActorTask>> ActorHandler<M> {
     /// A handler that asks for its actor each time: one that is restarted by
     /// its supervisor comes back under a new reference.
     pub fn resolving(resolve: impl Fn() -> Option<ActorRef<M>> + Send + Sync + 'static) -> Self {
-        Self { resolve: Arc::new(resolve), stops: Arc::default() }
+        Self { resolve: Arc::new(resolve) }
     }
 }
 
@@ -77,13 +72,14 @@ impl<M: Message + From<ActorTask>> IntoHandler<ViaActor> for ActorHandler<M> {
 impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
     fn call(&self, call: Call) -> BoxFuture<'static, HandlerOutcome> {
         let resolve = self.resolve.clone();
-        let stops = self.stops.clone();
         async move {
             let context = match call.context() {
                 Ok(context) => context.clone(),
                 Err(rejection) => return rejection.into(),
             };
 
+            let reclaims = call.task.lease_reclaim_count;
+            let reclaims_max = context.terms().map_or(DEFAULT_MAX_RECLAIM_COUNT, |terms| terms.max_reclaim_count);
             let ended = match resolve() {
                 Some(actor) => {
                     let task = |reply| M::from(ActorTask { task: call.task, context: context.clone(), reply });
@@ -95,31 +91,42 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
                 }
                 None => Ended::Undelivered,
             };
+
             match ended {
-                Ended::Replied(outcome) => outcome,
-                Ended::Dropped => died("its actor died or let go of it"),
-                Ended::Stopped if stops.is_repeat(context.execution_id()) => {
-                    died("its actor stopped twice without replying")
-                }
-                Ended::Stopped | Ended::Undelivered => match context.requeue_until(restarted(resolve).boxed()).await {},
+                Ended::Replied(outcome) => return outcome,
+                Ended::Dropped => return died(),
+                Ended::Suspected if reclaims >= reclaims_max => return died(),
+                // It must never run twice, and the actor may have dropped a batch of tasks that it had received.
+                Ended::Behind if reclaims_max == 0 => return died(),
+                Ended::Suspected => count_reclaim(&context).await,
+                Ended::Behind | Ended::Undelivered => return_unstarted(&context).await,
             }
+            match context.requeue_until(restarted(resolve).boxed()).await {}
         }
         .boxed()
     }
 }
 
-/// The first unanswered task at each recent stop of the actor. A task that is there twice probably causes the stops.
-#[derive(Default)]
-struct Stops(Mutex<VecDeque<ExecutionId>>);
+/// Ends the lease as a crash would. The count is stored, so it also bounds a task that goes from worker to worker.
+async fn count_reclaim(context: &HandlerContext) {
+    let args = RevokeLease {
+        execution_id: context.execution_id(),
+        expected_lease_id: Some(context.fence().lease_id),
+        worker_instance_id: None,
+        reason: category::ACTOR_DIED.to_owned(),
+    };
+    if let Err(error) = context.repeat(|| context.engine().revoke_lease(args.clone())).await {
+        tracing::debug!(execution = %args.execution_id, %error, "the lease of a dead actor's task was not revoked");
+    }
+}
 
-impl Stops {
-    /// Records a stop. Returns true if an earlier one had the same task.
-    fn is_repeat(&self, task: ExecutionId) -> bool {
-        let mut tasks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_repeat = tasks.contains(&task);
-        tasks.push_front(task);
-        tasks.truncate(STOPS_MAX);
-        is_repeat
+/// Keeps the task's reclaim count. Otherwise two tasks that crash the actor could reset each other's count for ever.
+async fn return_unstarted(context: &HandlerContext) {
+    let mut args = GiveBack::new(context.execution_id(), context.fence());
+    args.started = false;
+    let engine: &dyn Engine = context.engine();
+    if let Err(error) = context.repeat(|| engine.give_back(args.clone())).await {
+        tracing::debug!(execution = %args.execution_id, %error, "a dead actor's task was not returned as unstarted");
     }
 }
 
@@ -133,9 +140,9 @@ async fn restarted<M: Message>(resolve: Resolve<M>) {
     }
 }
 
-fn died(reason: &str) -> HandlerOutcome {
+fn died() -> HandlerOutcome {
     HandlerOutcome::Fail {
-        reason: reason.to_owned(),
+        reason: "its actor died or let go of it".to_owned(),
         category: category::ACTOR_DIED.to_owned(),
         class: FailureClass::InfraCrash,
     }

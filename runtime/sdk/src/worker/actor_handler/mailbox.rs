@@ -1,11 +1,8 @@
 //! Sends a task to a ractor actor, and finds out whether a dead actor had received it.
 //!
 //! ractor does not report which messages were still in the mailbox. But a dying actor first drops the message that it
-//! is handling, and its mailbox is in order. So the task whose reply port is dropped first takes the blame, and the
-//! tasks that were sent after it count as undelivered. Each crash fails a task, so none can crash the actor for ever.
-//!
-//! An actor that is stopped between two messages has the status `Stopping` before it drops any port, whereas a crash
-//! drops the ports under `Running`.
+//! is handling, and its mailbox is in order. So the tasks that were sent after the first dropped one were
+//! probably still queued. That first task may have been queued too, if the actor died of another message.
 
 use futures::FutureExt;
 use leasehold_actors::fleet::HandlerOutcome;
@@ -32,10 +29,13 @@ pub(super) type Cast<'a> = Box<dyn FnOnce(RpcReplyPort<HandlerOutcome>) -> Optio
 
 pub(super) enum Ended {
     Replied(HandlerOutcome),
-    /// The actor may have worked on the task, and will not reply.
+    /// The actor has dropped the reply port, and is still running.
     Dropped,
-    /// The first task that an actor dropped while it was being stopped. It was in the mailbox or in the actor's state.
-    Stopped,
+    /// The actor has died, possibly because of this task.
+    Suspected,
+    /// The actor has died, and has dropped an earlier task first.
+    Behind,
+    /// No actor has accepted the task.
     Undelivered,
 }
 
@@ -63,12 +63,12 @@ impl Mailbox {
         let mut blamed = lock(&self.blamed);
         // A reply to a later task also proves that the actor has survived.
         blamed.take_if(|(first, at)| at.elapsed() > DYING_MAX || (reply.is_some() && *first < number));
-        let is_first = blamed.is_none();
         match reply {
             Some(outcome) => Ended::Replied(outcome),
-            None if blamed.get_or_insert((number, Instant::now())).0 < number => Ended::Undelivered,
-            None if is_first && self.actor.get_status() == ActorStatus::Stopping => Ended::Stopped,
-            None => Ended::Dropped,
+            // The mailbox is gone by then, so the task was in the actor's state.
+            None if self.actor.get_status() == ActorStatus::Stopped => Ended::Suspected,
+            None if blamed.get_or_insert((number, Instant::now())).0 < number => Ended::Behind,
+            None => Ended::Suspected,
         }
     }
 }
@@ -149,8 +149,8 @@ pub(super) async fn deliver(actor: ActorCell, cast: Cast<'_>) -> Ended {
     };
 
     match ended {
-        Some(Ended::Undelivered) if !is_dying(&actor).await => Ended::Dropped,
-        ended => ended.unwrap_or(Ended::Dropped),
+        Some(Ended::Suspected | Ended::Behind) if !is_dying(&actor).await => Ended::Dropped,
+        ended => ended.unwrap_or(Ended::Suspected),
     }
 }
 

@@ -195,7 +195,7 @@ impl Actor for Clerk {
 }
 
 #[tokio::test]
-async fn an_actor_is_a_handler_and_its_death_fails_its_attempts_at_once() {
+async fn an_actor_is_a_handler_and_its_death_fails_attempts_without_reclaims_at_once() {
     let rig = Rig::start().await;
     let (kept, mut keeps) = mpsc::unbounded_channel();
     let (first, _) = Actor::spawn(None, Clerk, kept.clone()).await.unwrap();
@@ -209,9 +209,10 @@ async fn an_actor_is_a_handler_and_its_death_fails_its_attempts_at_once() {
     let id = rig.client.submit("clerk", "ok").await.unwrap().execution_id;
     assert_eq!(rig.outcome(id).await.result.as_deref(), Some(&b"done"[..]));
 
-    let keeps_it = rig.client.submit("clerk", "keep").policy(&retries(1)).await.unwrap().execution_id;
+    let submit = |payload| rig.client.submit("clerk", payload).policy_json(r#"{"max_reclaim_count":0}"#);
+    let keeps_it = submit("keep").retries(1).await.unwrap().execution_id;
     rig.until(keeps.recv()).await;
-    let dies = rig.client.submit("clerk", "die").await.unwrap().execution_id;
+    let dies = submit("die").await.unwrap().execution_id;
     let outcome = rig.at_once(rig.client.wait(dies, std::time::Duration::from_secs(9))).await.unwrap();
     assert_eq!(outcome.public_state, PublicState::Failed);
     assert_eq!(rig.failures(dies).await, [Some("actor_died".to_owned())]);
@@ -222,7 +223,7 @@ async fn an_actor_is_a_handler_and_its_death_fails_its_attempts_at_once() {
     rig.until(keeps.recv()).await;
     let failures = rig.failures(keeps_it).await;
     assert!(failures.len() >= 2 && failures[0].as_deref() == Some("actor_died"), "{failures:?}");
-    rig.client.submit("clerk", "die").await.unwrap();
+    submit("die").await.unwrap();
     assert_eq!(rig.outcome(keeps_it).await.public_state, PublicState::Failed);
 }
 

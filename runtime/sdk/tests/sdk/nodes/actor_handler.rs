@@ -9,25 +9,48 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+enum Message {
+    Task(Box<ActorTask>),
+    Crash,
+}
+
+impl From<ActorTask> for Message {
+    fn from(task: ActorTask) -> Self {
+        Self::Task(Box::new(task))
+    }
+}
+
 /// Counts its healthy tasks.
 struct Clerk(Arc<AtomicUsize>);
 
 impl Actor for Clerk {
-    type Msg = ActorTask;
+    type Msg = Message;
     type State = Vec<ActorTask>;
     type Arguments = ();
 
-    async fn pre_start(&self, _: ActorRef<ActorTask>, (): ()) -> Result<Self::State, ActorProcessingErr> {
+    async fn pre_start(&self, _: ActorRef<Message>, (): ()) -> Result<Self::State, ActorProcessingErr> {
         Ok(Vec::new())
     }
 
     async fn handle(
         &self,
-        myself: ActorRef<ActorTask>,
-        task: ActorTask,
+        myself: ActorRef<Message>,
+        message: Message,
         kept: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
+        let task = match message {
+            Message::Task(task) => *task,
+            Message::Crash => {
+                pass(Duration::from_secs(5)).await;
+                panic!("asked to");
+            }
+        };
         match &task.task.payload[..] {
+            b"reply and crash later" => {
+                task.reply.send(HandlerOutcome::Complete(None))?;
+                myself.cast(Message::Crash).map_err(|_| "it has stopped")?;
+            }
+            b"keep once" if task.task.lease_reclaim_count == 0 => kept.push(task),
             b"panic" => {
                 // The mailbox fills up meanwhile.
                 pass(Duration::from_secs(5)).await;
@@ -71,7 +94,7 @@ async fn tasks_behind_a_panic_wait_until_the_actor_is_back_and_run_once() {
     let builder = WorkerRuntime::builder(rig.nodes[0].engine.clone());
     let worker = builder.on("even", handler()).on("odd", handler()).start().await.unwrap();
 
-    let poison = client.submit("even", "panic").await.unwrap().execution_id;
+    let poison = client.submit("even", "panic").policy_json(r#"{"max_reclaim_count":0}"#).await.unwrap().execution_id;
     until("it runs", || worker.status().running == 1).await;
     let mut healthy = Vec::new();
     for kind in ["even", "odd"].repeat(100) {
@@ -126,31 +149,41 @@ async fn supervise(rig: &Rig, runs: Arc<AtomicUsize>) -> Arc<AtomicUsize> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_actor_that_stops_between_tasks_fails_none() {
-    let rig = Rig::start(1).await;
-    let client = &rig.nodes[0].client;
-    let runs = Arc::<AtomicUsize>::default();
-    let restarts = supervise(&rig, runs.clone()).await;
+async fn an_actor_that_stops_or_crashes_between_tasks_fails_none() {
+    for cause in ["reply and stop", "reply and crash later"] {
+        let rig = Rig::start(1).await;
+        let client = &rig.nodes[0].client;
+        let runs = Arc::<AtomicUsize>::default();
+        let restarts = supervise(&rig, runs.clone()).await;
 
-    let mut tasks = Vec::new();
-    for payload in ["reply and stop", "", "", ""] {
-        tasks.push(client.submit("work", payload).await.unwrap().execution_id);
-        pass(Duration::from_secs(1)).await;
+        let mut tasks = Vec::new();
+        for payload in ["keep once", cause, "", "", ""] {
+            tasks.push(client.submit("work", payload).await.unwrap().execution_id);
+            pass(Duration::from_secs(1)).await;
+        }
+        for id in tasks {
+            assert!(client.wait(id, PATIENCE).await.unwrap().is_success(), "{cause}");
+        }
+        assert_eq!((runs.load(Ordering::SeqCst), restarts.load(Ordering::SeqCst)), (4, 1), "{cause}");
     }
-    for id in tasks {
-        assert!(client.wait(id, PATIENCE).await.unwrap().is_success());
-    }
-    assert_eq!((runs.load(Ordering::SeqCst), restarts.load(Ordering::SeqCst)), (3, 1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_in_the_actors_state_cannot_stop_it_for_ever() {
-    for (payload, expected) in [("keep and panic", 1), ("keep and stop", 2)] {
+async fn tasks_that_keep_ending_the_actor_fail_alone_after_their_reclaims() {
+    for poison in ["panic", "keep and panic", "keep and stop"] {
         let rig = Rig::start(1).await;
         let client = &rig.nodes[0].client;
-        let restarts = supervise(&rig, Arc::default()).await;
-        let poison = client.submit("work", payload).await.unwrap().execution_id;
-        assert!(!client.wait(poison, PATIENCE).await.unwrap().is_success());
-        assert_eq!(restarts.load(Ordering::SeqCst), expected, "{payload}");
+        let mut tasks = Vec::new();
+        for payload in [poison, "", poison, "", ""] {
+            tasks.push((client.submit("work", payload).await.unwrap().execution_id, payload.is_empty()));
+        }
+
+        let runs = Arc::<AtomicUsize>::default();
+        let restarts = supervise(&rig, runs.clone()).await;
+        for (id, is_healthy) in tasks {
+            assert_eq!(client.wait(id, 10 * PATIENCE).await.unwrap().is_success(), is_healthy, "{poison}");
+        }
+        assert_eq!(runs.load(Ordering::SeqCst), 3, "{poison}");
+        assert!(restarts.load(Ordering::SeqCst) <= 22, "{poison}: {restarts:?}");
     }
 }
