@@ -7,7 +7,7 @@ use crate::options::{BodyLimits, Extras, HealthCheck, HttpOptions};
 use crate::throttle::Throttle;
 use leasehold_access::{Access, Caller};
 use leasehold_backend::Entropy;
-use leasehold_contract::{Engine, EngineResult, GetRetention, Keep};
+use leasehold_contract::{Engine, EngineResult, GetRetention, RetentionSettings};
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::Runs;
@@ -108,11 +108,9 @@ impl Shared {
 }
 
 impl Api {
-    /// Returns the rules for ended executions of all lanes, whatever the caller may see. No answer may show them.
-    pub async fn retention_rules(&self) -> EngineResult<Vec<Keep>> {
-        let settings = self.server.unguarded().get_retention(GetRetention::default()).await?;
-        let lanes = settings.lanes.iter().map(|lane| Keep { max_age_ms: lane.max_age_ms, max_count: lane.max_count });
-        Ok(lanes.chain([settings.executions]).collect())
+    /// Returns the retention rules of all lanes, whatever the caller may see. No answer may show them.
+    pub async fn retention_rules(&self) -> EngineResult<RetentionSettings> {
+        self.server.unguarded().get_retention(GetRetention::default()).await
     }
 
     /// The store behind the engine, which is part of every handle.

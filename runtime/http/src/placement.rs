@@ -5,7 +5,7 @@ use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
 use leasehold_backend::urgency;
-use leasehold_contract::{EngineError, Keep};
+use leasehold_contract::EngineError;
 use leasehold_operations::{Operation, row};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -26,15 +26,10 @@ pub(crate) struct PlacementAnswer {
 /// The time within which the SDKs repeat a create.
 const REPEAT_WINDOW_MS: u64 = 600_000;
 
-/// A limit by count can remove an execution at once.
-fn outlasts_repeats(keep: &Keep) -> bool {
-    keep.max_count.is_none() && keep.max_age_ms.is_none_or(|ms| ms >= REPEAT_WINDOW_MS)
-}
-
 pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswer>, Refusal> {
     // The repeat of a create waits for this read, so it is no surplus.
     let keeps_ended = match urgency::needed(api.retention_rules()).await {
-        Ok(rules) => rules.iter().all(outlasts_repeats),
+        Ok(rules) => rules.covers_resends(REPEAT_WINDOW_MS),
         Err(EngineError::Unavailable { .. }) => false,
         Err(error) => return Err(error.into()),
     };

@@ -1,10 +1,11 @@
 //! Finds out what is left to do for an execution that has ended, so that a wait for it also covers its undos.
 
-use crate::{Client, EngineHandle};
-use leasehold_contract::{EngineError, EngineResult, Maintenance};
+use crate::EngineHandle;
+use leasehold_contract::{EngineError, EngineResult, Maintenance, Streams};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Execution, Record, RecordKey};
+use leasehold_core::steps::{EntryKind, ListSteps};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -56,14 +57,22 @@ impl Declines {
     }
 }
 
-/// Loads the undo that the execution's explanation points to.
+/// Loads the undo that was started last, unless it has ended. Undos run one at a time.
 async fn open_undo(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Option<Execution>> {
-    let blockers = Client::new(engine.clone()).explain(id).await?.blockers;
-    let command = blockers.into_iter().find(|blocker| blocker.cause == "unwinding").and_then(|blocker| blocker.command);
-    match command.and_then(|command| command.strip_prefix("leasehold explain ")?.parse().ok()) {
-        Some(undo) => load(engine, undo).await,
-        None => Ok(None),
+    let mut args = ListSteps::new(id);
+    let mut last = None;
+    loop {
+        let page = engine.list_steps(args).await?;
+        let spawn = page.items.iter().rfind(|entry| entry.kind == EntryKind::Spawn && entry.undoes.is_some());
+        last = spawn.and_then(|spawn| spawn.child_id).or(last);
+        args.after = page.next;
+        if page.next.is_none() {
+            break;
+        }
     }
+
+    let Some(undo) = last else { return Ok(None) };
+    Ok(load(engine, undo).await?.filter(|undo| !undo.vector().is_terminal()))
 }
 
 async fn load(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Option<Execution>> {

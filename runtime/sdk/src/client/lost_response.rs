@@ -6,33 +6,27 @@ use super::draft::Draft;
 use super::overload::ClockTimer;
 use leasehold_actors::EngineHandle;
 use leasehold_contract::retry::Backoff;
-use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, EngineResult, GetRetention, Retention};
+use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, EngineResult, GetRetention, Keep, Retention};
 use leasehold_core::state::PublicState;
+use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
 /// Long enough for another node to take over from a crashed one.
 const RESEND_MAX: Duration = Duration::from_secs(30);
 
-/// Returns true if a late second copy of the submission changes nothing.
-///
-/// A copy could overtake or replace a later submission of its key, or arrive after retention has removed the first.
+/// The time for which the first copy must be kept. The last resend may itself take as long as all before it.
+const KEEP_MIN_MS: u64 = 2 * RESEND_MAX.as_secs() * 1000;
+
+/// Returns false if a late second copy could overtake or replace a later submission of its key.
 pub(super) fn can_resend(draft: &Draft) -> bool {
-    let has_raw_retention =
-        draft.args.policy_json.as_ref().is_some_and(|json| String::from_utf8_lossy(json).contains("\"retention_ms\""));
-    let is_kept = covers_resends(draft.retention_ms) && !has_raw_retention;
-    is_kept && !draft.has_id() && draft.keys.mode.is_none() && draft.destination().is_none()
+    !draft.has_id() && draft.keys.mode.is_none() && draft.destination().is_none()
 }
 
-fn covers_resends(retention_ms: Option<u64>) -> bool {
-    retention_ms.is_none_or(|ms| Duration::from_millis(ms) > 2 * RESEND_MAX)
-}
-
-/// Returns true if no retention rule can remove a first copy before its resend. A limit by count can do so at once.
-async fn rules_cover_resends(engine: &EngineHandle) -> EngineResult<bool> {
-    let settings = engine.get_retention(GetRetention::default()).await?;
-    let lanes = settings.lanes.iter().map(|lane| (lane.max_count, lane.max_age_ms));
-    let mut rules = lanes.chain([(settings.executions.max_count, settings.executions.max_age_ms)]);
-    Ok(rules.all(|(max_count, max_age_ms)| max_count.is_none() && covers_resends(max_age_ms)))
+/// Returns true if the submission's own retention keeps its first copy until the last resend.
+fn is_kept(create: &CreateExecution, now: TimestampMs) -> bool {
+    create
+        .preview(now)
+        .is_ok_and(|first| Keep { max_age_ms: first.own_retention_ms(), max_count: None }.lasts(KEEP_MIN_MS))
 }
 
 /// Replaces each `outcome_unknown` in `results` once a resend succeeds. Other errors say nothing about the first try.
@@ -60,16 +54,18 @@ async fn resend(
     creates: &[(CreateExecution, bool)],
     results: &mut [EngineResult<CreateOutcome>],
 ) {
+    let now = engine.env().clock.now();
     let mut backoff = Backoff::new(RESEND_MAX);
     loop {
-        let unknown: Vec<_> = (0..results.len()).filter(|at| is_unknown(&results[*at])).collect();
+        let unknown: Vec<_> =
+            (0..results.len()).filter(|at| is_unknown(&results[*at]) && is_kept(&creates[*at].0, now)).collect();
         if unknown.is_empty() || !backoff.wait(&ClockTimer(&*engine.env().clock), None).await {
             return;
         }
 
-        match rules_cover_resends(engine).await {
-            Ok(true) => {}
-            Ok(false) => return,
+        match engine.get_retention(GetRetention::default()).await {
+            Ok(rules) if rules.covers_resends(KEEP_MIN_MS) => {}
+            Ok(_) => return,
             Err(error) => {
                 tracing::debug!(%error, "reading the retention rules for a resend failed");
                 continue;

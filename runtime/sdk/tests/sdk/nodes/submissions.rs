@@ -69,3 +69,25 @@ async fn a_submission_is_not_resent_if_retention_may_have_removed_its_first_copy
     let (results, ()) = join(join_all((20..40).map(submit)), outage).await;
     assert!(results.iter().any(|result| result.as_ref().is_err_and(|error| error.code() == "outcome_unknown")));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_value_of_a_policys_own_retention_decides_about_a_resend() {
+    for (policy, is_resent) in [(r#"{"retention_ms":86400000}"#, true), (r#"{"retention_ms":1000}"#, false)] {
+        let rig = Rig::start(2).await;
+        let node = &rig.nodes[0];
+        let submit = |number: u32| {
+            node.client.submit("count", "").policy_json(policy).idempotency_key(number.to_string()).send()
+        };
+        for number in 0..20 {
+            submit(number).await.unwrap();
+        }
+
+        rig.pipes.cut(&rig.nodes[1].address, &node.address);
+        let outage = async {
+            pass(Duration::from_secs(3)).await;
+            rig.pipes.heal();
+        };
+        let (results, ()) = join(join_all((20..40).map(submit)), outage).await;
+        assert_eq!(results.iter().all(Result::is_ok), is_resent, "{policy}");
+    }
+}
