@@ -83,14 +83,10 @@ pub struct Json<T>(pub T);
 
 impl IntoOutcome for HandlerOutcome {
     fn into_outcome(self) -> HandlerOutcome {
-        if let Self::Delay(until) = self
-            && let Err(error) = leasehold_input::instant_ms(until.0)
-        {
-            return HandlerError::permanent(format!("delay: {error}"))
-                .with_category(category::HANDLER_RESULT)
-                .into_outcome();
+        match self {
+            Self::Delay(until) => HandlerError::delay(until).into_outcome(),
+            other => other,
         }
-        self
     }
 }
 
@@ -190,6 +186,16 @@ impl HandlerError {
     /// A failure that will happen again: never retried. In a mailbox it rejects the message, and the next one runs.
     pub fn permanent(message: impl Into<String>) -> Self {
         Self::new(message, FailureClass::Permanent)
+    }
+
+    /// Runs the handler again at this time without using a retry, for example after an HTTP 429.
+    ///
+    /// It is [`HandlerOutcome::Delay`] for code that returns a `Result`, such as a typed handler or a step.
+    pub fn delay(until: TimestampMs) -> Self {
+        match leasehold_input::instant_ms(until.0) {
+            Ok(_) => Self::transient("the handler has asked for a delay").delayed(until),
+            Err(error) => Self::permanent(format!("delay: {error}")).with_category(category::HANDLER_RESULT),
+        }
     }
 
     /// Returns the failure for an error that `?` has converted.

@@ -227,3 +227,22 @@ async fn a_codec_covers_the_input_the_output_and_the_reason() {
     let failed = client.submit_task(GREET, &String::new()).await.unwrap();
     assert!(output(&rig, &failed).await.unwrap_err().to_string().ends_with("the name is empty"));
 }
+
+#[tokio::test]
+async fn a_typed_handler_delays_itself_without_a_retry() {
+    const WAKE: TaskDef<i64, u32> = TaskDef::new("wake");
+    async fn wake(at: i64, task: TaskInfo, context: leasehold_sdk::Context) -> Result<u32, HandlerError> {
+        let at = leasehold_core::time::TimestampMs(at);
+        if context.now() < at { Err(HandlerError::delay(at)) } else { Ok(task.retry_count) }
+    }
+    let rig = Rig::start().await;
+    rig.worker().task(WAKE, wake).start().await.unwrap();
+    let at = rig.engine.env().clock.now().plus(3000).0;
+
+    let task = rig.client.submit_task(WAKE, &at).await.unwrap();
+    assert_eq!(output(&rig, &task).await.unwrap(), 0);
+    assert!(rig.clock_ms() >= 3000);
+
+    let mistaken = rig.client.submit_task(WAKE, &1_700_000_000_000_000).await.unwrap();
+    assert!(output(&rig, &mistaken).await.unwrap_err().to_string().contains("microseconds"));
+}
