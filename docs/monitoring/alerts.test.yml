@@ -6,76 +6,90 @@ tests:
   - name: work waits although the lane has workers
     interval: 1m
     input_series:
-      - {series: 'leasehold_oldest_runnable_seconds{job="j", instance="a", lane="l"}', values: '0+60x20'}
-      - {series: 'leasehold_worker_slots{job="j", instance="a", lane="l", state="busy"}', values: '4+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="lane_behind", level="warning", lane="l"}', values: '3+0x20'}
     promql_expr_test:
-      - {expr: &firing 'group by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
-      - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="LeaseholdWorkIsLate"}', value: 1}]}
+      - {expr: &firing 'group by (alertname) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: []}
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="LeaseholdWorkIsLate"}', value: 1}]}
 
   - name: work waits without a worker
     interval: 1m
     input_series:
+      - {series: 'leasehold_findings{job="j", instance="a", code="no_worker", level="warning", lane="l"}', values: '3+0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="LeaseholdWorkWithoutWorker"}', value: 1}]}
+
+  - name: a paused lane has old work and no worker
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_findings{job="j", instance="a", code="lane_paused", level="notice", lane="l"}', values: '3+0x20'}
       - {series: 'leasehold_oldest_runnable_seconds{job="j", instance="a", lane="l"}', values: '0+60x20'}
-      - {series: 'leasehold_worker_slots{job="j", instance="a", lane="l", state="free"}', values: '0+0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 6m, exp_samples: []}
-      - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdWorkWithoutWorker"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
 
-  - name: a third of the attempts fail
+  - name: a kind is retried, and then fails permanently
     interval: 1m
     input_series:
-      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '-86400+0x40'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="ok"}', values: '0+20x40'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="retry"}', values: '0+0x15 10+10x24'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="kind_failing", level="warning", lane="l", kind="k"}', values: '3 3 3 stale'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="kind_failing", level="failure", lane="l", kind="k"}', values: '_x3 9+0x7 stale'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 15m, exp_samples: []}
-      - {expr: *firing, eval_time: 30m, exp_samples: [{labels: '{alertname="LeaseholdAttemptsFail"}', value: 1}]}
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="LeaseholdAttemptsFail"}', value: 1}]}
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
 
-  - name: a tenth of the attempts fail
+  - name: a 0.4.0 node reports a failing kind without its lane and kind
     interval: 1m
     input_series:
-      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '-86400+0x40'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="ok"}', values: '0+90x40'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="retry"}', values: '0+10x40'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="kind_failing", level="failure"}', values: '3+0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 8m, exp_samples: []}
-      - {expr: *firing, eval_time: 30m, exp_samples: []}
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="LeaseholdAttemptsFail"}', value: 1}]}
 
-  - name: the first burst of a new kind fails between two scrapes
+  - name: a schedule fails and recovers, and then keeps failing
     interval: 1m
     input_series:
-      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '-86400+0x40'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="ok"}', values: '_x20 0+0x20'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="failed"}', values: '_x20 200+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="schedule_failed", level="failure", lane="l", kind="k"}', values: '1 1 stale _x7 1+0x10'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 19m, exp_samples: []}
-      - {expr: *firing, eval_time: 26m, exp_samples: [{labels: '{alertname="LeaseholdAttemptsFail"}', value: 1}]}
-      - {expr: *firing, eval_time: 32m, exp_samples: []}
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="LeaseholdScheduleFailed"}', value: 1}]}
 
-  - name: the first burst of a new kind mostly succeeds
+  - name: handlers hang
     interval: 1m
     input_series:
-      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '-86400+0x40'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="ok"}', values: '_x20 190+0x20'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="failed"}', values: '_x20 10+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="run_overdue", level="warning", lane="l", kind="k"}', values: '3+0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 26m, exp_samples: []}
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="LeaseholdRunOverdue"}', value: 1}]}
+      - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdRunOverdue"}', value: 1}]}
 
-  - name: a burst fails before the first scrape of a new node
+  - name: a failover loses commits
     interval: 1m
     input_series:
-      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '_x20 1190+0x20'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="failed"}', values: '_x20 200+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="commits_lost", level="failure"}', values: '3+0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 26m, exp_samples: [{labels: '{alertname="LeaseholdAttemptsFail"}', value: 1}]}
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="LeaseholdCommitsLost"}', value: 1}]}
+      - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdCommitsLost"}', value: 1}]}
 
-  - name: the first scrape of an old node shows old failures
+  - name: a replica lags
     interval: 1m
     input_series:
-      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '_x20 -86400+0x20'}
-      - {series: 'leasehold_attempts_total{job="j", instance="a", lane="l", kind="k", result="failed"}', values: '_x20 200+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="replica_lagging", level="warning"}', values: '3+0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 26m, exp_samples: []}
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="LeaseholdNeedsAttention"}', value: 1}]}
+
+  - name: work is stranded
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_findings{job="j", instance="a", code="work_stranded", level="failure"}', values: '3+0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="LeaseholdNeedsAttention"}', value: 1}]}
+
+  - name: reads are too slow for the findings, although commits are quick
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_findings{job="j", instance="a", code="store_slow", level="warning"}', values: '3+0x20'}
+      - {series: 'leasehold_store_seconds{job="j", instance="a", call="commit"}', values: '0.01+0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="LeaseholdNeedsAttention"}', value: 1}]}
 
   - name: an execution is stuck
     interval: 1m
@@ -178,20 +192,35 @@ tests:
       - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="LeaseholdUndoFailed"}', value: 1}]}
       - {expr: *firing, eval_time: 25m, exp_samples: []}
 
+  - name: an undo fails before the first scrape of a new node
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '_x20 1190+0x20'}
+      - {series: 'leasehold_undos_failed_total{job="j", instance="a", outcome="failed"}', values: '_x20 1+0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 22m, exp_samples: [{labels: '{alertname="LeaseholdUndoFailed"}', value: 1}]}
+
+  - name: the first scrape of an old node shows an old failed undo
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_start_time_seconds{job="j", instance="a"}', values: '_x20 -86400+0x20'}
+      - {series: 'leasehold_undos_failed_total{job="j", instance="a", outcome="failed"}', values: '_x20 1+0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 22m, exp_samples: []}
+
   - name: a schedule keeps skipping
     interval: 1m
     input_series:
-      - {series: 'leasehold_schedule_repeated_skips_total{job="j", instance="a", reason="overlap"}', values: '0+0x5 1+0x25'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="schedule_skips", level="warning"}', values: '_x6 1+0x10 stale'}
     promql_expr_test:
       - {expr: *firing, eval_time: 5m, exp_samples: []}
       - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="LeaseholdScheduleSkips"}', value: 1}]}
       - {expr: *firing, eval_time: 25m, exp_samples: []}
 
-  - name: a budget is spent, while an approval and a late lane raise nothing here
+  - name: a budget is spent, while an approval raises nothing
     interval: 1m
     input_series:
       - {series: 'leasehold_findings{job="j", instance="a", code="approval_missing", level="notice"}', values: '3+0x20'}
-      - {series: 'leasehold_findings{job="j", instance="a", code="lane_behind", level="warning"}', values: '3+0x20'}
       - {series: 'leasehold_findings{job="j", instance="a", code="budget_spent", level="warning"}', values: '_x10 200+0x10'}
     promql_expr_test:
       - {expr: *firing, eval_time: 12m, exp_samples: []}

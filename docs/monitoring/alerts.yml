@@ -3,15 +3,15 @@ groups:
   - name: leasehold
     rules:
       - alert: LeaseholdWorkIsLate
-        expr: 'max by (job, lane) (leasehold_oldest_runnable_seconds) > 300'
+        expr: 'sum by (job, lane) (leasehold_findings{code="lane_behind"}) > 0'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Work in lane {{ $labels.lane }} has waited {{ $value | humanizeDuration }} for a worker'
-          description: '`leasehold describe-lane LANE` shows a pause and the capabilities needed. Otherwise add workers.'
+          summary: 'Lane {{ $labels.lane }} is behind: {{ $value }} executions are waiting for a free worker'
+          description: 'Add workers. `leasehold workers` shows what the current ones are running.'
       - alert: LeaseholdWorkWithoutWorker
-        expr: 'max by (job, lane) (leasehold_oldest_runnable_seconds) > 60 unless sum by (job, lane) (leasehold_worker_slots) > 0 unless sum by (job, lane) (increase(leasehold_wait_seconds_count[5m])) > 0'
+        expr: 'sum by (job, lane) (leasehold_findings{code="no_worker"}) > 0'
         for: 5m
         labels:
           severity: critical
@@ -19,13 +19,37 @@ groups:
           summary: 'Lane {{ $labels.lane }} has work and no worker'
           description: 'Start a worker for the lane. `leasehold workers` lists the known ones.'
       - alert: LeaseholdAttemptsFail
-        expr: '(sum by (job, lane, kind) ((leasehold_attempts_total{result!="ok"} unless leasehold_attempts_total{result!="ok"} offset 10m) and on (job, instance) (leasehold_start_time_seconds offset 10m or leasehold_start_time_seconds > time() - 600) or increase(leasehold_attempts_total{result!="ok"}[10m])) >= 5) / sum by (job, lane, kind) ((leasehold_attempts_total unless leasehold_attempts_total offset 10m) and on (job, instance) (leasehold_start_time_seconds offset 10m or leasehold_start_time_seconds > time() - 600) or increase(leasehold_attempts_total[10m])) > 0.2'
+        expr: 'sum by (job, lane, kind) (leasehold_findings{code="kind_failing"}) > 0'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the attempts of {{ $labels.kind }} in lane {{ $labels.lane }} fail'
-          description: '`leasehold search --state failed,delayed --since 1h` finds them, and `leasehold inspect ID` shows the reason.'
+          summary: 'Attempts or steps of {{ $labels.kind }} in lane {{ $labels.lane }} keep failing'
+          description: '`leasehold errors` shows the errors, and the executions that had them.'
+      - alert: LeaseholdScheduleFailed
+        expr: 'sum by (job, lane, kind) (leasehold_findings{code="schedule_failed"}) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The last scheduled run of {{ or $labels.kind "a flow" }} failed'
+          description: '`leasehold findings` names the schedule and the error. Fix the cause, and replay the run.'
+      - alert: LeaseholdRunOverdue
+        expr: 'sum by (job, lane, kind) (leasehold_findings{code="run_overdue"}) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} runs of {{ $labels.kind }} in lane {{ $labels.lane }} are taking far longer than usual'
+          description: '`leasehold findings` names the oldest. If it hangs, run `leasehold restart ID` and give the task a timeout.'
+      - alert: LeaseholdCommitsLost
+        expr: 'sum by (job) (leasehold_findings{code="commits_lost"}) > 0'
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The store has lost commits, so finished work may run again'
+          description: '`leasehold findings` has the details. docs/backup.md says what to check after a failover or a restore.'
       - alert: LeaseholdExecutionsStuck
         expr: 'sum by (job, reason) (leasehold_stuck_executions) > 0'
         for: 5m
@@ -59,7 +83,7 @@ groups:
           summary: 'Calls of node {{ $labels.instance }} to the store take {{ $value | humanizeDuration }}'
           description: 'Check the disk, locks and load of the store, and the network to it. A restart of the node does not help.'
       - alert: LeaseholdWorkStalled
-        expr: 'max by (job) (leasehold_findings{code="work_stalled"}) > 0'
+        expr: 'sum by (job) (leasehold_findings{code="work_stalled"}) > 0'
         for: 2m
         labels:
           severity: critical
@@ -115,15 +139,15 @@ groups:
           summary: 'An undo ended as {{ $labels.outcome }}, so its step is not reversed'
           description: '`leasehold search --tag leasehold.role=undo --state failed,expired,cancelled` finds it. Mend and replay it.'
       - alert: LeaseholdScheduleSkips
-        expr: 'sum by (job) ((leasehold_schedule_repeated_skips_total unless leasehold_schedule_repeated_skips_total offset 10m) and on (job, instance) (leasehold_start_time_seconds offset 10m or leasehold_start_time_seconds > time() - 600) or increase(leasehold_schedule_repeated_skips_total[10m])) > 0'
+        expr: 'sum by (job) (leasehold_findings{code="schedule_skips"}) > 0'
         for: 0m
         labels:
           severity: warning
         annotations:
           summary: 'A schedule keeps skipping its times, because an earlier run is still open'
-          description: '`leasehold doctor` names the schedule. Explain or cancel its open run.'
+          description: '`leasehold findings` names the schedule. Explain or cancel its open run.'
       - alert: LeaseholdMailboxStuck
-        expr: 'max by (job, code) (leasehold_findings{code=~"mailbox_.*"}) > 0'
+        expr: 'sum by (job, code) (leasehold_findings{code=~"mailbox_.*"}) > 0'
         for: 2m
         labels:
           severity: warning
@@ -139,7 +163,7 @@ groups:
           summary: 'Work from node {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for another partition'
           description: '`leasehold doctor` shows a full store, and partitions without an owner.'
       - alert: LeaseholdNeedsAttention
-        expr: 'max by (job, code) (leasehold_findings{level!="notice", code!~"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|store_slow|work_stalled|mailbox_.*"}) > 0'
+        expr: 'sum by (job, code) (leasehold_findings{level!="notice", code!~"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|store_slow|work_stalled|schedule_failed|run_overdue|commits_lost|mailbox_.*"} or (leasehold_findings{code="store_slow"} unless on (job) leasehold_store_seconds >= 0.5)) > 0'
         for: 5m
         labels:
           severity: warning

@@ -6,7 +6,7 @@ use super::remote_calls::{
     READ_THROUGHPUT, REPORT_ENDS, REREAD_RULES, SET_RETENTION, TAIL_STREAM, TRIM_RETENTION,
 };
 use crate::cluster::protocol::{Call, OpenFeed, arguments_from_json, to_json};
-use crate::services::stats::findings::{progress, waits};
+use crate::services::stats::findings::{overdue, progress, waits};
 use crate::services::{actors, erase, retention, stats, streams};
 use bytes::Bytes;
 use futures::future::ready;
@@ -25,6 +25,8 @@ pub(crate) async fn answer(engine: EngineHandle, Call { name, arguments }: Call)
         LIST_ERRORS => to_json(&stats::errors_here(&engine, &arguments_from_json(&arguments)?)),
         stats::kinds::CALL => to_json(&stats::kinds::here(&engine, &arguments_from_json(&arguments)?)),
         stats::supervision::CALL => to_json(&stats::supervision::here(&engine)),
+        overdue::READ_RUNS => to_json(&overdue::runs_here(&engine, &arguments_from_json(&arguments)?)),
+        overdue::READ_TIMES => to_json(&overdue::times_here(&engine, &arguments_from_json(&arguments)?)),
         progress::CALL => to_json(&progress::here(&engine, &arguments_from_json(&arguments)?)),
         waits::CALL => to_json(&waits::here(&engine, &arguments_from_json(&arguments)?)),
         NEWEST_FLOWS => to_json(&engine.newest_flows_here(&arguments_from_json(&arguments)?).await?),

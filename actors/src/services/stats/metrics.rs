@@ -31,8 +31,8 @@ impl EngineHandle {
         self.write_cluster(&mut sheet);
         self.write_node(&mut sheet);
         meters.scraped.notify_one();
-        for ((code, level), count) in &*lock(&meters.findings) {
-            sheet.count(Metric::Findings, &[code.as_str(), *level], *count);
+        for (labels, count) in &*lock(&meters.findings) {
+            sheet.count(Metric::Findings, &labels.each_ref().map(String::as_str), *count);
         }
         sheet.longest(Metric::StartTime, &[], meters.started.1.0 as u64);
         sheet.count(Metric::BuildInfo, &[env!("CARGO_PKG_VERSION"), self.tag().as_str()], 1);

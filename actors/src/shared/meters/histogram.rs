@@ -21,7 +21,7 @@ pub(crate) const CALL: Scale = Scale {
 pub(super) const ROWS: Scale = Scale { bounds: &[1, 4, 16, 64, 256, 1024, 4096, 16_384], per_unit: 1.0 };
 
 /// The counts of one series. The bucket after the last bound takes all larger values.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Histogram {
     pub buckets: [u64; 14],
     pub sum: u64,
@@ -40,6 +40,16 @@ impl Histogram {
 
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
+    }
+
+    /// Returns the upper bound of the bucket that holds the 99th percentile. The last bucket has none.
+    pub fn p99(&self, scale: &Scale) -> Option<u64> {
+        let mut below = 0;
+        let holds = |count: &u64| {
+            below += count;
+            below * 100 >= self.count() * 99
+        };
+        scale.bounds.get(self.buckets.iter().position(holds)?).copied()
     }
 }
 

@@ -23,6 +23,7 @@ mod labels;
 #[cfg(test)]
 mod monitoring;
 pub(crate) mod newest;
+pub(crate) mod runs;
 mod sheet;
 mod spans;
 mod stock;
@@ -92,8 +93,8 @@ pub(crate) struct Meters {
     pub progress: Notify,
     /// Wakes the duty that counts the findings.
     pub scraped: Notify,
-    /// Its last counts, by code and severity.
-    pub findings: Mutex<BTreeMap<(String, &'static str), u64>>,
+    /// Its last counts, by code, severity, lane and kind.
+    pub findings: Mutex<BTreeMap<[String; 4], u64>>,
 }
 
 impl Meters {

@@ -1,6 +1,6 @@
 //! Makes the alert rules, the dashboard and the manual's table from the table of metrics, and compares the files.
 
-use super::table::{Kind, PREFIX, Row, TABLE};
+use super::table::{Kind, Metric, PREFIX, Row, TABLE};
 use serde_json::{Value, json};
 use std::fmt::Write;
 
@@ -23,21 +23,22 @@ macro_rules! growth {
 }
 
 /// Name, severity, duration, expression, summary and remedy. `@` stands for the prefix.
-const ALERTS: [[&str; 6]; 18] = [
+///
+/// A rule about work selects a finding, and has no threshold of its own. The duration only filters out short spikes.
+const ALERTS: [[&str; 6]; 21] = [
     [
         "WorkIsLate",
         "warning",
         "5m",
-        "max by (job, lane) (@oldest_runnable_seconds) > 300",
-        "Work in lane {{ $labels.lane }} has waited {{ $value | humanizeDuration }} for a worker",
-        "`leasehold describe-lane LANE` shows a pause and the capabilities needed. Otherwise add workers.",
+        "sum by (job, lane) (@findings{code=\"lane_behind\"}) > 0",
+        "Lane {{ $labels.lane }} is behind: {{ $value }} executions are waiting for a free worker",
+        "Add workers. `leasehold workers` shows what the current ones are running.",
     ],
     [
         "WorkWithoutWorker",
         "critical",
         "5m",
-        "max by (job, lane) (@oldest_runnable_seconds) > 60 unless sum by (job, lane) (@worker_slots) > 0 \
-         unless sum by (job, lane) (increase(@wait_seconds_count[5m])) > 0",
+        "sum by (job, lane) (@findings{code=\"no_worker\"}) > 0",
         "Lane {{ $labels.lane }} has work and no worker",
         "Start a worker for the lane. `leasehold workers` lists the known ones.",
     ],
@@ -45,15 +46,33 @@ const ALERTS: [[&str; 6]; 18] = [
         "AttemptsFail",
         "warning",
         "5m",
-        concat!(
-            "(sum by (job, lane, kind) (",
-            growth!("@attempts_total{result!=\"ok\"}"),
-            ") >= 5) / sum by (job, lane, kind) (",
-            growth!("@attempts_total"),
-            ") > 0.2"
-        ),
-        "{{ $value | humanizePercentage }} of the attempts of {{ $labels.kind }} in lane {{ $labels.lane }} fail",
-        "`leasehold search --state failed,delayed --since 1h` finds them, and `leasehold inspect ID` shows the reason.",
+        "sum by (job, lane, kind) (@findings{code=\"kind_failing\"}) > 0",
+        "Attempts or steps of {{ $labels.kind }} in lane {{ $labels.lane }} keep failing",
+        "`leasehold errors` shows the errors, and the executions that had them.",
+    ],
+    [
+        "ScheduleFailed",
+        "warning",
+        "5m",
+        "sum by (job, lane, kind) (@findings{code=\"schedule_failed\"}) > 0",
+        "The last scheduled run of {{ or $labels.kind \"a flow\" }} failed",
+        "`leasehold findings` names the schedule and the error. Fix the cause, and replay the run.",
+    ],
+    [
+        "RunOverdue",
+        "warning",
+        "0m",
+        "sum by (job, lane, kind) (@findings{code=\"run_overdue\"}) > 0",
+        "{{ $value }} runs of {{ $labels.kind }} in lane {{ $labels.lane }} are taking far longer than usual",
+        "`leasehold findings` names the oldest. If it hangs, run `leasehold restart ID` and give the task a timeout.",
+    ],
+    [
+        "CommitsLost",
+        "critical",
+        "0m",
+        "sum by (job) (@findings{code=\"commits_lost\"}) > 0",
+        "The store has lost commits, so finished work may run again",
+        "`leasehold findings` has the details. docs/backup.md says what to check after a failover or a restore.",
     ],
     [
         "ExecutionsStuck",
@@ -91,7 +110,7 @@ const ALERTS: [[&str; 6]; 18] = [
         "WorkStalled",
         "critical",
         "2m",
-        "max by (job) (@findings{code=\"work_stalled\"}) > 0",
+        "sum by (job) (@findings{code=\"work_stalled\"}) > 0",
         "{{ $value }} executions wait beside workers that poll and get nothing",
         "`leasehold findings` names the lane, and a slow or failing store. More workers do not help.",
     ],
@@ -148,15 +167,15 @@ const ALERTS: [[&str; 6]; 18] = [
         "ScheduleSkips",
         "warning",
         "0m",
-        concat!("sum by (job) (", growth!("@schedule_repeated_skips_total"), ") > 0"),
+        "sum by (job) (@findings{code=\"schedule_skips\"}) > 0",
         "A schedule keeps skipping its times, because an earlier run is still open",
-        "`leasehold doctor` names the schedule. Explain or cancel its open run.",
+        "`leasehold findings` names the schedule. Explain or cancel its open run.",
     ],
     [
         "MailboxStuck",
         "warning",
         "2m",
-        "max by (job, code) (@findings{code=~\"mailbox_.*\"}) > 0",
+        "sum by (job, code) (@findings{code=~\"mailbox_.*\"}) > 0",
         "{{ $value }} mailboxes hold up their messages: {{ $labels.code }}",
         "`leasehold findings` names each with the cause of its front, and the remedy.",
     ],
@@ -169,13 +188,15 @@ const ALERTS: [[&str; 6]; 18] = [
         "`leasehold doctor` shows a full store, and partitions without an owner.",
     ],
     // It leaves out the codes that have a rule above, so a new code alerts by default.
+    // Slow reads do not raise `StoreSlow`, but they can hide other findings.
     [
         "NeedsAttention",
         "warning",
         "5m",
-        "max by (job, code) (@findings{level!=\"notice\", \
+        "sum by (job, code) (@findings{level!=\"notice\", \
          code!~\"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|\
-         store_slow|work_stalled|mailbox_.*\"}) > 0",
+         store_slow|work_stalled|schedule_failed|run_overdue|commits_lost|mailbox_.*\"} \
+         or (@findings{code=\"store_slow\"} unless on (job) @store_seconds >= 0.5)) > 0",
         "Something needs a person: {{ $labels.code }}",
         "`leasehold findings` and the overview of the dashboard name it, with the remedy.",
     ],
@@ -209,13 +230,38 @@ fn alerts() -> String {
     text
 }
 
-fn panel((place, row): (usize, &Row)) -> Value {
+/// The panels that are visible when the Grafana dashboard opens, with their titles.
+const OVERVIEW: [(Metric, &str); 8] = [
+    (Metric::Findings, "Findings"),
+    (Metric::Created, "Submitted"),
+    (Metric::Ended, "Finished, by outcome"),
+    (Metric::OldestRunnable, "Longest wait for a worker"),
+    (Metric::Run, "Run time, p99"),
+    (Metric::WorkerSlots, "Worker slots"),
+    (Metric::CommitTime, "Commit time, p99"),
+    (Metric::LeaseLeft, "Shortest remaining node lease"),
+];
+
+/// The collapsed sections below them, each with its first metric in the table.
+const SECTIONS: [(Metric, &str); 4] = [
+    (Metric::OldestRunnable, "Tasks and workers"),
+    (Metric::Suspended, "Workflows and schedules"),
+    (Metric::StoreTime, "Store and HTTP"),
+    (Metric::Partitions, "Cluster"),
+];
+
+const PANEL_HEIGHT: usize = 8;
+
+/// Returns the panel of a metric, at a `place` in the section that begins at `top`.
+fn panel(metric: usize, place: usize, top: usize) -> Value {
+    let row = &TABLE[metric];
     let lane = if row.labels.contains(&"lane") { ", lane=~\"$lane\"" } else { "" };
     let (name, only) = (name(row), format!("{{job=~\"$job\"{lane}}}"));
     let (by, is_time) = (row.labels.join(", "), name.ends_with("_seconds"));
     let unit = if is_time { "s" } else { "short" };
     let (title, unit, expression) = match row.kind {
         Kind::Gauge if name == "start_time_seconds" => ("uptime".to_owned(), unit, format!("time() - @{name}{only}")),
+        Kind::Gauge if metric == Metric::LeaseLeft as usize => (name.clone(), unit, format!("min(@{name}{only})")),
         Kind::Gauge => {
             (name.clone(), unit, format!("{} by ({by}) (@{name}{only})", if is_time { "max" } else { "sum" }))
         }
@@ -231,12 +277,37 @@ fn panel((place, row): (usize, &Row)) -> Value {
         "datasource": {"type": "prometheus", "uid": "${source}"},
         "description": row.help,
         "fieldConfig": {"defaults": {"min": 0, "unit": unit}},
-        "gridPos": {"h": 8, "w": 8, "x": place % 3 * 8, "y": place / 3 * 8},
-        "id": place + 1,
+        "gridPos": {"h": PANEL_HEIGHT, "w": 6, "x": place % 4 * 6, "y": top + place / 4 * PANEL_HEIGHT},
+        "id": metric + 1,
         "targets": [{"expr": resolved(&expression), "legendFormat": legend.join(" "), "refId": "A"}],
         "title": title.replace('_', " "),
         "type": "timeseries",
     })
+}
+
+fn panels() -> Vec<Value> {
+    let mut panels = Vec::new();
+    for (place, (metric, title)) in OVERVIEW.into_iter().enumerate() {
+        let mut panel = panel(metric as usize, place, 0);
+        panel["title"] = title.into();
+        panels.push(panel);
+    }
+
+    for (number, (first, title)) in SECTIONS.into_iter().enumerate() {
+        let top = 2 * PANEL_HEIGHT + number;
+        let end = SECTIONS.get(number + 1).map_or(TABLE.len(), |(next, _)| *next as usize);
+        let metrics = (first as usize..end).filter(|metric| OVERVIEW.iter().all(|shown| shown.0 as usize != *metric));
+        let inner: Vec<_> = metrics.enumerate().map(|(place, metric)| panel(metric, place, top + 1)).collect();
+        panels.push(json!({
+            "collapsed": true,
+            "gridPos": {"h": 1, "w": 24, "x": 0, "y": top},
+            "id": TABLE.len() + number + 1,
+            "panels": inner,
+            "title": title,
+            "type": "row",
+        }));
+    }
+    panels
 }
 
 fn dashboard() -> String {
@@ -249,7 +320,7 @@ fn dashboard() -> String {
     };
     let source = json!({"name": "source", "query": "prometheus", "type": "datasource"});
     let dashboard = json!({
-        "panels": TABLE.iter().enumerate().map(panel).collect::<Vec<_>>(),
+        "panels": panels(),
         "refresh": "30s",
         "schemaVersion": 39,
         "templating": {"list": [source, choice("job", "@build_info"), choice("lane", "@executions")]},

@@ -5,6 +5,7 @@
 //! owner's own durable version overrules it.
 
 use super::histogram::add;
+use super::runs::OpenRuns;
 use super::spans::Spans;
 use super::waits::Waits;
 use leasehold_core::explain::Cause;
@@ -117,6 +118,7 @@ pub(crate) struct Stock {
     /// The runnable executions that have limits, by their lane and limits.
     limited: BTreeMap<(LaneId, Vec<LimitId>), u64>,
     pub waits: Waits,
+    pub runs: OpenRuns,
     /// Suspended executions by blocking reason.
     pub suspended: [u64; BlockingReason::ALL.len()],
     /// Executions that belong in the index of timers.
@@ -192,7 +194,8 @@ impl Stock {
 
     /// Counts a durable change.
     pub fn change(&mut self, old: Option<&Arc<Execution>>, new: Option<&Arc<Execution>>) {
-        let Some(id) = new.or(old).map(|execution| execution.id.uuid()) else { return };
+        let Some(id) = new.or(old).map(|execution| execution.id) else { return };
+        self.runs.update(id, new);
         let counted = [(old, -1), (new, 1)].map(|(version, by)| {
             version.filter(|execution| self.is_exact() || self.place(execution) <= self.edge).zip(Some(by))
         });
@@ -205,7 +208,7 @@ impl Stock {
         }
         self.new_ends += u64::from(new.is_some_and(|new| new.vector().is_terminal()));
         if let Some(meanwhile) = &mut self.meanwhile {
-            meanwhile.insert(id, new.cloned());
+            meanwhile.insert(id.uuid(), new.cloned());
         }
     }
 
@@ -275,6 +278,7 @@ impl Stock {
             let place = self.place(&execution);
             if self.edge < place && place <= edge {
                 self.count(&execution, 1);
+                self.runs.update(execution.id, Some(&execution));
                 self.ended.count(&execution, 1);
                 self.new_ends += u64::from(execution.vector().is_terminal());
             }

@@ -3,6 +3,7 @@
 use super::histogram::{CALL, Histogram, ROWS};
 use super::kinds::Kinds;
 use super::labels::Labels;
+use super::runs::RunTimes;
 use super::sheet::Sheet;
 use super::store_times::StoreTimes;
 use super::table::Metric;
@@ -54,6 +55,7 @@ pub(crate) struct Totals {
     /// The monotonic time before which no throughput is kept.
     pub window_start: Duration,
     pub by_kind: Kinds,
+    pub run_times: RunTimes,
     commits: BTreeMap<&'static str, Histogram>,
     lanes: Labels<LaneId, NAMES_MAX>,
     kinds: Labels<Arc<str>, NAMES_MAX>,
@@ -74,8 +76,13 @@ impl Totals {
         if self.lanes.admit(&lane, lane_owner(&lane).unwrap_or_default()) { lane } else { LaneId::new(OTHER) }
     }
 
+    /// Returns the label of a kind. It never changes while the node runs.
+    pub fn kind_label(&mut self, kind: Arc<str>, namespace: &str) -> Arc<str> {
+        if self.kinds.admit(&kind, namespace) { kind } else { OTHER.into() }
+    }
+
     fn series_of(&mut self, lane: LaneId, kind: Arc<str>, namespace: &Namespace, is_labelled: bool) -> &mut Series {
-        let kind = if self.kinds.admit(&kind, namespace.as_str()) { kind } else { OTHER.into() };
+        let kind = self.kind_label(kind, namespace.as_str());
         let mut key = (self.label(lane), kind, is_labelled.then(|| namespace.clone()));
         if !self.keys.admit(&key, namespace.as_str()) {
             key = (key.0, OTHER.into(), None);
@@ -119,6 +126,7 @@ impl Totals {
             *minute.entry(own.filter(|_| has_room)).or_default() += *sum;
             (row.retried, row.runs) = (series.retried, series.run.count());
             (row.run_total_ms, row.run_max_ms) = (series.run.sum, series.run_max_ms);
+            self.run_times.add((namespace.clone(), kind.to_string()), &series.healthy_run);
             self.by_kind.add(traffic.minute, row);
             self.series_of(lane, kind, &namespace, is_labelled).merge(&series);
         }
@@ -167,12 +175,7 @@ impl Totals {
 
     /// Returns the bound of the bucket that holds the 99th percentile of successful commits.
     pub fn commit_p99_us(&self) -> Option<u64> {
-        let (commits, mut below) = (self.commits.get("ok")?, 0);
-        let holds = |count: &u64| {
-            below += count;
-            below * 100 >= commits.count() * 99
-        };
-        CALL.bounds.get(commits.buckets.iter().position(holds)?).copied()
+        self.commits.get("ok")?.p99(&CALL)
     }
 
     pub fn requested(&mut self, route: &str, status: u16, took: Duration) {

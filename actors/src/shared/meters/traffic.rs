@@ -51,6 +51,8 @@ pub(super) struct Series {
     pub deadlocks: u64,
     pub wait: Histogram,
     pub run: Histogram,
+    /// The runs that completed, or began to wait. A hung run never ends like that.
+    pub healthy_run: Histogram,
     pub run_max_ms: u64,
     pub retried: u64,
 }
@@ -64,6 +66,7 @@ impl Series {
         self.deadlocks += other.deadlocks;
         self.wait.merge(&other.wait);
         self.run.merge(&other.run);
+        self.healthy_run.merge(&other.healthy_run);
         self.run_max_ms = self.run_max_ms.max(other.run_max_ms);
         self.retried += other.retried;
     }
@@ -129,6 +132,30 @@ impl Traffic {
         }
     }
 
+    /// Returns the index of an execution's series, which it adds if necessary.
+    fn place_of(&mut self, execution: &Execution, labelled: &[Namespace]) -> usize {
+        let namespace = &execution.spec.namespace;
+        let same = |key: &Key| key.1 == execution.spec.kind && key.0 == execution.lane_id && key.2 == *namespace;
+        self.series.iter().position(|(key, _)| same(key)).unwrap_or_else(|| {
+            self.series.push((
+                (
+                    execution.lane_id.clone(),
+                    execution.spec.kind.clone(),
+                    namespace.clone(),
+                    labelled.contains(namespace),
+                ),
+                Series::default(),
+            ));
+            self.series.len() - 1
+        })
+    }
+
+    /// Counts a failed try of a step that will be retried.
+    pub fn step_retried(&mut self, execution: &Execution, labelled: &[Namespace]) {
+        let place = self.place_of(execution, labelled);
+        self.series[place].1.retried += 1;
+    }
+
     /// Counts a change that was decided `at` a time. `labelled` lists the namespaces with series of their own.
     ///
     /// Returns the failure that it is, if any.
@@ -139,15 +166,7 @@ impl Traffic {
         at: TimestampMs,
         labelled: &[Namespace],
     ) -> Option<Failure<'a>> {
-        let namespace = &new.spec.namespace;
-        let same = |key: &Key| key.1 == new.spec.kind && key.0 == new.lane_id && key.2 == *namespace;
-        let place = self.series.iter().position(|(key, _)| same(key)).unwrap_or_else(|| {
-            self.series.push((
-                (new.lane_id.clone(), new.spec.kind.clone(), namespace.clone(), labelled.contains(namespace)),
-                Series::default(),
-            ));
-            self.series.len() - 1
-        });
+        let place = self.place_of(new, labelled);
         let has_ended = new.has_ended_for_good() && old.is_none_or(|old| !old.has_ended_for_good());
         if has_ended {
             self.report_end(new);
@@ -179,6 +198,10 @@ impl Traffic {
         } else if let Some(lease) = old.lease.as_ref().filter(|_| is_leased(old) && !is_leased(new)) {
             series.run.observe(&WORK, at.since(lease.acquired_at));
             series.run_max_ms = series.run_max_ms.max(at.since(lease.acquired_at));
+            let waits = ending.is_none() && !new.vector().is_terminal() && !new.vector().is_eligible();
+            if ending == Some(Ending::Ok) || waits {
+                series.healthy_run.observe(&WORK, at.since(lease.acquired_at));
+            }
         }
         if let Some((due, _)) = next_due(old).filter(|due| due.0 <= at && next_due(new) != Some(*due)) {
             // A timer that was set in the past is not late.

@@ -44,7 +44,7 @@ pub struct KindStats {
     pub lane_id: LaneId,
     /// The executions that came and went.
     pub counts: Throughput,
-    /// The number of failed attempts that another follows.
+    /// The number of failed attempts and failed tries of steps that were retried.
     pub retried: u64,
     /// The number of runs.
     pub runs: u64,

@@ -2,6 +2,7 @@
 
 mod causes;
 mod groups;
+mod incidents;
 mod losses;
 
 use crate::site::{START, Seen, Site, eventually};

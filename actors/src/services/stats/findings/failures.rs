@@ -3,7 +3,9 @@
 use super::Scope;
 use super::words::{counted, finding};
 use crate::services::stats::{list_errors, list_kinds};
-use leasehold_contract::{EngineResult, FindingPage, LaneErrors, ListErrors, ListKinds, Severity};
+use leasehold_contract::{
+    EngineResult, ErrorGroup, FindingPage, KindStats, LaneErrors, ListErrors, ListKinds, Severity,
+};
 use leasehold_core::mailbox::{DEADLOCK, REJECTED};
 use leasehold_core::search::headline;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +18,29 @@ const SURGE_MIN: u64 = 3;
 /// A surge is more than one in this many of a namespace's attempts in a lane.
 const SURGE_ONE_IN: u64 = 20;
 
+/// A kind also fails too often if at least this many of its own attempts fail, whatever their errors.
+const KIND_MIN: u64 = 5;
+
+/// They must be more than one in this many of the kind's attempts in a lane.
+const KIND_ONE_IN: u64 = 5;
+
+/// Returns true for an actor's deliberate rejections of messages.
+fn is_rejection(group: &ErrorGroup) -> bool {
+    group.category.as_deref().is_some_and(|category| category.starts_with(REJECTED))
+}
+
+/// Catches what is no surge: a rare kind in a busy lane, and a kind whose errors all differ.
+fn fails_often(kind: &KindStats, groups: &[&ErrorGroup]) -> bool {
+    let failures: u64 = groups
+        .iter()
+        .filter(|group| group.kind == kind.kind && group.namespace == kind.namespace && !is_rejection(group))
+        .flat_map(|group| &group.lanes)
+        .filter(|part| part.lane_id == kind.lane_id)
+        .map(|part| part.failed + part.retried)
+        .sum();
+    failures >= KIND_MIN && failures * KIND_ONE_IN > kind.counts.ended + kind.retried
+}
+
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let (mut errors, mut kinds) = (ListErrors::default(), ListKinds::default());
     (errors.namespace, errors.window_ms, errors.limit) = (scope.namespace.cloned(), Some(RECENT_MS), Some(1000));
@@ -27,16 +52,22 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     }
     let (mut page, mut named) = (FindingPage::default(), BTreeSet::new());
     // A misuse is reported for as long as its executions wait.
-    for group in errors.items.iter().filter(|group| !group.is_misuse() || group.failed > 0) {
+    let groups: Vec<_> = errors.items.iter().filter(|group| !group.is_misuse() || group.failed > 0).collect();
+    let failing = kinds.items.iter().filter(|row| fails_often(row, &groups));
+    let failing: BTreeSet<_> = failing.map(|row| (&row.namespace, &row.kind, &row.lane_id)).collect();
+
+    for &group in &groups {
         let is_surge = |part: &&LaneErrors| {
             let attempts = ended.get(&(&group.namespace, &part.lane_id)).copied().unwrap_or(0) + part.retried;
-            part.failed + part.retried >= SURGE_MIN && (part.failed + part.retried) * SURGE_ONE_IN > attempts
+            let failures = part.failed + part.retried;
+            (failures >= SURGE_MIN && failures * SURGE_ONE_IN > attempts)
+                || failing.contains(&(&group.namespace, &group.kind, &part.lane_id))
         };
         let (kind, surge) = (&group.kind, group.lanes.iter().find(is_surge));
         let times = |count| counted(count, "time", "times");
         let (code, severity, summary) = match group.failed {
             1.. if group.is_undo => ("undo_error", Severity::Failure, format!("The undo {kind} has failed.")),
-            _ if group.category.as_deref().is_some_and(|category| category.starts_with(REJECTED)) => continue,
+            _ if is_rejection(group) => continue,
             // One cause often shows as several groups. A kind names its worst, which comes first.
             _ if surge.is_none() || !named.insert((&group.namespace, kind)) => continue,
             // A told message runs again after it, so it mostly costs only time.

@@ -3,9 +3,12 @@
 //! Each check stands alone. One that fails or hangs is named as unchecked, and the others still answer.
 //! With a namespace the answer is fit for a confined caller: it names no node, store or foreign worker.
 
+mod failovers;
 mod failures;
+mod last_runs;
 mod losses;
 mod mailboxes;
+pub(crate) mod overdue;
 pub(crate) mod progress;
 mod records;
 mod restarts;
@@ -77,9 +80,11 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
     let scope = Scope { engine, namespace, stats: &stats };
     let subjects = [
         "Waiting work",
+        "Running work",
         "Mailboxes",
         "Failures",
         "Lost work",
+        "Failovers",
         "Schedules",
         "API keys",
         "The store's memory",
@@ -88,9 +93,11 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
     ];
     let checks = [
         in_time(engine, waits::check(scope).boxed()),
+        in_time(engine, overdue::check(scope).boxed()),
         in_time(engine, mailboxes::check(scope).boxed()),
         in_time(engine, failures::check(scope).boxed()),
         in_time(engine, losses::check(scope).boxed()),
+        in_time(engine, failovers::check(scope).boxed()),
         in_time(engine, records::schedules(scope).boxed()),
         in_time(engine, records::keys(scope).boxed()),
         in_time(engine, room::check(scope).boxed()),
@@ -188,6 +195,15 @@ fn of_nodes(scope: Scope<'_>) -> FindingPage {
     page
 }
 
+/// Returns the labels of a finding's metric. Lanes and kinds are bounded, as in the other metrics.
+fn labels(engine: &EngineHandle, found: &Finding) -> [String; 4] {
+    let mut totals = engine.env.meters.totals();
+    let namespace = found.namespace.as_ref().map_or("", Namespace::as_str);
+    let lane = found.lane_id.clone().map(|lane| totals.label(lane).to_string());
+    let kind = found.kind.as_deref().map(|kind| totals.kind_label(kind.into(), namespace).to_string());
+    [found.code.clone(), found.severity.as_str().to_owned(), lane.unwrap_or_default(), kind.unwrap_or_default()]
+}
+
 /// Counts the findings for the metrics while somebody scrapes them. One node does so for the whole cluster.
 pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     Box::pin(async move {
@@ -199,9 +215,9 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
             if engine.keeps_registry() {
                 let checked = check(&engine, None).await;
                 let gaps = checked.as_ref().map_or(1, |page| page.unchecked.len() as u64);
-                counts.insert(("unchecked".to_owned(), Severity::Notice.as_str()), gaps);
-                for Finding { code, severity, count, .. } in checked.into_iter().flat_map(|page| page.items) {
-                    *counts.entry((code, severity.as_str())).or_default() += count;
+                counts.insert(["unchecked", Severity::Notice.as_str(), "", ""].map(str::to_owned), gaps);
+                for found in checked.into_iter().flat_map(|page| page.items) {
+                    *counts.entry(labels(&engine, &found)).or_default() += found.count;
                 }
             }
             *lock(&meters.findings) = counts;

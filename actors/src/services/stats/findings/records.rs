@@ -1,7 +1,7 @@
 //! Finds the schedules and API keys that need a person.
 
 use super::words::{counted, finding, rough};
-use super::{OP, Scope};
+use super::{OP, Scope, last_runs};
 use crate::services::access::list_api_keys;
 use futures::future::try_join_all;
 use leasehold_backend::PAGE_MAX;
@@ -65,6 +65,12 @@ pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
         let mut found = finding(code, Severity::Warning, format!("The schedule {name} {state}."), detail, &command);
         (found.namespace, found.subject) = (Some(namespace.clone()), Some(name.clone()));
         page.items.push(found);
+    }
+
+    let occupied: Vec<_> = parts.iter().filter(|part| !part.is_empty()).collect();
+    for parts in occupied.chunks(READERS) {
+        let checks: Vec<_> = parts.iter().map(|part| last_runs::check(scope, part)).collect();
+        page.items.extend(try_join_all(checks).await?.into_iter().flatten());
     }
     Ok(page)
 }

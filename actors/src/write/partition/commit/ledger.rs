@@ -144,7 +144,10 @@ fn count(env: &Env, Tally { stock, traffic, flows, history, .. }: &mut Tally, en
                     env.meters.failures.count(&failure, at);
                 }
             }
-            Entry::FailedTry(execution, step) => env.meters.failures.count_try(&execution, &step),
+            Entry::FailedTry(execution, step) => {
+                traffic.step_retried(&execution, labelled);
+                env.meters.failures.count_try(&execution, &step);
+            }
             Entry::Answer { operation, deadline } => {
                 traffic.answered(operation, now.saturating_sub(deadline.saturating_sub(env.options.command_deadline)));
             }

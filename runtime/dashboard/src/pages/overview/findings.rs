@@ -81,6 +81,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
         lane.is_some_and(|lane| !cx.is_confined() || lane_owner(lane) == cx.namespace.as_ref().map(Namespace::as_str));
     Some(match found.code.as_str() {
         "store_failing" | "store_slow" | "store_filling" | "node_missing" | "executions_stuck" | "restarts_repeat"
+        | "commits_lost" | "replica_lagging"
             if !cx.is_confined() =>
         {
             ("Open system", links.system())
@@ -95,6 +96,8 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
         "approval_missing" => ("Open the approvals", links.approvals()),
         "undo_failed" => ("Show the failed undos", undos("failed,expired,cancelled")),
         "undo_late" => ("Show the open undos", undos("open")),
+        "work_stranded" => ("Open the execution", links.execution(found.execution_id?)),
+        "run_overdue" => ("Open the oldest", links.execution(found.execution_id?)),
         "undo_error" => ("Open the undo", links.execution(found.execution_id?)),
         "period_lost" | "step_refused" | "create_refused" => ("Open the last", links.execution(found.execution_id?)),
         "kind_failing" => ("Show the error", links.errors().with("group", subject?)),

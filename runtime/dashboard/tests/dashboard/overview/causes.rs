@@ -220,7 +220,7 @@ async fn a_message_names_its_front_which_is_a_finding_after_five_minutes() {
     let root = site.root().await;
     assert_eq!(codes(&root.get("").await), ["held"]);
     site.advance(Duration::from_mins(5));
-    gauge(&site, r#"{code="mailbox_stuck",level="warning"} 1"#).await;
+    gauge(&site, r#"{code="mailbox_stuck",level="warning",kind="hook"} 1"#).await;
     root.get(&root.get("").await.says("It holds 2 messages. Its front is hook (active).").link("Open the mailbox"))
         .await
         .says("a/b");
