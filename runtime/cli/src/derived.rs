@@ -206,6 +206,10 @@ impl DerivedCommand {
             if is_missing && is_bare && !as_json && self.row.operation.name == "find_execution" {
                 output::note("the key of a singleton, a replacement or a debounce is written KIND:KEY");
             }
+            let has_started = error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_eligible");
+            if has_started && !as_json && self.row.operation.name == "hold_execution" {
+                output::note("running or suspended work cannot be held; for a hung handler, use `leasehold restart`");
+            }
         })?;
         if self.row.operation.name == "find_execution" && !as_json {
             search::note_earlier_holders(&answer)?;

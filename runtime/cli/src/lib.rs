@@ -42,6 +42,7 @@ mod help;
 pub mod http_client;
 mod inspect;
 mod invocation;
+mod json_escape;
 mod keys;
 mod lane;
 mod limits;
@@ -62,6 +63,7 @@ mod refusal;
 mod render;
 mod replay;
 mod reschedule;
+mod restart;
 mod retention;
 mod rows;
 mod schedule;
@@ -118,6 +120,7 @@ pub use promote::PromoteArgs;
 pub use refusal::{ClientError, Refusal};
 pub use replay::ReplayArgs;
 pub use reschedule::RescheduleArgs;
+pub use restart::RestartArgs;
 pub use schedule::ScheduleArgs;
 pub use send::SendArgs;
 pub use serve::ServeArgs;
@@ -199,7 +202,7 @@ pub enum Command {
     DemoWorker(DemoWorkerArgs),
     /// Check the configuration, the store and the server, and suggest remedies.
     Doctor(DoctorArgs),
-    /// Bring the configured store up to date with this program.
+    /// Bring the configured store up to date, or move it to another store.
     Migrate(MigrateArgs),
     /// A subcommand that calls a running server.
     #[command(flatten)]
@@ -245,6 +248,8 @@ pub enum ClientCommand {
     Reschedule(RescheduleArgs),
     /// Move a delayed execution into its queue.
     Promote(PromoteArgs),
+    /// Restart a hung handler, keeping its finished steps.
+    Restart(RestartArgs),
     /// Save a copy of a running server's SQLite store.
     Backup(BackupArgs),
     /// Submit, show, list, replay and cancel flows of dependent executions.
@@ -312,6 +317,7 @@ impl ClientCommand {
             Self::Tail(args) => &mut args.connection,
             Self::Wait(args) => &mut args.connection,
             Self::Reschedule(args) => &mut args.connection,
+            Self::Restart(args) => &mut args.connection,
             Self::Promote(args) => &mut args.connection,
             Self::Backup(args) => &mut args.connection,
             Self::Submit(args) => &mut args.connection,
@@ -392,6 +398,7 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::Tail(args) => args.run().await,
         ClientCommand::Wait(args) => args.run().await,
         ClientCommand::Reschedule(args) => args.run().await,
+        ClientCommand::Restart(args) => args.run().await,
         ClientCommand::Promote(args) => args.run().await,
         ClientCommand::Backup(args) => args.run().await,
         ClientCommand::Submit(args) => args.run().await,

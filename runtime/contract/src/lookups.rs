@@ -68,6 +68,9 @@ pub struct ExecutionTerms {
     pub is_undo: bool,
     /// True if it is a child that runs again only through a replay of its parent.
     pub is_attached: bool,
+    /// True if it has reached its `max_reclaim_count`, so that losing its lease would fail it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_out_of_reclaims: bool,
 }
 
 impl ExecutionTerms {
@@ -101,7 +104,25 @@ impl ExecutionTerms {
             parent_id: parent.map(|link| link.id),
             is_undo: parent.is_some_and(|link| link.role == ChildRole::Undo),
             is_attached: parent.is_some_and(|link| link.role == ChildRole::Attached),
+            is_out_of_reclaims: execution.lease_reclaim_count >= execution.reclaim_cap(None),
         })
+    }
+
+    /// Checks that revoking the lease would run the execution again.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` if it would fail the execution instead.
+    #[doc(hidden)]
+    pub fn check_restart(&self) -> EngineResult<()> {
+        // A server before 0.5.0 sends only the policy.
+        if self.is_out_of_reclaims || self.policy["max_reclaim_count"] == 0 {
+            return Err(crate::EngineError::invalid_input(
+                "a restart would fail this execution, because it has reached its max_reclaim_count; \
+                 cancel it, and then replay it",
+            ));
+        }
+        Ok(())
     }
 }
 

@@ -87,7 +87,7 @@ macro_rules! operations {
                     needs(Work, Lease), holder, touches_flow,
                     summary("Return a lease until the execution's dependencies have ended.")];
                 revoke_lease: POST "/v1/executions/{execution_id}/revoke-lease" [needs(Operate, Execution),
-                    summary("Take a lease from its worker.")];
+                    cli("restart"), summary("Take a lease from its worker.")];
                 mark_lease_expired_if_due: POST "/v1/executions/{execution_id}/mark-expired" [
                     needs(Operate, Execution), manual, repeatable,
                     summary("Mark a lease as expired if its time has passed.")];

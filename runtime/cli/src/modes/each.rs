@@ -18,9 +18,10 @@ const FLAG: &str = "--stdin";
 const HELP: &str = "Do it for each id on the standard input, as `leasehold search … -o ids` prints them";
 
 /// The commands whose first argument may come from the standard input.
-const COMMANDS: [&str; 12] = [
+const COMMANDS: [&str; 13] = [
     "cancel",
     "replay",
+    "restart",
     "priority",
     "reschedule",
     "promote",

@@ -1,6 +1,6 @@
 //! Asks before a change of one execution, and makes it.
 
-use super::{Subject, group, id, reason_field, replay};
+use super::{Subject, group, id, reason_field, replay, restart};
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{
@@ -9,11 +9,12 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::ResumeTrigger;
-use leasehold_core::state::PublicState;
+use leasehold_core::state::{OwnershipState, PublicState};
 use leasehold_core::time::TimestampMs;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
+    Restart,
     Cancel,
     Replay,
     Promote,
@@ -27,8 +28,9 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// The first two stand beside the title, and the others in a menu.
-    pub const ALL: [Self; 10] = [
+    /// The first three stand beside the title, and the others in a menu.
+    pub const ALL: [Self; 11] = [
+        Self::Restart,
         Self::Cancel,
         Self::Replay,
         Self::Promote,
@@ -44,6 +46,7 @@ impl Action {
     /// Returns the word of its path and its command, its label, and its scope.
     const fn row(self) -> (&'static str, &'static str, Scope) {
         match self {
+            Self::Restart => ("restart", "Restart", Scope::Operate),
             Self::Cancel => ("cancel", "Cancel", Scope::Submit),
             Self::Replay => ("replay", "Replay", Scope::Operate),
             Self::Promote => ("promote", "Run now", Scope::Operate),
@@ -77,6 +80,10 @@ impl Action {
         });
         cx.may(self.row().2)
             && match self {
+                Self::Restart => {
+                    subject.status.info.state_vector.ownership_state() == OwnershipState::Leased
+                        && subject.terms.as_ref().is_ok_and(|terms| terms.check_restart().is_ok())
+                }
                 Self::Cancel => is_open,
                 Self::CancelGroup => group::of(subject).is_ok(),
                 Self::Replay => !is_open && !is_barred && (state != PublicState::Completed || !subject.is_for_actor()),
@@ -118,6 +125,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let name = format!("{} {}", subject.kind(), short_id(id));
     let topic = awaited_topic(&subject).unwrap_or_default();
     let (question, button, more, body): (_, _, &[&str], _) = match action {
+        Action::Restart => return restart::question(cx, &subject, &name),
         Action::Replay => return replay::question(cx, &subject, &name).await,
         Action::CancelGroup => return group::question(cx, &subject),
         Action::Cancel => (
@@ -242,6 +250,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
                 .await?;
             "Cancelled the execution."
         }
+        Action::Restart => restart::restart(cx, execution_id, reason).await.map(|()| "Restarted the handler.")?,
         Action::CancelGroup => group::cancel(cx, execution_id, reason).await.map(|()| "Cancelled the group.")?,
         Action::Replay => {
             match cx.query.parse("step")? {

@@ -18,7 +18,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
     if let Some((branch, chosen)) = history.find(key) {
         step(cx, subject, history, branch, chosen).await
     } else if let Some(chosen) = history.attempts.iter().find(is_it) {
-        attempt(cx, subject, chosen)
+        attempt(cx, subject, chosen).await
     } else {
         history.wait.as_ref().filter(|_| key == "w").map_or_else(|| html! {}, |chosen| wait(cx, chosen))
     }
@@ -87,16 +87,34 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
     panel(step_look(step, None), &step.name, beside, facts, below)
 }
 
-fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
+/// Shows the version of an attempt's worker. Attempts do not store it, so it is known only while that process is listed.
+async fn worker_version(cx: &Cx, attempt: &AttemptView) -> Markup {
+    let workers = match cx.workers_of(None).await {
+        Ok(workers) => workers,
+        Err(error) => return html! { span title=(sentence(&error)) { (dash()) } },
+    };
+    let worker = workers.items.iter().find(|worker| worker.worker_instance_id == attempt.worker_instance_id);
+    html! {
+        @match worker.map(|worker| &worker.version) {
+            Some(Some(version)) => (version),
+            Some(None) => span.faint { "Not reported" },
+            None => span.faint { "Unknown, because the process is not listed" },
+        }
+    }
+}
+
+async fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
     let origin = match attempt.attempt_type {
         AttemptType::Initial => "the first",
         AttemptType::Reclaim => "after a lost lease",
         other => other.as_str(),
     };
+    let version = worker_version(cx, attempt).await;
     let facts = html! {
         dt { "Worker" } dd.wrap { (attempt.worker_id.as_str()) }
         @if let Some(category) = &attempt.failure_category { dt { "Category" } dd.wrap { (category) } }
         dt { "Process" } dd.wrap { code { (attempt.worker_instance_id.as_str()) } }
+        dt { "Version" } dd.wrap { (version) }
         @for (name, at) in [
             ("Started", Some(attempt.started_at)),
             ("Last paused", attempt.suspended_at),

@@ -1,10 +1,11 @@
 //! Shows the payload, the result, the facts and the policy of an execution.
 
 use super::Subject;
+use super::rows::History;
 use crate::parts::number::short;
 use crate::prelude::*;
 use bytes::Bytes;
-use leasehold_contract::{AttachedLimit, FindExecutions, GetBudgetStatus};
+use leasehold_contract::{AttachedLimit, ExecutionTerms, FindExecutions, GetBudgetStatus};
 use leasehold_core::hook::HOOK_TAG;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
@@ -37,7 +38,7 @@ pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>
     (html! { (result) (value("Payload", "payload", payload)) }, bytes)
 }
 
-pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
+pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
     let (status, info, terms) = (&subject.status, &subject.status.info, subject.terms.as_ref().ok());
     let mut limits = Vec::new();
     for attached in subject.explanation.iter().flat_map(|explanation| &explanation.limits) {
@@ -94,11 +95,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
         @if info.priority != 0 { dt { "Priority" } dd { (info.priority) } }
         @if let Some(terms) = terms {
             dt { "Retries" }
-            dd {
-                @if terms.max_retries == 0 { "None allowed" } @else {
-                    (terms.retries) " of " (terms.max_retries) " used"
-                }
-            }
+            dd { (retries(terms, history)) }
             @if terms.replays > 0 { dt { "Replays" } dd { (terms.replays) " of " (terms.max_replays) " used" } }
         }
         @if !subject.has_ended() {
@@ -122,6 +119,20 @@ pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
         }
     };
     card("Details", html! {}, html! { dl.facts { (facts) } })
+}
+
+/// Counts the retries of steps, which have their own limits, and those of the whole task.
+fn retries(terms: &ExecutionTerms, history: &History) -> String {
+    let steps = &history.own.journal.steps;
+    let of_task = format!("{} of {}", terms.retries, terms.max_retries);
+    let in_steps = steps.iter().filter(|step| step.is_retried()).count() as u64;
+    let more = if history.is_partial { " or more" } else { "" };
+    match (steps.is_empty(), terms.max_retries) {
+        (true, 0) => "None allowed".to_owned(),
+        (true, _) => format!("{of_task} used"),
+        (false, 0) => format!("{}{more} in steps", grouped(in_steps)),
+        (false, _) => format!("{of_task} used, and {}{more} in steps", grouped(in_steps)),
+    }
 }
 
 /// Links an execution to its hooks, and a hook to the execution that has failed.

@@ -74,6 +74,11 @@ impl Step {
         self.has_failed() && self.wake_at.is_none()
     }
 
+    /// Returns true for a failed try that another try follows.
+    pub fn is_retried(&self) -> bool {
+        self.kind == Kind::Try && self.has_failed() && self.wake_at.is_some()
+    }
+
     pub fn has_failed(&self) -> bool {
         matches!(self.outcome, Some(PublicState::Failed | PublicState::Expired))
     }

@@ -14,7 +14,9 @@ mod group;
 mod history;
 mod journal;
 mod output;
+mod repeats;
 mod replay;
+mod restart;
 mod rows;
 mod scale;
 mod timeline;
@@ -142,7 +144,7 @@ async fn show(cx: &Cx) -> Answer {
     let (chosen, (values, payload), details) = tokio::join!(
         chosen::show(cx, &subject, &history.0),
         details::values(cx, &subject),
-        details::show(cx, &subject),
+        details::show(cx, &subject, &history.0),
     );
     let reason = why::Reason::of(cx, &subject, &history.0);
     let plain = subject.id.plain();
@@ -169,15 +171,15 @@ fn buttons(cx: &Cx, subject: &Subject) -> Markup {
     let offered = |action: &Action| action.is_offered(cx, subject);
     // The reason of any other end has the replay beside it.
     let is_main = |action: &Action| {
-        *action == Action::Cancel
+        *action != Action::Replay
             || subject.state() == PublicState::Completed
             || subject.status.info.flow_id.is_some()
             || subject.explanation.is_err()
     };
-    let others: Vec<_> = Action::ALL[2..].iter().copied().filter(offered).collect();
+    let others: Vec<_> = Action::ALL[3..].iter().copied().filter(offered).collect();
     html! {
         @if cx.may(Scope::Submit) { (button("Submit a copy", &cx.links.submit().with("copy", subject.id.plain()))) }
-        @for action in Action::ALL[..2].iter().copied().filter(offered).filter(is_main) { (action.button(cx, subject)) }
+        @for action in Action::ALL[..3].iter().copied().filter(offered).filter(is_main) { (action.button(cx, subject)) }
         @if !others.is_empty() { (menu("More", html! { @for action in others { (action.button(cx, subject)) } })) }
     }
 }

@@ -1,6 +1,7 @@
 //! Orders attempts and steps into the rows of a timeline, folds steps of one name, and cuts the rows into pages.
 
 use super::journal::{Journal, Kind, Step};
+use super::repeats::{Repeat, Repeats};
 use leasehold_contract::{AttemptView, SuspensionView};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
@@ -53,8 +54,8 @@ pub(super) enum Item<'a> {
     /// The reason for which an attempt has ended.
     AttemptError(&'a AttemptView),
     Wait(&'a SuspensionView),
-    /// A step, and whether it stands in a group.
-    Step(&'a Branch, &'a Step, bool),
+    /// A step, whether it stands in a group, and the equal tries that end with it.
+    Step(&'a Branch, &'a Step, bool, Option<Repeat<'a>>),
     StepError(&'a Branch, &'a Step),
     Group(Group<'a>),
     /// A child that is opened and has no step.
@@ -152,11 +153,13 @@ impl<'a> Rows<'a, '_> {
             }
         }
         groups.retain(|(_, class), own| *class == 0 || own.iter().any(|step| step.first_seq != own[0].first_seq));
+        let repeats = Repeats::among(steps, &branch.path, self.turned);
         for &step in steps {
             match stem(step).and_then(|stem| Some((stem.0, groups.get_mut(&stem)?))) {
                 Some((_, own)) if own.is_empty() => {}
                 Some((name, own)) => self.group(branch, name, std::mem::take(own), depth),
-                None => self.step(branch, step, depth, false),
+                None if repeats.hides(step) => {}
+                None => self.step(branch, step, depth, false, &repeats),
             }
         }
     }
@@ -185,19 +188,21 @@ impl<'a> Rows<'a, '_> {
         }
         let is_unfolded = (steps.len() <= GLANCE) != self.turned.contains(&key);
         let is_trouble = |step: &Step| step.has_failed() && ranks[&step.first_seq] <= OPEN;
+        let repeats = Repeats::among(&steps, &branch.path, self.turned);
+        let visible = steps.iter().copied().filter(|step| !repeats.hides(step));
         let shown: Vec<_> = if is_unfolded {
-            steps.clone()
+            visible.collect()
         } else {
-            steps.iter().copied().filter(|step| is_trouble(step)).take(GLANCE).collect()
+            visible.filter(|step| is_trouble(step)).take(GLANCE).collect()
         };
         self.push(depth, Item::Group(Group { key, name, steps, count: ranks.len(), failed, open, is_unfolded }));
         for step in shown {
-            self.step(branch, step, depth + 1, true);
+            self.step(branch, step, depth + 1, true, &repeats);
         }
     }
 
-    fn step(&mut self, branch: &'a Branch, step: &'a Step, depth: usize, is_grouped: bool) {
-        self.push(depth, Item::Step(branch, step, is_grouped));
+    fn step(&mut self, branch: &'a Branch, step: &'a Step, depth: usize, is_grouped: bool, repeats: &Repeats<'a>) {
+        self.push(depth, Item::Step(branch, step, is_grouped, repeats.ending_with(step)));
         if let Some(child) = step.child_id.and_then(|_| self.history.children.get(&branch.key(step))) {
             if child.journal.steps.is_empty() {
                 self.push(depth + 1, Item::NoSteps);

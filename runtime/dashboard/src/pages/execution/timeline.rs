@@ -5,6 +5,7 @@ use super::answers::answers;
 use super::bars::{Bar, Form, Ruler};
 use super::history::{CHILDREN_MAX, turned};
 use super::journal::{Kind, Step, failure};
+use super::repeats::Repeat;
 use super::rows::{Branch, Group, History, Item, Row, has_lost_its_lease, pages};
 use crate::prelude::*;
 use futures::future::join_all;
@@ -130,7 +131,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
 
 /// Reads the first children of a page. A row stands without that, so a child that cannot be read is left out.
 async fn children(cx: &Cx, page: &[Row<'_>]) -> HashMap<ExecutionId, ExecutionInfo> {
-    let ids = page.iter().filter_map(|row| if let Item::Step(_, step, _) = row.item { step.child_id } else { None });
+    let ids = page.iter().filter_map(|row| if let Item::Step(_, step, ..) = row.item { step.child_id } else { None });
     let reads: Vec<_> = ids.take(LOOKUPS_MAX).map(|id| cx.engine.read_execution_info(id)).collect();
     join_all(reads).await.into_iter().flatten().flatten().map(|info| (info.execution_id, info)).collect()
 }
@@ -203,7 +204,7 @@ impl Timeline<'_> {
             }
             Item::Attempt(place, steps) => self.attempt(*place, *steps),
             Item::Wait(wait) => self.wait(wait),
-            Item::Step(branch, step, is_grouped) => self.step(branch, step, *is_grouped),
+            Item::Step(branch, step, is_grouped, repeat) => self.step(branch, step, *is_grouped, repeat.as_ref()),
             Item::Group(group) => self.group(group),
             Item::NoSteps => return Drawn::Remark(Tone::Idle, html! { "This child has no steps." }),
             Item::StepError(branch, step) => {
@@ -266,7 +267,7 @@ impl Timeline<'_> {
         step.is_forgotten && !(step.is_final_failure() && is_last)
     }
 
-    fn step(&self, branch: &Branch, step: &Step, is_grouped: bool) -> Line {
+    fn step(&self, branch: &Branch, step: &Step, is_grouped: bool, repeat: Option<&Repeat>) -> Line {
         let child = step.child_id.and_then(|id| self.children.get(&id));
         let form = match step.kind {
             Kind::Sleep => Form::Wait,
@@ -284,10 +285,21 @@ impl Timeline<'_> {
         line.took_ms = line.took_ms.filter(|_| step.is_timed);
         line.note(noun(step.kind) != "step" && !(is_grouped && child.is_some()), noun(step.kind));
         line.notes.extend(child.map(|child| child.execution_kind.clone()));
-        line.note(
-            step.try_number > 1 || (step.kind == Kind::Try && step.has_failed()),
-            format!("try {}", step.try_number),
-        );
+        if let Some(repeat) = repeat {
+            line.hinge = Some((repeat.key.clone(), repeat.is_unfolded));
+        }
+        if let Some(Repeat { first, is_unfolded: false, .. }) = repeat {
+            line.notes.push(format!("tries {} to {}", first.try_number, step.try_number));
+            line.bars.push(Bar {
+                form: Form::Group,
+                tone: line.look.1,
+                start: first.start.min(step.start),
+                end: step.start,
+            });
+            line.took_ms = Some(step.stored_at.since(first.start));
+        } else if step.try_number > 1 || (step.kind == Kind::Try && step.has_failed()) {
+            line.notes.push(format!("try {}", step.try_number));
+        }
         match (step.kind, step.wake_at) {
             (Kind::Sleep, _) if step.end.is_none() && self.subject.has_ended() => {
                 line.look = look(PublicState::Skipped);

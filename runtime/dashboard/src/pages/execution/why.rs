@@ -1,7 +1,7 @@
 //! Says why an execution waits or how it has ended, with the remedy beside each cause.
 
 use super::actions::Action;
-use super::journal::Kind;
+use super::journal::{Kind, failure};
 use super::rows::History;
 use super::{Subject, as_sentence};
 use crate::pages::approvals;
@@ -10,7 +10,7 @@ use crate::prelude::*;
 use leasehold_contract::{Blocker, PendingApproval};
 use leasehold_core::envelope::readable;
 use leasehold_core::explain::Cause;
-use leasehold_core::state::PublicState;
+use leasehold_core::state::{AttemptLifecycle, PublicState};
 
 /// The causes that the engine's states `delayed` and `waiting_children` misname.
 const PARKS: [&str; 8] = [
@@ -31,6 +31,20 @@ pub(super) struct Reason<'a> {
     blockers: &'a [Blocker],
     warnings: &'a [Blocker],
     approval: Option<&'a PendingApproval>,
+    last_error: Option<Markup>,
+}
+
+/// Shows the error that an open execution is retrying: that of a step, or else that of its last failed attempt.
+fn last_error(history: &History) -> Option<Markup> {
+    let retrying = history.own.journal.latest().into_iter().filter(|step| step.is_retried() && !step.is_forgotten);
+    let (what, error) = if let Some(step) = retrying.max_by_key(|step| step.seq) {
+        (format!("Try {} of {}", step.try_number, step.name), step.error.clone()?)
+    } else {
+        let attempt = history.attempts.last().filter(|attempt| attempt.lifecycle == AttemptLifecycle::EndedFailure)?;
+        let error = failure(attempt.failure_category.as_deref(), attempt.failure_reason.as_deref())?;
+        (format!("Attempt {}", u64::from(attempt.attempt_index.0) + 1), error)
+    };
+    Some(html! { p #last-error .soft { (what) " failed: " code.error { (error) } } })
 }
 
 fn heading(blocker: &Blocker, state: PublicState) -> (&'static str, Tone) {
@@ -75,7 +89,8 @@ impl<'a> Reason<'a> {
             _ => words.to_owned(),
         };
         let warnings = explanation.map_or(&[][..], |explanation| &explanation.warnings);
-        Self { headline, tone, blockers, warnings, approval }
+        let last_error = if subject.has_ended() { None } else { last_error(history) };
+        Self { headline, tone, blockers, warnings, approval, last_error }
     }
 
     /// Shows the state, or the reason of a park in its place.
@@ -108,6 +123,7 @@ impl<'a> Reason<'a> {
                 div {
                     div {
                         h2 { (self.headline) }
+                        @if let Some(error) = &self.last_error { (error) }
                         p.soft {
                             @match (self.approval, first, status.completed_at_ms) {
                                 (Some(approval), ..) if !approval.needs_review => (approvals::terms(cx, approval)),

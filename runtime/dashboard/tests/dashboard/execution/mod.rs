@@ -1,6 +1,7 @@
 //! Reads the page of one execution, and uses its buttons.
 
 mod actions;
+mod retries;
 mod timeline;
 mod undos;
 mod values;

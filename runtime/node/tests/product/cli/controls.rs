@@ -88,3 +88,24 @@ async fn a_group_is_cancelled_in_one_namespace_and_a_start_deadline_is_explained
     server.run(&["submit", "sync", "--start-by", "soon"]).await.says(1, "--start-by");
     server.run(&["submit", "sync", "--start-within", "0s"]).await.says(1, "nothing starts within 0");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hung_handler_is_restarted_until_that_would_fail_it() {
+    let server = Server::start().await;
+    let id = server.submit(&["hang", "--policy", r#"{"max_reclaim_count": 1}"#]).await;
+    server.run(&["restart", &id]).await.says(1, "is not running");
+
+    let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+    let hang = move || {
+        started.send(()).unwrap();
+        std::future::pending::<()>()
+    };
+    let _worker = server.node.worker("w").slots(2).on("hang", hang).start().await.unwrap();
+    starts.recv().await.unwrap();
+    server.run(&["hold", &id]).await.says(1, "leasehold restart");
+
+    server.json(&["restart", &id]).await;
+    starts.recv().await.unwrap();
+    server.run(&["restart", &id]).await.says(1, "max_reclaim_count");
+    assert_eq!(server.state(&id).await, "active");
+}

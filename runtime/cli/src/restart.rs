@@ -1,0 +1,47 @@
+//! `leasehold restart`: takes a running execution from its worker, so that it runs again.
+
+use crate::connection::{Connection, execution_id};
+use crate::error::CliError;
+use crate::output;
+use clap::Args;
+use leasehold_contract::{Engine, ReadExecutionPolicy, RevokeLease};
+use leasehold_core::error::EngineError;
+use serde_json::json;
+
+/// Restart a hung handler. Finished steps are kept, no undo runs, and no retry is used.
+#[derive(Args, Debug)]
+pub struct RestartArgs {
+    /// The execution.
+    id: String,
+    /// The reason, which its history shows.
+    #[arg(long, default_value = "restarted by an operator")]
+    reason: String,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
+
+impl RestartArgs {
+    pub(crate) async fn run(&self) -> Result<(), CliError> {
+        let id = execution_id(&self.id)?;
+        let server = self.connection.server()?;
+        let engine: &dyn Engine = &server.engine;
+
+        let snapshot = server.ask(engine.describe_execution(id)).await?.ok_or_else(EngineError::execution_not_found)?;
+        let Some(lease) = snapshot.current_lease else {
+            let id = id.plain();
+            return Err(CliError::Failed(format!("{id} is not running; `leasehold explain {id}` shows why")));
+        };
+        server.ask(engine.read_execution_policy(ReadExecutionPolicy::new(id))).await?.check_restart()?;
+
+        // The check above holds only for this lease.
+        let revoke = RevokeLease {
+            execution_id: id,
+            expected_lease_id: Some(lease.lease_id),
+            worker_instance_id: None,
+            reason: self.reason.clone(),
+        };
+        let outcome = server.ask(engine.revoke_lease(revoke)).await?;
+        output::outcome(&json!(outcome), &[&id.plain(), &"restarted"], self.connection.json);
+        Ok(())
+    }
+}

@@ -1,0 +1,54 @@
+//! Folds consecutive tries of a step that failed with the same error into one row of the timeline.
+
+use super::journal::Step;
+use std::collections::{BTreeSet, HashMap};
+
+/// Fewer equal tries keep their own rows.
+const FOLDED_MIN: usize = 3;
+
+/// A series of equal tries. The row of the last try stands for all of them.
+#[derive(Clone)]
+pub(super) struct Repeat<'a> {
+    /// Names the series in the query. It does not change when the series grows.
+    pub key: String,
+    pub first: &'a Step,
+    pub is_unfolded: bool,
+}
+
+/// The series among some steps of one journal.
+#[derive(Default)]
+pub(super) struct Repeats<'a> {
+    by_last: HashMap<u64, Repeat<'a>>,
+    hidden: BTreeSet<u64>,
+}
+
+impl<'a> Repeats<'a> {
+    /// `path` is that of the journal's branch, and `turned` has the keys that the viewer has opened.
+    pub fn among(steps: &[&'a Step], path: &str, turned: &BTreeSet<String>) -> Self {
+        let mut tries: Vec<_> = steps.iter().copied().filter(|step| step.is_retried()).collect();
+        // The tries of parallel steps are interleaved in the journal.
+        tries.sort_by_key(|step| (step.first_seq, step.seq));
+        let all_series = tries.chunk_by(|one, next| one.first_seq == next.first_seq && one.error == next.error);
+
+        let mut repeats = Self::default();
+        for series in all_series.filter(|series| series.len() >= FOLDED_MIN) {
+            let last = series.len() - 1;
+            let key = format!("t{path}{}", series[0].seq);
+            let is_unfolded = turned.contains(&key);
+            if !is_unfolded {
+                repeats.hidden.extend(series[..last].iter().map(|step| step.seq));
+            }
+            repeats.by_last.insert(series[last].seq, Repeat { key, first: series[0], is_unfolded });
+        }
+        repeats
+    }
+
+    pub fn hides(&self, step: &Step) -> bool {
+        self.hidden.contains(&step.seq)
+    }
+
+    /// Returns the series that ends with this try.
+    pub fn ending_with(&self, step: &Step) -> Option<Repeat<'a>> {
+        self.by_last.get(&step.seq).cloned()
+    }
+}
