@@ -13,6 +13,7 @@ mod ci;
 mod clients;
 mod conformance;
 mod demo;
+mod deployment;
 mod differential;
 mod dist;
 mod docs;
@@ -63,7 +64,8 @@ usage: cargo xtask <command>
                              the same programs on every store and on the memory model
   sim --seeds N [--from S]   the seeded simulation
   proof NAME [--debug] [args...]
-                             a test with real processes: orders, wallets, follow-ups, groups, fires, older, footprint,
+                             a test with real processes: orders, wallets, failovers,
+                             follow-ups, groups, fires, older, footprint,
                              or one of the next five
   kills --rounds N [--from S]
                              kill -9 of a node under load, and the account afterwards

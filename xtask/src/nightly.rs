@@ -5,7 +5,10 @@ use std::hash::{BuildHasher, RandomState};
 use crate::failure::{During, Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
-use crate::{bench, ci, clients, conformance, differential, dist, docs, mutants, package, proofs, sdks, services, sim};
+use crate::{
+    bench, ci, clients, conformance, deployment, differential, dist, docs, mutants, package, proofs, sdks, services,
+    sim,
+};
 
 const USAGE: &str = "nightly [--list] [--seed N] [STAGE...]";
 
@@ -23,6 +26,8 @@ const STAGES: &[Stage] = &[
     ("pnpm", dist::pnpm::run, ""),
     ("clients", clients::run, ""),
     ("docs", docs::run, "--check"),
+    ("deployment", deployment::files, ""),
+    ("alerts", deployment::alerts, ""),
     ("interop", sdks::run, "interop"),
     ("django", sdks::run, "django"),
     ("s3", sdks::run, "s3"),
@@ -51,6 +56,9 @@ const STAGES: &[Stage] = &[
         proofs::run,
         "wallets --backend postgres --told --wallets 10 --circle 10 --transfers 1000 --faults 16",
     ),
+    ("failovers", proofs::run, "failovers"),
+    ("failovers-alone", proofs::run, "failovers --alone --only postgres,sentinel,valkey-cluster,stalled-replica"),
+    ("failovers-lossless", proofs::run, "failovers --lag-ms 0 --only postgres,sentinel,valkey-cluster"),
     ("follow-ups", proofs::run, "follow-ups"),
     ("groups", proofs::run, "groups"),
     ("fires", proofs::run, "fires"),
@@ -61,6 +69,7 @@ const STAGES: &[Stage] = &[
     ("cluster-valkey-cluster", cluster_rounds, "cluster --backend valkey-cluster"),
     ("proxies", proofs::run, "proxies"),
     ("upgrade", proofs::run, "upgrade"),
+    ("migrate", crate::upgrade::test_moves, "--test product stores::moves"),
     ("busy-cluster", proofs::run, "cluster --busy 4"),
     ("busy-upgrade", proofs::run, "upgrade --busy 4"),
     ("busy-faults", proofs::run, "faults --busy 4 --rounds 5 --seed SEED --only store-killed-on-postgres"),
@@ -71,6 +80,7 @@ const STAGES: &[Stage] = &[
     ("bench-redis", bench::run, "all --backend redis"),
     ("bench-flood", bench::run, "flood"),
     ("bench-scale", bench::run, "scale"),
+    ("bench-migrate", bench::run, "migrate"),
     ("mutants", mutants::run, ""),
 ];
 

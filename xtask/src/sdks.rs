@@ -28,7 +28,7 @@ const PYTHON: Lane = (
         "mypy --strict",
         "pytest -q",
         "../../examples/check.sh python",
-        "ruff check --no-cache ../../deploy/packages/proofs",
+        "ruff check --no-cache ../../deploy/packages/proofs ../../deploy/checks",
         "python ../../deploy/packages/proofs/readme.py",
     ],
 );

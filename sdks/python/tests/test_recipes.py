@@ -71,7 +71,7 @@ def test_an_order_with_two_payments_ships_and_refunds_one_under_kills(leasehold,
 
 def test_the_manifest_of_the_autoscaler_reads_the_demand(leasehold):
     page = (ROOT / "docs/recipes/scaling.md").read_text()
-    path, field = re.search(r"url: http://leasehold:7420(\S+)\s+valueLocation: (\w+)", page).groups()
+    path, field = re.search(r"url: http://leasehold\.default\.svc:7420(\S+)\s+valueLocation: (\w+)", page).groups()
     leasehold.client.submit("resize", 1, lane="images")
     with closing(HTTPConnection(leasehold.url.removeprefix("http://"))) as connection:
         connection.request("GET", path)

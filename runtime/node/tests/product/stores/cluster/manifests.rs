@@ -1,10 +1,10 @@
-//! Holds the files of `docs/cluster` against the program.
+//! Holds the files of `deploy` against the program.
 
 use super::{Member, postgres};
 use crate::stores::Configured;
 
-const COMPOSE: &str = include_str!("../../../../../../docs/cluster/compose.yaml");
-const KUBERNETES: &str = include_str!("../../../../../../docs/cluster/kubernetes.yaml");
+const COMPOSE: &str = include_str!("../../../../../../deploy/compose.yaml");
+const KUBERNETES: &str = include_str!("../../../../../../deploy/kubernetes.yaml");
 const DEFAULTS: &str = include_str!("../../../../../../cluster.toml");
 
 /// The seconds that handing over and the last requests take at most.
@@ -32,7 +32,9 @@ async fn the_manifests_start_a_node_and_fit_its_ports_probes_and_times() {
     let defaults: toml::Table = DEFAULTS.parse().unwrap();
     let seconds = |section: &str, key: &str| defaults[section][key].as_integer().unwrap() / 1000;
     let stop_s = seconds("cluster", "linger_ms").max(HANDOVER_S) + REQUESTS_S + seconds("node", "shutdown_ms");
-    for (file, grace) in [(COMPOSE, "stop_grace_period:"), (KUBERNETES, "terminationGracePeriodSeconds:")] {
+    // `cargo xtask nightly deployment` runs the worker.
+    let (nodes, _) = KUBERNETES.split_once("\n  name: leasehold-worker\n").unwrap();
+    for (file, grace) in [(COMPOSE, "stop_grace_period:"), (nodes, "terminationGracePeriodSeconds:")] {
         assert!(values(file, grace)[0].trim_end_matches('s').parse::<i64>().unwrap() > stop_s);
         let (mut store, mut ports) = (Configured { variables: Vec::new() }, Vec::new());
         for (name, value) in variables(file) {
@@ -56,7 +58,8 @@ async fn the_manifests_start_a_node_and_fit_its_ports_probes_and_times() {
             assert_eq!(values(file, "containerPort:"), ports);
             assert_eq!(values(file, "- {name: http, containerPort:"), ports[..1]);
             assert_eq!(values(file, "path:"), ["/livez", "/livez", "/readyz"]);
-            assert_eq!(values(file, "targetPort:"), ["http"]);
+            assert_eq!(values(file, "targetPort:"), ["http", "http"]);
+            assert_eq!(values(file, "[{port:"), ports);
             assert_eq!(file.matches("z, port: http}").count(), 3);
             let start_s: i64 = values(file, "failureThreshold:")[0].parse().unwrap();
             assert!(start_s > seconds("store", "wait_ms") + INDEX_S && values(file, "periodSeconds:")[0] == "1");

@@ -1,14 +1,24 @@
 # Three nodes on one PostgreSQL server. docs/cluster.md explains the image.
 #
 #   export TOKEN=$(openssl rand -hex 16) PASSWORD=$(openssl rand -hex 16)
-#   docker compose up -d
+#   docker compose up --wait
 #   docker compose exec node1 leasehold cluster
 
 x-node: &node
   image: leasehold
   command: [leasehold, serve]
   restart: unless-stopped
-  depends_on: [postgres]
+  depends_on:
+    postgres: {condition: service_healthy}
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  # The image has no shell and no curl. The command takes the address and the token from the variables below.
+  healthcheck:
+    test: [CMD, leasehold, nodes]
+    interval: 10s
+    timeout: 5s
+    start_period: 2m
   stop_grace_period: 40s
   environment:
     LEASEHOLD_STORE__KIND: "postgres"
@@ -38,6 +48,11 @@ services:
       POSTGRES_USER: leasehold
       POSTGRES_PASSWORD: "${PASSWORD:?}"
     volumes: ["store:/var/lib/postgresql/data"]
+    # Over TCP, because the temporary server that initialises the database listens only on a socket.
+    healthcheck:
+      test: [CMD, pg_isready, --host=127.0.0.1, --username=leasehold]
+      interval: 5s
+      start_period: 1m
 
 volumes:
   store:
