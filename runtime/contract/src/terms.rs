@@ -39,6 +39,9 @@ pub struct TaskTerms {
     /// task in time gives it back unstarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub first_start: bool,
+    /// True if the span of this run is a child of the task's `trace_context`. Otherwise it only links to it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub continues_trace: bool,
 }
 
 impl TaskTerms {
@@ -55,6 +58,8 @@ impl TaskTerms {
             deadline_at: execution.deadline_at,
             start_by: execution.start_by().filter(|_| execution.total_attempt_count == 1),
             first_start: execution.start_by().is_some() && execution.is_first_claim(),
+            // The commands that need a damaged record report it. A trace is no reason to fail a claim.
+            continues_trace: execution.continues_trace().unwrap_or(false),
         }
     }
 

@@ -4,7 +4,10 @@
 //! that the grammar of tags excludes.
 
 use crate::error::EngineError;
+use crate::mailbox::OnFailure;
 use crate::policy::Members;
+use crate::record::Execution;
+use crate::steps::ChildRole;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -15,6 +18,10 @@ use std::sync::Arc;
 const MEMBER: &str = "trace_context";
 const PARENT_KEY: &str = ":traceparent";
 const STATE_KEY: &str = ":tracestate";
+
+/// Starts the stored `tracestate` of the work that an actor's method has sent. Nothing else distinguishes such work
+/// from a client's. Workers do not see it.
+const FROM_ACTOR: &str = "leasehold=actor";
 
 /// The longest `tracestate`, which is the length that the standard asks everybody to pass on.
 const STATE_BYTES_MAX: usize = 512;
@@ -132,7 +139,7 @@ impl TraceContext {
     pub fn among(&self, tags: &Tags) -> Tags {
         let mut tags = BTreeMap::clone(tags);
         tags.insert(PARENT_KEY.to_owned(), self.traceparent.clone());
-        tags.extend(self.tracestate.clone().map(|state| (STATE_KEY.to_owned(), state)));
+        tags.extend(self.vendor_state().map(|state| (STATE_KEY.to_owned(), state.to_owned())));
         Arc::new(tags)
     }
 
@@ -143,6 +150,38 @@ impl TraceContext {
         }
         let tags = Arc::make_mut(tags);
         Some(Self { traceparent: tags.remove(PARENT_KEY)?, tracestate: tags.remove(STATE_KEY) })
+    }
+
+    /// Returns the context that the tells, reminders and tasks of an actor's method inherit.
+    pub(crate) fn sent_by_actor(&self) -> Self {
+        let state = self.vendor_state().map_or_else(|| FROM_ACTOR.to_owned(), |state| format!("{FROM_ACTOR},{state}"));
+        Self { traceparent: self.traceparent.clone(), tracestate: Some(state) }
+    }
+
+    /// Returns `tracestate` without our own entry.
+    fn vendor_state(&self) -> Option<&str> {
+        let state = self.tracestate()?;
+        state.strip_prefix(FROM_ACTOR).map_or(Some(state), |rest| rest.strip_prefix(','))
+    }
+}
+
+impl Execution {
+    /// Returns true if a run belongs to the trace of the submit.
+    ///
+    /// Detached work and restarted workflows can go on for ever, so each of their runs starts a new trace.
+    #[doc(hidden)]
+    pub fn continues_trace(&self) -> Result<bool, EngineError> {
+        let Some(trace) = self.extras.get().and_then(|extras| extras.trace_context.as_ref()) else { return Ok(false) };
+        if self.journal()?.is_some_and(|journal| journal.restarted_at > 0) {
+            return Ok(false);
+        }
+        if let Some(parent) = self.parent()? {
+            return Ok(parent.role != ChildRole::Detached);
+        }
+
+        let is_tell = self.message()?.is_some_and(|message| message.is_actor && message.on_failure == OnFailure::Pause);
+        let is_from_actor = trace.tracestate().is_some_and(|state| state.starts_with(FROM_ACTOR));
+        Ok(!is_tell && !is_from_actor)
     }
 }
 

@@ -63,6 +63,7 @@ mod lateness;
 mod lease;
 mod linger;
 mod long_polls;
+mod lost_time;
 mod messages;
 mod missing_actor;
 mod options;
@@ -83,16 +84,20 @@ mod steps;
 mod suspects;
 mod timeouts;
 mod timing;
+mod trace;
 
 pub use context::{HandlerContext, RunsHandlers};
 pub use earned::{Ahead, PREFETCH_BYTES_MAX};
 pub use handle::{DrainReport, FleetHandle};
-pub use lease::is_suspect;
 pub use options::{FleetOptions, FleetProfile, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 pub use pausing::{Asking, Pause, Pausing, SuspendError};
 pub use places::FleetHealth;
 pub use pool::FleetStatus;
+pub use suspects::is_suspect;
+pub use trace::{TraceBridge, set_trace_bridge};
+#[doc(hidden)]
+pub use trace::{current_trace, step_span};
 #[doc(hidden)]
 pub use {registry::Fleets, run::panic_message};
 

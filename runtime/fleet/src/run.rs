@@ -12,18 +12,18 @@ use crate::prefetch::Held;
 use crate::settle::{self, Settled};
 use crate::starts::{self, Turn};
 use crate::timing::Stage;
+use crate::trace::run_span;
 use futures::FutureExt;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::HandleKind;
-use leasehold_core::trace::TraceContext;
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tracing::{Instrument, Span};
+use tracing::Instrument;
 
 /// The time between two looks at a handler that has used its grace period, but is still storing finished work.
 const STORING_PAUSE: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ struct Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        if self.lease.is_suspect {
+        if self.lease.suspect.is_some() {
             self.pool.suspects.release(&self.lease);
             self.pool.end_isolation();
         }
@@ -90,7 +90,7 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
 
     let mut slot = Slot { pool: pool.clone(), lease: lease.clone() };
     lease.pausing.enter();
-    let span = span(&task, lease.trace.as_deref());
+    let span = run_span(&task, &lease);
     loop {
         let ended = once(&pool, &lease, task.clone()).instrument(span.clone()).await;
         if let Ended::Panicked(message) = &ended {
@@ -154,20 +154,6 @@ async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
     }
     settle::give_back(pool, lease, true).await;
     None
-}
-
-/// Opens the span of a run. It links to the submit and has no parent, because days may lie between the two.
-fn span(task: &Task, trace: Option<&TraceContext>) -> Span {
-    tracing::info_span!(
-        parent: None,
-        "run",
-        otel.kind = "consumer",
-        execution_id = %task.claimed.execution_id,
-        attempt = task.claimed.attempt_index.0,
-        kind = &*task.execution_kind,
-        link.trace_id = trace.map(TraceContext::trace_id),
-        link.span_id = trace.map(TraceContext::span_id),
-    )
 }
 
 /// One run of the handler. Its future is gone when this ends.

@@ -115,6 +115,7 @@ pub use leasehold_core::record::TimeoutBehavior;
 pub use leasehold_core::trace::TraceContext;
 pub use leasehold_core::{ids, policy, state, time};
 pub use leasehold_fleet::{DrainReport, FleetHealth, FleetOptions, FleetStatus, HandlerOutcome, SLOTS_MAX};
+pub use leasehold_fleet::{TraceBridge, set_trace_bridge};
 
 /// The lane of submissions and workers that name none.
 pub const DEFAULT_LANE: &str = "default";

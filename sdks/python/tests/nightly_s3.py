@@ -65,7 +65,7 @@ def test_50_mib_pass_through_all_sdks(rig):
 
 
 def test_all_sdks_survive_requests_that_are_never_answered(tmp_path, s3_port):
-    """All nine cases wait for the real deadline at the same time."""
+    """All nine cases wait for the real retry at the same time."""
     large = "a" * 40_000
     with silent_proxy(s3_port) as proxy, peers.started(tmp_path, proxy.url) as rig:
         runs = []
@@ -82,4 +82,4 @@ def test_all_sdks_survive_requests_that_are_never_answered(tmp_path, s3_port):
             assert run.result(PATIENCE) == large
             assert run.status()["current_attempt_index"] == 0
         for language in "python", "typescript":  # The Rust peer has no log.
-            rig.peers[language].line("timed out after 60 s")
+            rig.peers[language].line("has not responded for 60 s")

@@ -1,7 +1,11 @@
-"""The deadlines of a store's calls, and how many run at once. nightly_s3.py has a real server."""
+"""Slow and unanswered calls of a store, and how many run at once. nightly_s3.py has a real server."""
 
 import asyncio
+import base64
+import json
+import sqlite3
 import threading
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
@@ -24,23 +28,83 @@ def silent():
         called.set()
         ended.wait()
 
-    yield SimpleNamespace(put=hang, get=hang, list=hang, delete=hang, called=called)
+    yield SimpleNamespace(put=hang, get=hang, list=hang, delete=hang, called=called, ended=ended)
     ended.set()
 
 
-def test_each_unanswered_call_times_out_and_its_retry_gets_longer(silent, monkeypatch):
-    for name in "CALL_SECONDS", "LIST_SECONDS", "_CHECK_SECONDS":
-        monkeypatch.setattr(transfers, name, 0.01)
-    store = Codec(store=silent)._store
-    calls = store.list, lambda: store.put("a", b""), lambda: store.get("a"), lambda: store.delete("b")
-    for call, seconds in zip(calls, [0.01, 0.01, 0.02, 0.01], strict=True):
-        with pytest.raises(TimeoutError, match=f"timed out after {seconds} s"):
-            call()
+@pytest.mark.parametrize("second", ["succeeds", "fails", "hangs"])
+def test_a_stalled_transfer_is_repeated_and_its_first_try_still_counts(silent, monkeypatch, second):
+    monkeypatch.setattr(transfers, "PATIENCE", 0.01)
+    monkeypatch.setattr(transfers, "_CHECK_SECONDS", 0.01)
+    repeats = threading.Semaphore(0)
+
+    def work():
+        if threading.current_thread().name != "leasehold-store":
+            assert all(repeats.acquire(timeout=PATIENCE) for _ in range(2))
+            return "first"
+        if second == "succeeds":
+            return "second"
+        repeats.release()
+        if second == "hangs":
+            silent.get()
+        raise OSError("busy")
+
+    async def transfer():
+        winner = await transfers.hedged(work, transfers.Waiter())
+        repeats.release(2)
+        return winner
+
+    assert asyncio.run(transfer()) == ("second" if second == "succeeds" else "first")
+
+
+def test_a_custom_store_is_called_in_the_thread_of_a_blocking_client(leasehold):
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.execute("CREATE TABLE objects (name, data)")
+        store = SimpleNamespace(
+            put=lambda *row: database.execute("INSERT INTO objects VALUES (?, ?)", row),
+            get=lambda name: database.execute("SELECT data FROM objects WHERE name = ?", [name]).fetchone()[0],
+        )
+        with Client(leasehold.url, codec=Codec(store=store)) as client:
+            for run in client.submit_many("t", [LARGE] * 3):
+                payload = client.call("read_execution_context", execution_id=run.id)["input_payload"]
+                assert json.loads(base64.b64decode(payload)) == LARGE
+
+
+def test_unanswered_transfers_do_not_time_out_their_tasks(tmp_path):
+    class Lossy(Folder):
+        """Never answers the first request for an object."""
+
+        def put(self, name, data):
+            if len(data) >= len(LARGE):
+                lose_first(name)
+            super().put(name, data)
+
+        def get(self, name):
+            lose_first(name)
+            return super().get(name)
+
+    def lose_first(name):
+        if name not in seen:
+            seen.add(name)
+            released.wait(PATIENCE)
+
+    seen = set()
+    released = threading.Event()
+    with serve(tmp_path) as url, Client(url, codec=Codec(store=Folder(tmp_path))) as client:
+        # The retry comes after a sixth of the lease, which is longer than the timeout.
+        worker = Worker(url=url, codec=Codec(store=Lossy(tmp_path)), lease=24)
+        worker.on("download")(lambda payload: len(payload))
+        worker.on("upload")(lambda _, steps: len(steps.run("a", lambda _: LARGE)) * steps.run("b", lambda _: 1))
+        with working(worker):
+            runs = [client.submit("download", LARGE, timeout=3), client.submit("upload", timeout=3)]
+            assert [run.result(PATIENCE) for run in runs] == [len(LARGE)] * 2
+            assert [run.status()["current_attempt_index"] for run in runs] == [0, 0]
+            released.set()
 
 
 @pytest.mark.parametrize("payload", [LARGE, ""], ids=["download", "upload"])
 def test_a_cancel_frees_the_slot_of_an_unanswered_transfer(silent, tmp_path, monkeypatch, payload):
-    monkeypatch.setattr(transfers, "CALL_SECONDS", 10 * PATIENCE)
+    monkeypatch.setattr(transfers, "PATIENCE", 10 * PATIENCE)
     with serve(tmp_path) as url, Client(url, codec=Codec(store=Folder(tmp_path))) as client:
         worker = Worker(url=url, codec=Codec(store=silent), slots=1, lease=3)
         worker.on("large")(lambda _: LARGE)
@@ -50,17 +114,16 @@ def test_a_cancel_frees_the_slot_of_an_unanswered_transfer(silent, tmp_path, mon
             assert silent.called.wait(PATIENCE)
             stuck.cancel()
             assert client.submit("small").result(PATIENCE) == 1
+            silent.ended.set()
 
 
 def test_sixteen_objects_move_at_once_and_keep_their_places(tmp_path):
-    class Together(Folder):
-        def put(self, name, data):
+    def together(call):
+        def wait_and_call(*arguments):
             barrier.wait()
-            super().put(name, data)
+            return call(*arguments)
 
-        def get(self, name):
-            barrier.wait()
-            return super().get(name)
+        return wait_and_call
 
     async def handler(_, steps):
         async def keep(index):
@@ -73,7 +136,10 @@ def test_sixteen_objects_move_at_once_and_keep_their_places(tmp_path):
 
     barrier = threading.Barrier(16, timeout=PATIENCE)
     values = [f"{index}{LARGE}" for index in range(16)]
-    codec = Codec(store=Together(tmp_path))
+    store = Folder(tmp_path)
+    store.put = together(store.put)
+    store.get = together(store.get)
+    codec = Codec(store=store)
     with Engine(codec=codec) as engine:
         run = start(engine, handler, worker=Worker(codec=codec))
         run.result()

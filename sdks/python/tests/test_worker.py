@@ -12,7 +12,7 @@ import pytest
 from conftest import PATIENCE, forward
 from fastapi import FastAPI
 
-from leasehold import AsyncClient, Client, Delay, ExecutionFailed, Schedule, Worker
+from leasehold import AsyncClient, Client, Delay, ExecutionFailed, Worker
 
 BLOCKS = """
 import ctypes, os, leasehold
@@ -309,30 +309,3 @@ def test_frames_keep_their_order_and_bytes(leasehold):
     items = list(leasehold.client.submit("t").follow())
     assert [item.data.split()[0] for item in items[:1001]] == [b"%d" % number for number in range(1000)] + [b"\xff"]
     assert [item.type for item in items[1001:]] == ["frame", "closed", "ended"]
-
-
-def test_a_run_is_a_span_that_links_to_its_submit(leasehold):
-    from opentelemetry import trace
-    from opentelemetry.sdk.trace import TracerProvider
-    from opentelemetry.sdk.trace.export import SimpleSpanProcessor
-    from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
-
-    provider, exporter = TracerProvider(), InMemorySpanExporter()
-    provider.add_span_processor(SimpleSpanProcessor(exporter))
-    trace.set_tracer_provider(provider)
-    leasehold.stub("t", lambda steps: steps.run("inner", lambda _: trace.get_current_span().name))
-    leasehold.start(Worker())
-    with trace.get_tracer("test").start_as_current_span("submit"):
-        assert leasehold.client.submit("t").result() == "step"
-    step, run, submit = exporter.get_finished_spans()
-    assert (step.parent.span_id, run.parent) == (run.context.span_id, None)
-    assert [link.context.span_id for link in run.links] == [submit.context.span_id]
-    assert run.kind == trace.SpanKind.CONSUMER
-    leasehold.stub("parent", lambda steps: steps.call("child", "t"))
-    leasehold.client.put_schedule(Schedule("s", "parent", every=86_400))
-    exporter.clear()
-    with trace.get_tracer("test").start_as_current_span("trigger") as trigger:
-        leasehold.client.execution(leasehold.client.trigger_schedule("s")).result()
-    provider.shutdown()
-    (child,) = [span for span in exporter.get_finished_spans() if span.attributes.get("kind") == "t"]
-    assert [link.context.span_id for link in child.links] == [trigger.context.span_id]

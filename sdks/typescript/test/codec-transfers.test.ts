@@ -1,8 +1,8 @@
-// The deadlines of a store's calls, and how many run at once. sdks/python/tests/nightly_s3.py has a real server.
+// Slow, unanswered and parallel calls of a store. sdks/python/tests/nightly_s3.py has a real server.
+import { setImmediate } from "node:timers/promises";
 import { Client, Codec, folderStore, type Store } from "leasehold";
 import { expect, test } from "vitest";
-import { listing } from "../src/codec/notes.js";
-import { inParallel, withDeadlines } from "../src/codec/transfers.js";
+import { hedged, inParallel } from "../src/codec/transfers.js";
 import { engine, folder, signal, worker } from "./rig.js";
 
 const LARGE = "x".repeat(40_000);
@@ -13,43 +13,74 @@ function silent(onCall: (signal?: AbortSignal) => unknown): Store {
   return {
     put: (_name, _data, options) => hang(options?.signal),
     get: (_name, options) => hang(options?.signal),
-    delete: (_name, options) => hang(options?.signal),
+    delete: () => hang(),
     list: () => ({ [Symbol.asyncIterator]: () => ({ next: () => hang() }) }),
   };
 }
 
-test("each unanswered call times out and is aborted, and its retry gets longer", async () => {
+test.for(["succeeds", "fails", "hangs"])("a stalled transfer finishes if its second request %s", async (second) => {
+  let seconds = 0;
+  const sentAt: number[] = [];
   const signals: AbortSignal[] = [];
-  const skipTime = () => Promise.resolve(false);
-  const hanging = silent((signal) => signal && signals.push(signal));
-  const store = withDeadlines(hanging, undefined, skipTime);
-  await expect(store.put("a", new Uint8Array(640 << 10))).rejects.toThrow("timed out after 70 s");
-  await expect(store.get("b")).rejects.toThrow("timed out after 60 s");
-  await expect(store.get("b")).rejects.toThrow("timed out after 120 s");
-  await expect(store.delete("c")).rejects.toThrow("timed out after 60 s");
-  await expect(listing(store)).rejects.toThrow("timed out after 3600 s");
-  expect(signals.map(({ aborted }) => aborted)).toEqual([true, true, true, true]);
+  const first = signal<Uint8Array>();
+  const get: Store["get"] = (_, options) => {
+    signals.push(options!.signal);
+    if (sentAt.push(seconds) === 1) return first;
+    if (second === "succeeds") return Promise.resolve(Uint8Array.of(2));
+    return second === "fails" ? Promise.reject(new Error("busy")) : new Promise(() => {});
+  };
+  const skipTime = (ms: number, outcome: Promise<unknown>) => {
+    seconds += ms / 1000;
+    if (seconds === 400 && !signals[0]!.aborted) first.resolve(Uint8Array.of(1));
+    return Promise.race([outcome.then(() => true), setImmediate(false)]);
+  };
+
+  const [winner] = await hedged({ ...silent(() => {}), get }, undefined, skipTime).get("a");
+  expect([winner, sentAt]).toEqual(second === "succeeds" ? [2, [0, 60]] : [1, [0, 60, 300]]);
+  expect(signals.every(({ aborted }) => aborted)).toBe(true);
 });
 
-// The limit of this test is below the deadline of a call, which would free the slot too.
-test.for(["download", "upload"])(
-  "a cancel frees the slot of an unanswered %s",
-  { timeout: 59_000 },
-  async (transfer) => {
-    const called = signal();
-    const { url, client } = await engine({ codec: new Codec({ store: folderStore(folder()) }) });
-    const codec = new Codec({ store: silent(() => called.resolve()) });
-    const next = signal();
-    const w = worker({ url, codec, slots: 1, lease: { seconds: 3 } })
-      .on("large", () => LARGE)
-      .on("small", () => next.resolve());
-    const stuck = await client.submit("large", transfer === "download" ? LARGE : "");
-    await Promise.all([w.start(), called]);
-    await stuck.cancel();
-    await Promise.all([client.submit("small"), next]);
-    await w.stop();
-  },
-);
+test("unanswered transfers do not time out their tasks", async () => {
+  const files = folderStore(folder());
+  const seen = new Set<string>();
+  const loseFirst = async (name: string) => seen.has(name) || new Promise(() => seen.add(name));
+  const store: Store = {
+    ...files,
+    async put(name, data) {
+      if (data.length >= LARGE.length) await loseFirst(name);
+      await files.put(name, data);
+    },
+    get: (name) => loseFirst(name).then(() => files.get(name)),
+  };
+  const { url } = await engine();
+  const client = new Client({ url, codec: new Codec({ store: files }) });
+
+  // The retry comes after a sixth of the lease, which is longer than the timeout.
+  const w = worker({ url, codec: new Codec({ store }), lease: { seconds: 24 } })
+    .on("download", (payload) => payload === LARGE)
+    .on("upload", async (_, steps) => (await steps.run("a", () => LARGE)) && steps.run("b", () => true));
+  await w.start();
+  const options = { timeout: { seconds: 3 } };
+  for (const run of [await client.submit("download", LARGE, options), await client.submit("upload", null, options)]) {
+    expect(await run.result()).toBe(true);
+  }
+  await w.stop();
+});
+
+test.for(["download", "upload"])("a cancel frees the slot of an unanswered %s", async (transfer) => {
+  const called = signal();
+  const { url, client } = await engine({ codec: new Codec({ store: folderStore(folder()) }) });
+  const codec = new Codec({ store: silent(() => called.resolve()) });
+  const next = signal();
+  const w = worker({ url, codec, slots: 1, lease: { seconds: 3 } })
+    .on("large", () => LARGE)
+    .on("small", () => next.resolve());
+  const stuck = await client.submit("large", transfer === "download" ? LARGE : "");
+  await Promise.all([w.start(), called]);
+  await stuck.cancel();
+  await Promise.all([client.submit("small"), next]);
+  await w.stop();
+});
 
 test("sixteen objects move at once and keep their places", async () => {
   const files = folderStore(folder());

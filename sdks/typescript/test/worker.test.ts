@@ -266,9 +266,9 @@ test("a run is a span with a link to its submit, around the middleware and the b
   w.on("parent", (_, steps) => steps.call("child", "traced", null));
   await e.start(w.use((ctx, next) => (seen.push(ctx.kind), next())));
   const client = new Client({ url: e.url, telemetry });
-  const run = ["run", otel.SpanKind.CONSUMER, [{ context: submit }]];
+  const run = (kind: string) => [`run ${kind}`, otel.SpanKind.CONSUMER, [{ context: submit }]];
   await (await client.submit("traced")).result();
-  expect(seen.splice(0)).toEqual([run, "traced", ["step", undefined, undefined]]);
+  expect(seen.splice(0)).toEqual([run("traced"), "traced", ["step a", undefined, undefined]]);
 
   // A triggered run and its child have the link too, as the application's propagator writes it.
   telemetry.propagation = { inject: (_, carrier) => void (carrier.tracestate = "c=d") };
@@ -276,7 +276,7 @@ test("a run is a span with a link to its submit, around the middleware and the b
   await client.triggerSchedule("yearly");
   await e.advance();
   submit.traceState = otel.createTraceState("c=d");
-  expect(seen.slice(0, 4)).toEqual([run, "parent", run, "traced"]);
+  expect(seen.slice(0, 4)).toEqual([run("parent"), "parent", run("traced"), "traced"]);
 });
 
 test("the thread renews leases whose sixth is no whole millisecond", async () => {

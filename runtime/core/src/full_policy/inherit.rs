@@ -5,6 +5,7 @@
 
 use super::options::Policy;
 use crate::ids::QuotaPolicyId;
+use crate::trace::TraceContext;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -35,12 +36,12 @@ impl Policy {
             group,
             group_since,
             trace_context,
+            mailbox,
             // These concern only the execution that names them.
             after_failure: _,
             retention_ms: _,
             start_within_ms: _,
             start_by: _,
-            mailbox: _,
             spread: _,
             duplicates: _,
             confined: _,
@@ -60,6 +61,9 @@ impl Policy {
                 inherit(request, "quota_policy_id", quota_policy_id.as_ref());
                 let named = request.get("quota_policy_id").and_then(|id| QuotaPolicyId::deserialize(id).ok());
                 inherit(request, "quota_key", quota_key.as_ref().filter(|_| named == *quota_policy_id));
+            }
+            Role::Message if mailbox.as_ref().is_some_and(|mailbox| mailbox.actor) => {
+                inherit(request, "trace_context", trace_context.as_ref().map(TraceContext::sent_by_actor));
             }
             Role::Message | Role::Hook => inherit(request, "trace_context", trace_context.as_ref()),
         }

@@ -64,7 +64,7 @@ impl Draft {
             retention_ms: None,
             delay: None,
             deadline: None,
-            trace: None,
+            trace: leasehold_fleet::current_trace(),
             refused: None,
         }
     }

@@ -104,7 +104,7 @@ impl ScheduleHandle {
     pub async fn trigger(&self, idempotency_key: Option<&str>) -> EngineResult<ScheduleTriggered> {
         let mut args = args!(self, TriggerSchedule);
         args.idempotency_key = idempotency_key.map(str::to_owned);
-        args.trace_context.clone_from(&self.trace);
+        args.trace_context = self.trace.clone().or_else(leasehold_fleet::current_trace);
         match self.target.engine().trigger_schedule(args.clone()).await {
             // An older server has started nothing.
             Err(error) if error.is_unknown_field("trace_context") => {

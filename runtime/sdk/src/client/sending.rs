@@ -63,6 +63,7 @@ pub struct Sending<T> {
 
 impl<T: Send + 'static> Sending<T> {
     pub(super) fn new(unsent: Unsent, start: fn(Unsent) -> BoxFuture<'static, T>) -> Self {
+        let unsent = Unsent { child: unsent.child.traced(), ..unsent };
         Self { unsent: Some(unsent), start, running: std::future::pending().boxed() }
     }
 
@@ -76,7 +77,8 @@ impl<T: Send + 'static> Sending<T> {
         self
     }
 
-    /// Returns `idempotency_conflict` for a duplicate with another argument, lane or policy. It needs a server of 0.4.0.
+    /// Fails with `idempotency_conflict` in the error's message if a duplicate has another argument, lane or policy.
+    /// It needs a server of 0.4.0.
     pub fn refuse_different(mut self) -> Self {
         self.unsent = self.unsent.map(|unsent| Unsent { refuses_different: true, ..unsent });
         self

@@ -18,8 +18,6 @@
 
 #![cfg_attr(not(any(feature = "engine", feature = "remote")), allow(dead_code, reason = "no client or worker exists"))]
 
-#[cfg(feature = "codecs")]
-mod deadline;
 mod decoder;
 mod encoder;
 #[cfg(feature = "codecs")]
@@ -27,6 +25,8 @@ mod encryption;
 mod envelope;
 #[cfg(feature = "codecs")]
 mod folder;
+#[cfg(feature = "codecs")]
+mod hedging;
 mod notes;
 mod reencrypt;
 #[cfg(feature = "s3")]

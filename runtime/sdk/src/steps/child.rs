@@ -187,6 +187,15 @@ impl Child {
         self
     }
 
+    /// Adds the current span as its trace context, unless it has its own.
+    pub(crate) fn traced(mut self) -> Self {
+        let has_own = self.policy.as_ref().is_some_and(|policy| policy.get("trace_context").is_some());
+        if let Some(trace) = leasehold_fleet::current_trace().filter(|_| !has_own) {
+            self.members.entry("trace_context").or_insert_with(|| serde_json::json!(trace));
+        }
+        self
+    }
+
     /// Returns true for a message to an actor that would outlive the failure of its parent.
     pub(super) fn is_tell(&self) -> bool {
         self.request.detached && self.queueing.mailbox.as_ref().is_some_and(|mailbox| mailbox.actor)

@@ -78,7 +78,7 @@ impl Spawned {
         let mut state = site.run.state();
         state.meets_mailboxes |= child.queueing.mailbox.is_some();
         let request = |child: Child| child.into_request(&site.run.context.codec);
-        let requests = || Ok::<_, String>((request(child)?, undo.map(request).transpose()?));
+        let requests = || Ok::<_, String>((request(child.traced())?, undo.map(request).transpose()?));
         let orphan = state.journal.orphans.get(&site.name).copied().filter(|_| state.has_version_2);
         match state.journal.stored(&site.name) {
             None if state.stop.is_none() => state.queue.push_back(match requests() {

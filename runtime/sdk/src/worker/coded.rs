@@ -20,6 +20,11 @@ const STORE_PAUSE: Duration = Duration::from_secs(2);
 /// The time between two looks at the lease of a cancelled task that waits for the store.
 const LEASE_CHECK_PAUSE: Duration = Duration::from_millis(250);
 
+tokio::task_local! {
+    /// The task that waits for the current calls of the store.
+    pub(crate) static TRANSFERRING: Coded;
+}
+
 /// A handler's context. Its own methods hide those that carry values.
 #[derive(Clone, Debug)]
 pub(crate) struct Coded {
@@ -49,7 +54,7 @@ impl Coded {
     }
 
     /// Stores the report. An empty one ends the wait.
-    async fn note(&self, report: &str) {
+    pub async fn note(&self, report: &str) {
         let message = fitted(&format!("{WAITS}{report}"), REASON_BYTES_MAX);
         if let Err(error) = self.progress(None, Some(message)).await {
             tracing::debug!(execution = %self.execution_id(), %error, "the cause of a wait is not stored");
@@ -73,9 +78,17 @@ impl Coded {
         }
         tokio::select! {
             biased;
-            done = transfer() => done,
+            done = self.watched(transfer) => done,
             () = Box::pin(self.lease_lost()) => Err(unreadable("the lease has ended")),
         }
+    }
+
+    /// Lets the store's calls count as lost time of this task, and report their stalls.
+    async fn watched<F: Future>(&self, transfer: impl FnOnce() -> F) -> F::Output {
+        if !self.codec.has_store() {
+            return transfer().await;
+        }
+        Box::pin(TRANSFERRING.scope(self.clone(), transfer())).await
     }
 
     async fn lease_lost(&self) {
@@ -102,17 +115,17 @@ impl Coded {
             if !std::mem::replace(&mut is_shown, true) {
                 Box::pin(self.show(&error.to_string())).await;
             }
-            self.engine().clock().sleep(STORE_PAUSE).await;
+            self.losing_time(self.engine().clock().sleep(STORE_PAUSE)).await;
         }
     }
 
     async fn entries(&self, seen: u64, entries: &[NewEntry]) -> EngineResult<Vec<NewEntry>> {
-        self.patiently(|| {
+        let encode = || {
             self.codec
                 .encoder(self.engine().engine(), || (self.fence(), seen))
                 .entries(self.execution_id(), entries.to_vec())
-        })
-        .await
+        };
+        self.patiently(|| self.watched(encode)).await
     }
 
     pub async fn write_steps(
@@ -124,7 +137,7 @@ impl Coded {
         let entries = self.entries(seen, entries).await?;
         let mut written = self.plain.write_steps(seen, entries, park).await?;
         // It is stored. The run meets the error when it reads the missing entries.
-        if self.codec.open_entries(&mut written.items).await.is_err() {
+        if self.watched(|| self.codec.open_entries(&mut written.items)).await.is_err() {
             written.items.clear();
         }
         Ok(written)

@@ -30,6 +30,8 @@ pub use actor_handler::{ActorHandler, ActorTask};
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub(crate) use builder_methods::builder_methods;
 pub(crate) use coded::Coded;
+#[cfg(feature = "codecs")]
+pub(crate) use coded::TRANSFERRING;
 #[cfg(feature = "anyhow")]
 pub use error_chain::ErrorContext;
 pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};

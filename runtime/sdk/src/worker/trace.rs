@@ -3,7 +3,7 @@
 use super::extract::{Call, FromCall, Rejection};
 use leasehold_core::trace::TraceContext;
 
-/// The span that submitted the execution, if it was given. The handler links its own span to it.
+/// The span that submitted the execution, if it was given. A [`TraceBridge`](crate::TraceBridge) connects the run to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trace(pub Option<TraceContext>);
 

@@ -23,18 +23,21 @@ def current() -> Json:
 
 
 def run_span(task: Json) -> AbstractContextManager[object]:
-    """Opens the span of a run. It links to the submit and has no parent, because days may lie between the two."""
+    """Opens the span of a run. It links to the submit, and the server decides whether that is also its parent."""
     if not _is_used():
         return nullcontext()
     from opentelemetry import context, trace
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
     carrier = {name: value for name, value in (task.get("trace_context") or {}).items() if value}
-    submit = trace.get_current_span(TraceContextTextMapPropagator().extract(carrier)).get_span_context()
+    stored = TraceContextTextMapPropagator().extract(carrier, context.Context())
+    submit = trace.get_current_span(stored).get_span_context()
+    parent = stored if (task.get("terms") or {}).get("continues_trace") else context.Context()
+
     attributes = {"execution_id": task["id"], "kind": task["execution_kind"], "attempt": task["attempt_index"]}
     links = [trace.Link(submit)] if submit.is_valid else []
     return trace.get_tracer("leasehold").start_as_current_span(
-        "run", context.Context(), trace.SpanKind.CONSUMER, attributes=attributes, links=links
+        f"run {task['execution_kind']}", parent, trace.SpanKind.CONSUMER, attributes=attributes, links=links
     )
 
 
@@ -43,4 +46,4 @@ def step_span(name: str) -> AbstractContextManager[object]:
         return nullcontext()
     from opentelemetry import trace
 
-    return trace.get_tracer("leasehold").start_as_current_span("step", attributes={"name": name})
+    return trace.get_tracer("leasehold").start_as_current_span(f"step {name}", attributes={"name": name})

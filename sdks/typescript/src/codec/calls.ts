@@ -5,7 +5,7 @@ import { canonical, isSame, releasedSpelling } from "./canonical.js";
 import { type Codec, escaped, hasMark, isSet, MARK, MARK_BASE64, sha256, toText, UNDECODED } from "./envelope.js";
 import type { Owner } from "./notes.js";
 import { type Found, type Holder, type Places, REQUESTS, valuesIn } from "./places.js";
-import { inParallel, type IsAbandoned } from "./transfers.js";
+import { inParallel, type Waiter } from "./transfers.js";
 
 export const STORED = `${MARK}"codec":"stored"`;
 
@@ -22,7 +22,7 @@ export async function encodeRequest<T = Holder>(
   operation: string,
   body: string,
   actor = "",
-  isAbandoned?: IsAbandoned,
+  waiter?: Waiter,
 ): Promise<T> {
   const args = JSON.parse(body) as Record<string, string | undefined>;
   const { flow_id, execution_id, handle, sequence, idempotency_key, key } = args;
@@ -45,7 +45,7 @@ export async function encodeRequest<T = Holder>(
         : JSON.stringify(origin);
     const encoded = await (role === "reason"
       ? encodeReason(codec, data, salt)
-      : codec.encode(data, salt, { inline: role === "inline", owner, isAbandoned }));
+      : codec.encode(data, salt, { inline: role === "inline", owner, waiter }));
     if (encoded === data) return;
     const state = holder.state as Holder;
     // The payload of a schedule has no salt, and is compared with no repeat.
@@ -102,14 +102,14 @@ export async function decodeAnswer<T>(
   answer: T,
   places?: Places,
   isForWorker = false,
-  isAbandoned?: IsAbandoned,
+  waiter?: Waiter,
 ): Promise<T> {
   const marked = valuesIn(answer, places).filter(isMarked);
   if (marked.length === 0) return answer;
 
   await inParallel(marked, async (found) => {
     try {
-      write(found, await codec.decode(read(found), isAbandoned));
+      write(found, await codec.decode(read(found), waiter));
     } catch (error) {
       // An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
       if (found.name === "reason" && (found.holder.kind === "kept" || found.holder.outcome === "cancelled")) return;

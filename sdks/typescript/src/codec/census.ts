@@ -6,7 +6,6 @@ import { CodecError } from "../core/errors.js";
 import { type Members, toText, wellFormed } from "./envelope.js";
 import { type Listed, listing, storeId } from "./notes.js";
 import { placeOf, Reader } from "./reader.js";
-import { withDeadlines } from "./transfers.js";
 
 const PLACES_MAX = 10;
 const UNKNOWN_KEY = "?";
@@ -59,7 +58,7 @@ export async function codecUsage(client: Client): Promise<CodecUsage> {
       }
     }
   }
-  const objects = codec.store ? await listing(withDeadlines(codec.store)) : new Map<string, Listed>();
+  const objects = codec.store ? await listing(codec.store) : new Map<string, Listed>();
   const missing = new Set<string>();
   for (const { place, name } of unread) {
     if (name && objects.get(name)?.writtenAt === undefined) missing.add(name);

@@ -3,7 +3,7 @@ import { fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { CodecError, messageOf, refuseUnknown, Unreachable } from "../core/errors.js";
 import { noteOf, type Owner, USED } from "./notes.js";
 import { isName, type Store } from "./stores.js";
-import { type IsAbandoned, withDeadlines } from "./transfers.js";
+import { type Waiter, hedged } from "./transfers.js";
 
 export const MARK = '{"$leasehold":{';
 export const MARK_BASE64 = "eyIkbGVhc2Vob2xkIjp7";
@@ -49,8 +49,8 @@ interface Placement {
   inline?: boolean;
   /** Names the engine that owns its object. */
   owner?: Owner;
-  /** Ends the wait for the store. */
-  isAbandoned?: IsAbandoned;
+  /** The task that waits for the store. */
+  waiter?: Waiter;
 }
 
 export const toText = (data: Uint8Array): string =>
@@ -118,7 +118,7 @@ export class Codec {
   }
 
   /** Returns a value as the engine gets it. Throws `Unreachable` if the store fails. */
-  async encode(data: Uint8Array, salt = "", { inline, owner, isAbandoned }: Placement = {}): Promise<Uint8Array> {
+  async encode(data: Uint8Array, salt = "", { inline, owner, waiter }: Placement = {}): Promise<Uint8Array> {
     if (isEmpty(data)) return data;
     data = escaped(this, data);
     let part = "layer";
@@ -129,7 +129,7 @@ export class Codec {
       const name = `${await hexDigest(data)}-${(await hexDigest(utf8(salt))).slice(0, 16)}`;
       part = "store";
       const id = await owner?.();
-      const store = withDeadlines(this.store, isAbandoned);
+      const store = hedged(this.store, waiter);
       // The note comes first, so that a removal which deletes this name notices the write.
       if (id) await store.put(noteOf(name, id), utf8(USED));
       await store.put(name, data);
@@ -140,19 +140,19 @@ export class Codec {
   }
 
   /** Returns the value in an envelope, and any other unchanged. Throws `CodecError`. */
-  async decode(data: Uint8Array, isAbandoned?: IsAbandoned): Promise<Uint8Array> {
-    return (await this.open(data, isAbandoned)).data;
+  async decode(data: Uint8Array, waiter?: Waiter): Promise<Uint8Array> {
+    return (await this.open(data, waiter)).data;
   }
 
   /** Decodes a value. It is *stale* if it lacks one of the layers, or that layer's current key. */
-  async open(data: Uint8Array, isAbandoned?: IsAbandoned): Promise<{ data: Uint8Array; isStale: boolean }> {
+  async open(data: Uint8Array, waiter?: Waiter): Promise<{ data: Uint8Array; isStale: boolean }> {
     const keys = new Map<string, string | undefined>();
     while (hasMark(data) && !keys.has("plain")) {
       const members = membersOf(data);
       if (!members && this.#isNamedIn(data)) throw new CodecError(`${UNDECODED}its envelope is damaged`);
       if (!members) break;
       keys.set(members.codec!, members.key);
-      data = await this.#content(members, isAbandoned);
+      data = await this.#content(members, waiter);
     }
     const isCurrent = this.layers.every(
       ({ name, current }) => keys.has(name) && (!current || current === keys.get(name)),
@@ -170,10 +170,10 @@ export class Codec {
   }
 
   /** Opens one envelope. */
-  async #content({ codec, ...members }: Members, isAbandoned?: IsAbandoned): Promise<Uint8Array> {
+  async #content({ codec, ...members }: Members, waiter?: Waiter): Promise<Uint8Array> {
     try {
       if (codec === "plain") return fromBase64(members.data!);
-      if (codec === "stored") return await this.#fetch(members.name!, isAbandoned);
+      if (codec === "stored") return await this.#fetch(members.name!, waiter);
       const layer = this.layers.find(({ name }) => name === codec);
       if (!layer) throw new Error(`it needs a codec with ${JSON.stringify(codec!.slice(0, 64))}; ${REMEDY}`);
       return await layer.decode(members);
@@ -189,10 +189,10 @@ export class Codec {
     return names.some((name) => utf8(name).every((byte, at) => rest[at] === byte));
   }
 
-  async #fetch(name: string, isAbandoned?: IsAbandoned): Promise<Uint8Array> {
+  async #fetch(name: string, waiter?: Waiter): Promise<Uint8Array> {
     if (!isName(name)) throw new Error("its envelope is damaged");
     if (!this.store) throw new Error(`it needs a codec with a store; ${REMEDY}`);
-    const store = withDeadlines(this.store, isAbandoned);
+    const store = hedged(this.store, waiter);
     const data = await store.get(name).catch((cause: unknown) => {
       throw new Error(`the codec's store does not return ${name}: ${messageOf(cause)}`, { cause });
     });

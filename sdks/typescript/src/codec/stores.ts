@@ -18,7 +18,7 @@ export interface Store {
   /** Yields each name with the time of its last `put`. */
   list(): AsyncIterable<{ name: string; time: Date }>;
   /** Removes an object, if it exists. */
-  delete(name: string, options?: { signal: AbortSignal }): Promise<void>;
+  delete(name: string): Promise<void>;
 }
 
 /** A folder that all clients and workers share. It must exist, so that a missing mount is noticed. */
@@ -64,7 +64,7 @@ interface Located {
 export interface S3Calls {
   putObject(input: Located & { Body: Uint8Array }, options?: Abortable): Promise<unknown>;
   getObject(input: Located, options?: Abortable): Promise<{ Body?: { transformToByteArray(): Promise<Uint8Array> } }>;
-  deleteObject(input: Located, options?: Abortable): Promise<unknown>;
+  deleteObject(input: Located): Promise<unknown>;
   listObjectsV2(input: {
     Bucket: string;
     Prefix: string;
@@ -89,6 +89,6 @@ export function s3Store(client: S3Calls, bucket: string, prefix = ""): Store {
         ContinuationToken = page.NextContinuationToken;
       } while (ContinuationToken);
     },
-    delete: async (name, options) => void (await client.deleteObject(at(name), abortable(options))),
+    delete: async (name) => void (await client.deleteObject(at(name))),
   };
 }

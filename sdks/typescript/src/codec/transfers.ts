@@ -1,11 +1,14 @@
-// Gives each call of a store a deadline, and moves several objects at once.
-import { within } from "../core/time.js";
+// Repeats transfers that get no response, and moves several objects at once.
+// A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins.
+import { messageOf } from "../core/errors.js";
+import { deferred, within } from "../core/time.js";
 import type { Store } from "./stores.js";
 
-const CALL_SECONDS = 60;
+/** The wait before the second request. */
+const PATIENCE_MS = 60_000;
 
-/** A store may fetch its whole list before it yields the first entry. */
-const LIST_SECONDS = 3600;
+/** Each wait is this many times longer than the last, because the requests may share a slow link. */
+const GROWTH = 4;
 
 /** An upload gets one more second for this many bytes. */
 const BYTES_PER_SECOND = 64 << 10;
@@ -15,52 +18,62 @@ const TRANSFERS_MAX = 16;
 /** Bounds the values that one call uploads at once, because each has encoded copies in memory. */
 const UPLOAD_BYTES_MAX = 32 << 20;
 
-const DOUBLINGS_MAX = 4;
-const TIMEOUTS_KEPT = 1024;
 const CHECK_MS = 250;
 
-/** Returns true once nobody needs a transfer any more. */
-export type IsAbandoned = () => boolean;
+/** A task that waits for a transfer. */
+export interface Waiter {
+  /** Returns how long it can afford to wait for a response. */
+  patienceMs(): number;
+  waiting<T>(wait: Promise<T>): Promise<T>;
+  /** Returns true once nobody needs the transfer. */
+  hasLeft(stalls: number): boolean;
+  /** Shows a stall, or its end. */
+  report(stall?: string): Promise<void>;
+}
 
-/** The names of the latest calls that timed out. Each doubles its next deadline, in case the object is just large. */
-const timeouts: string[] = [];
+type Request<T> = (signal: AbortSignal) => Promise<T>;
 
-export function withDeadlines(store: Store, isAbandoned?: IsAbandoned, wait = within): Store {
-  async function call<T>(name: string, seconds: number, start: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    seconds <<= Math.min(timeouts.filter((late) => late === name).length, DOUBLINGS_MAX);
+export function hedged(store: Store, waiter?: Waiter, wait = within): Pick<Store, "put" | "get"> {
+  /** Returns the result of the first request, unless a later one succeeds before it. */
+  async function race<T>(request: Request<T>, patienceMs: number): Promise<T> {
     const controller = new AbortController();
-    const outcome = Promise.resolve(start(controller.signal));
+    const send = async () => request(controller.signal);
+    const outcome = deferred<T>();
+    send().then(outcome.resolve, outcome.reject);
 
-    // Counting the checks, and not the clock, keeps a blocked event loop from timing out a healthy call.
-    for (let waitedMs = 0; waitedMs < seconds * 1000; waitedMs += CHECK_MS) {
-      if (await wait(CHECK_MS, outcome)) return outcome;
-      if (isAbandoned?.()) {
-        controller.abort();
-        throw new Error("the task has ended");
+    let stalls = 0;
+    let waitedMs = 0;
+    let lastFailure = "";
+    try {
+      while (!(await wait(CHECK_MS, outcome.promise))) {
+        if (waiter?.hasLeft(stalls)) throw new Error("the task has ended");
+        // Counting the checks, and not the clock, keeps a blocked event loop from looking like a stall.
+        waitedMs += CHECK_MS;
+        if (waitedMs < patienceMs * GROWTH ** stalls) continue;
+
+        // A store may reject a second request for an object while the first one is healthy.
+        send().then(outcome.resolve, (error: unknown) => (lastFailure = `, and a retry failed: ${messageOf(error)}`));
+        await waiter?.report(`the codec's store has not responded for ${Math.round(waitedMs / 1000)} s${lastFailure}`);
+        stalls++;
+        waitedMs = 0;
       }
+    } finally {
+      controller.abort();
     }
 
-    controller.abort();
-    if (timeouts.push(name) > TIMEOUTS_KEPT) timeouts.shift();
-    throw new Error(`timed out after ${seconds} s`);
+    if (stalls > 0) await waiter?.report();
+    return outcome.promise;
   }
 
-  async function entries() {
-    const found = [];
-    for await (const entry of store.list()) found.push(entry);
-    return found;
+  function transfer<T>(request: Request<T>, uploadBytes = 0): Promise<T> {
+    const patienceMs = PATIENCE_MS + 1000 * Math.floor(uploadBytes / BYTES_PER_SECOND);
+    if (!waiter) return race(request, patienceMs);
+    return waiter.waiting(race(request, Math.min(patienceMs, waiter.patienceMs())));
   }
 
   return {
-    put(name, data) {
-      const seconds = CALL_SECONDS + Math.floor(data.length / BYTES_PER_SECOND);
-      return call(name, seconds, (signal) => store.put(name, data, { signal }));
-    },
-    get: (name) => call(name, CALL_SECONDS, (signal) => store.get(name, { signal })),
-    delete: (name) => call(name, CALL_SECONDS, (signal) => store.delete(name, { signal })),
-    async *list() {
-      yield* await call("", LIST_SECONDS, entries);
-    },
+    put: (name, data) => transfer((signal) => store.put(name, data, { signal }), data.length),
+    get: (name) => transfer((signal) => store.get(name, { signal })),
   };
 }
 

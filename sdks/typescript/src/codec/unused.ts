@@ -6,7 +6,6 @@ import { type Duration, toMs } from "../core/time.js";
 import { type Listed, listing, noteOf, storeId, UNUSED, USED } from "./notes.js";
 import { Reader } from "./reader.js";
 import { NAME, type Store } from "./stores.js";
-import { withDeadlines } from "./transfers.js";
 
 type Verdict = "keep" | "unowned" | "foreign" | "noteUsed" | "mark" | "dropNote" | "delete";
 
@@ -21,7 +20,7 @@ export async function removeUnused(
 ): Promise<string[]> {
   refuseUnknown(rest, "removeUnused");
   const { connection, logger } = client[link];
-  const store = connection.codec.store && withDeadlines(connection.codec.store);
+  const { store } = connection.codec;
   const before = Date.now() - toMs(olderThan ?? {}, "olderThan");
   if (!store) throw new TypeError("The client's codec has no store");
   const reader = await Reader.open(connection);

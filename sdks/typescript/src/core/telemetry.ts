@@ -10,6 +10,7 @@ interface SpanContext {
   traceId: string;
   spanId: string;
   traceFlags: number;
+  isRemote?: boolean;
   traceState?: TraceState;
 }
 
@@ -28,11 +29,12 @@ interface SpanOptions {
 
 /** Pass the module `@opentelemetry/api`. The SDK uses its `trace`, `context`, `propagation` and `createTraceState`. */
 export interface Telemetry {
-  context?: { active(): unknown };
+  context?: { active(): unknown; with?(context: unknown, work: () => unknown): unknown };
   propagation?: { inject(context: unknown, carrier: Record<string, string>): void };
   createTraceState?(text: string): TraceState;
   trace: {
     getActiveSpan(): Span | undefined;
+    setSpanContext?(context: unknown, span: SpanContext): unknown;
     getTracer(name: string): {
       startActiveSpan(name: string, options: SpanOptions, work: (span: Span) => unknown): unknown;
     };
@@ -40,7 +42,7 @@ export interface Telemetry {
 }
 
 const STATUS_ERROR = 2;
-export const KIND_CONSUMER = 4;
+const KIND_CONSUMER = 4;
 
 /** Names the active span, if there is one. */
 export function traceContext(telemetry: Telemetry | undefined): Wire["TraceContext"] | undefined {
@@ -56,7 +58,7 @@ export function traceContext(telemetry: Telemetry | undefined): Wire["TraceConte
   return tracestate ? { traceparent, tracestate } : { traceparent };
 }
 
-export function linksTo(telemetry: Telemetry | undefined, trace?: Wire["TraceContext"] | null): SpanOptions["links"] {
+function linksTo(telemetry: Telemetry | undefined, trace?: Wire["TraceContext"] | null): SpanOptions["links"] {
   const [, traceId, spanId, flags] = trace?.traceparent.split("-") ?? [];
   if (!traceId || !spanId || !flags) return [];
   const traceState = trace?.tracestate ? telemetry?.createTraceState?.(trace.tracestate) : undefined;
@@ -82,4 +84,25 @@ export function inSpan<T>(
       span.end();
     }
   }) as Promise<T>;
+}
+
+type Traced = Pick<Wire["AssignmentView"], "id" | "execution_kind" | "attempt_index" | "trace_context" | "terms">;
+
+/** Runs work in the span of a run. It links to the submit, and the server decides whether that is also its parent. */
+export function inRunSpan<T>(
+  telemetry: Telemetry | undefined,
+  task: Traced,
+  work: (fail?: (message: string) => void) => Promise<T>,
+): Promise<T> {
+  if (!telemetry) return work();
+  const links = linksTo(telemetry, task.trace_context);
+  const attributes = { execution_id: task.id, kind: task.execution_kind, attempt: task.attempt_index };
+  const run = (root: boolean) =>
+    inSpan(telemetry, `run ${task.execution_kind}`, () => ({ root, kind: KIND_CONSUMER, attributes, links }), work);
+
+  const { context, trace } = telemetry;
+  const submit = links?.[0]?.context;
+  if (!(submit && task.terms?.continues_trace && context?.with && trace.setSpanContext)) return run(true);
+  const parent = trace.setSpanContext(context.active(), { ...submit, isRemote: true });
+  return context.with(parent, () => run(false)) as Promise<T>;
 }

@@ -100,7 +100,12 @@ export class Attempt {
     body.step = this.next.step;
     const call = () => inBody(body, () => work(this.next));
     const start = () =>
-      inSpan(lease.host.telemetry, "step", options, () => state.activation?.guardBody(this.site, call) ?? call());
+      inSpan(
+        lease.host.telemetry,
+        `step ${name}`,
+        options,
+        () => state.activation?.guardBody(this.site, call) ?? call(),
+      );
     const limitMs = toMs(ifNegative(this.policy.timeout, 1), "timeout");
     if (!limitMs) return this.#store(await start());
     const limit = new AbortController();

@@ -2,6 +2,7 @@
 import type { Encoded, Schema } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { childPolicy, type Policy, request, type Task, type TaskLike, toTask } from "../core/task.js";
+import { traceContext } from "../core/telemetry.js";
 import { type Duration, epochMs, ifNegative, toMs } from "../core/time.js";
 import { type Branch, cause } from "./choice.js";
 import type { Journal } from "./journal.js";
@@ -58,6 +59,12 @@ function childEntry(site: Site, task: Task, payload: unknown, options: SpawnOpti
   return { child, delayMs: toMs(ifNegative(delay, 0), "delay") };
 }
 
+function traced(site: Site, entry: ChildEntry): ChildEntry {
+  const trace_context = traceContext(site.state.lease.host.telemetry);
+  if (!trace_context || !entry.child) return entry;
+  return { ...entry, child: { ...entry.child, policy: { trace_context, ...(entry.child.policy as object) } } };
+}
+
 /** Calls `build` only for a child that is not stored yet. */
 export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, build: () => ChildEntry): Spawning<Out> {
   const { state, name } = site;
@@ -69,7 +76,7 @@ export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, bui
         kind: "spawn",
         name,
         of: state.lease.hasSteps2 ? state.journal.adoptable.get(name) : undefined,
-        ...build(),
+        ...traced(site, build()),
       });
     } catch (error) {
       state.push(refusalEntry(state.lease, name, messageOf(error)));

@@ -5,7 +5,7 @@ import { checkSize, decode, encode, type Encoded, parse, sizeOf } from "../core/
 import { checkDefaults } from "../core/defaults.js";
 import { CodecError, messageOf, Permanent, Transient } from "../core/errors.js";
 import { STEP_RETRIES, type StepSettings, type Task } from "../core/task.js";
-import { inSpan, KIND_CONSUMER, linksTo } from "../core/telemetry.js";
+import { inRunSpan } from "../core/telemetry.js";
 import type { Cache } from "../steps/cache.js";
 import { drive } from "../steps/driver.js";
 import type { Testing } from "../steps/state.js";
@@ -57,18 +57,9 @@ export const NO_STEPS = new Proxy({} as Steps, {
 });
 
 export function handle(lease: Lease, deployment: Deployment, cache: Cache, catalogue: Catalogue): Promise<Outcome> {
-  const { id, execution_kind: kind, attempt_index, trace_context } = lease.task;
-  const retryOn = deployment.handlers.get(kind)?.task.policy.retryOn;
+  const retryOn = deployment.handlers.get(lease.task.execution_kind)?.task.policy.retryOn;
   if (!lease.host.telemetry && !retryOn) return dispatch(lease, deployment, cache, catalogue);
-  // Days may lie between the submit and the run, so that span is a link and no parent.
-  const attributes = { execution_id: id, kind, attempt: attempt_index };
-  const options = () => ({
-    root: true,
-    kind: KIND_CONSUMER,
-    attributes,
-    links: linksTo(lease.host.telemetry, trace_context),
-  });
-  return inSpan(lease.host.telemetry, "run", options, async (fail) => {
+  return inRunSpan(lease.host.telemetry, lease.task, async (fail) => {
     const outcome = await dispatch(lease, deployment, cache, catalogue);
     if (outcome.type === "fail") {
       fail?.(outcome.reason);

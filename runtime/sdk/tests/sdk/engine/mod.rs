@@ -36,6 +36,7 @@ mod stage;
 pub mod steps;
 mod stops;
 mod timeouts;
+mod traces;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub mod transact;
 mod trips;

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import math
+import time
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -16,6 +18,7 @@ from .._values import Json, Misfit, Verbatim, decode, dumps, fitted, members_of
 from ..codec.calls import STORED, Coder, encode_request
 from ..codec.envelope import MARK
 from ..codec.places import ENTRY, REQUESTS, SUSPENSION
+from ..codec.transfers import Waiter
 from ..errors import CodecError, LeaseholdError, Refused, Unreachable
 
 if TYPE_CHECKING:
@@ -27,6 +30,38 @@ DOUBLINGS_MAX = 12
 """The parks in a row after which their time has reached an hour."""
 
 
+class _WaitingTask(Waiter):
+    """A task that waits for a download, or for the upload of an operation's values."""
+
+    def __init__(self, lease: Lease, operation: str | None = None) -> None:
+        self._lease = lease
+        self._operation = operation
+
+    def patience(self) -> float:
+        # The lease is not renewed while the task makes up for lost time, so a retry must come before it expires.
+        if not (timing := self._lease.timing):
+            return math.inf
+        return float(max(timing.renew_until - time.monotonic(), self._lease.task["lease_ttl_ms"] / 6000))
+
+    def waiting(self) -> AbstractContextManager[None]:
+        pause = self._lease.renewal_pause
+        return pause.losing_time(time.monotonic()) if pause else nullcontext()
+
+    def check(self, stalls: int) -> None:
+        # After a cancel, the server still takes the result of a step, whose undo must run.
+        is_needed = self._lease.lingers and self._operation == "write_steps" and stalls < 2
+        if self._lease.is_lost and not is_needed:
+            raise (Unreachable if self._operation else CodecError)("the task ended while it waited for the store")
+
+    async def report(self, stall: str | None) -> None:
+        if stall:
+            self._lease.log.warning("%s waits: %s", self._lease.id, stall)
+        # The transfer must go on even if the server is away, or the lease has just ended.
+        (error,) = await asyncio.gather(_show(self._lease, stall), return_exceptions=True)
+        if error:
+            self._lease.log.debug("the cause of a wait is not stored: %r", error)
+
+
 async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
     """Waits for an absent store while the lease lasts. Giving the task back would repeat the work behind the value."""
     if operation not in REQUESTS:
@@ -34,14 +69,11 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
     if lease.codec._layers and any(frame.get("mode") == "summary" for frame in arguments.get("frames", ())):
         lease.warn_once("", "%s writes a summary, which stays readable because the server merges it")
 
-    def is_abandoned() -> bool:
-        # After a cancel, the server still takes the result of a step, whose undo must run.
-        return lease.is_lost and not (lease.lingers and operation == "write_steps")
-
+    waiter = partial(_WaitingTask, lease, operation)
     pause, actor = 0.0, lease.mailbox.get("name")
     while True:
         try:
-            request = await encode_request(lease.codec, lease.store_id, operation, arguments, actor, is_abandoned)
+            request = await encode_request(lease.codec, lease.store_id, operation, arguments, actor, waiter)
         except Unreachable as error:
             if lease.is_lost or lease.has_lapsed:
                 error._lease_call = operation
@@ -53,11 +85,12 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
             if pause:
                 await _show(lease, None)
             return request
-        await asyncio.sleep(pause := min(pause * 2 or 0.05, 5))
+        with waiter().waiting():
+            await asyncio.sleep(pause := min(pause * 2 or 0.05, 5))
 
 
 def _decode(lease: Lease, work: Callable[[Coder], T]) -> Awaitable[T]:
-    return Coder.run(lease.codec, work, is_abandoned=lambda: lease.is_lost)
+    return Coder.run(lease.codec, work, waiter=partial(_WaitingTask, lease))
 
 
 async def entries(lease: Lease, items: list[Json]) -> list[Json]:
@@ -180,7 +213,7 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
         return False
 
 
-async def _show(lease: Lease, error: Exception | None) -> None:
+async def _show(lease: Lease, error: Exception | str | None) -> None:
     """Reports the cause of a wait, or its end, for `explain` and the findings."""
     report = str(error) if error else ""
     try:

@@ -48,29 +48,24 @@ class Coder:
         *,
         owner: Owner | None = None,
         may_block: bool = False,
-        is_abandoned: Callable[[], bool] = lambda: False,
+        waiter: Callable[[], transfers.Waiter] = transfers.Waiter,
     ) -> T:
         """Begins again when it meets a large value: with the owner of new objects, and off the event loop."""
         with suppress(_Slow):
             return work(cls(codec, may_block=False))
-        coder = cls(codec, may_block=True, owner=await owner() if owner and codec._store is not None else None)
+
+        store_id = await owner() if owner and codec._store is not None else None
+        new_coder = partial(cls, codec, may_block=True, owner=store_id)
         if may_block:
-            return work(coder)
-
-        has_left = False
-
-        def in_thread() -> T:
-            transfers.is_abandoned.set(lambda: has_left or is_abandoned())
-            return work(coder)
-
-        try:
-            return await asyncio.to_thread(in_thread)
-        finally:
-            has_left = True  # After a cancellation, this frees the executor's thread.
+            return work(new_coder())
+        if codec._store is None:
+            return await asyncio.to_thread(work, new_coder())
+        # Each try needs its own coder, so that all of them choose the same salts.
+        return await transfers.hedged(lambda: work(new_coder()), waiter())
 
     @property
     def _is_parallel(self) -> bool:
-        return self._may_block and self._codec._store is not None
+        return self._may_block and transfers.is_parallel(self._codec._store)
 
     def each(self, jobs: list[Callable[[], T]]) -> list[T]:
         """Runs jobs that may each download an object."""
@@ -182,13 +177,13 @@ async def encode_request(
     operation: str,
     arguments: Json,
     actor: str | None = None,
-    is_abandoned: Callable[[], bool] = lambda: False,
+    waiter: Callable[[], transfers.Waiter] = transfers.Waiter,
 ) -> Json:
     return await Coder.run(
         codec,
         lambda coder: coder.request(arguments, REQUESTS[operation], actor),
         owner=owner,
-        is_abandoned=is_abandoned,
+        waiter=waiter,
     )
 
 

@@ -14,7 +14,7 @@ from ..errors import CodecError, Unreachable
 from .canonical import canonical, released_spelling
 from .notes import USED, note_of
 from .stores import NAME, Store
-from .transfers import WithDeadlines
+from .transfers import before_call
 
 MARK = b'{"$leasehold":{'
 MARK_BASE64 = base64.b64encode(MARK).decode()
@@ -64,7 +64,7 @@ class Codec:
         if not all(isinstance(getattr(layer, "name", None), str) for layer in layers):
             raise TypeError("a codec takes layers such as Encryption first, and its store as store=")
         self._layers = layers
-        self._store = None if store is None else WithDeadlines(store)
+        self._store = store
         self._reasons = reasons
         self._public = {name: [one] if isinstance(one, str) else [*one] for name, one in (public or {}).items()}
         self._is_set = bool(layers) or store is not None
@@ -83,6 +83,7 @@ class Codec:
         # With the salt, new work does not take up an old object that is just being removed.
         name = f"{hashlib.sha256(data).hexdigest()}-{hashlib.sha256(salt).hexdigest()[:16]}"
         try:
+            before_call(len(data))
             if owner:  # The note comes first, so that a removal which deletes this name notices the write.
                 self._store.put(note_of(name, owner), USED)
             self._store.put(name, data)
@@ -175,6 +176,7 @@ class Codec:
         if self._store is None:
             raise ValueError("it needs a codec with a store; give this program the codec of its writer")
         try:
+            before_call()
             data = self._store.get(name)
         except Exception as error:
             raise ValueError(f"the codec's store does not return {name}: {error}") from error

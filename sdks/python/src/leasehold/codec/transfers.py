@@ -1,25 +1,33 @@
-"""Gives each call of a store a deadline, and moves several objects at once.
+"""Repeats transfers that get no response, and moves several objects at once.
 
-A blocking call cannot be interrupted. So it runs in a daemon thread, which its caller may leave behind.
+A hung transfer looks the same as a slow one. So the earlier tries keep running, and the first success wins.
+A store is called directly by the thread that encodes or decodes, because it may be bound to that thread.
 """
 
 from __future__ import annotations
 
+import asyncio
+import logging
+import math
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
+from contextlib import AbstractContextManager, nullcontext
 from contextvars import ContextVar, copy_context
-from datetime import datetime
+from dataclasses import dataclass, field
 from typing import TypeVar
 
-from .stores import Store
+from .stores import S3, Folder, Store
 
 T = TypeVar("T")
 
-CALL_SECONDS = 60.0
-LIST_SECONDS = 3600.0
+PATIENCE = 60.0
+"""The seconds before the second try."""
+
+GROWTH = 4
+"""Each wait is this many times longer than the last, because the tries may share a slow link."""
 
 BYTES_PER_SECOND = 64 << 10
 """An upload gets one more second for this many bytes."""
@@ -29,44 +37,97 @@ TRANSFERS_MAX = 16
 UPLOAD_BYTES_MAX = 32 << 20
 """Bounds the values that one call uploads at once, because each has encoded copies in memory."""
 
-_DOUBLINGS_MAX = 4
-_TIMEOUTS_KEPT = 1024
 _CHECK_SECONDS = 0.25
 
-is_abandoned: ContextVar[Callable[[], bool]] = ContextVar("is_abandoned", default=lambda: False)
-"""Returns true once nobody needs the transfers of this context any more."""
+log = logging.getLogger("leasehold")
 
 
-class WithDeadlines(Store):
-    def __init__(self, store: Store) -> None:
-        self._store = store
-        self._timeouts: deque[str] = deque(maxlen=_TIMEOUTS_KEPT)
-        """The names of the latest calls that timed out. Each doubles its next deadline, in case the object is large."""
+class Waiter:
+    """Whoever waits for a transfer. This base class is a client, and a worker overrides it."""
 
-    def put(self, name: str, data: bytes) -> None:
-        self._call(name, CALL_SECONDS + len(data) // BYTES_PER_SECOND, lambda: self._store.put(name, data))
+    def patience(self) -> float:
+        """Returns the seconds for which it can afford to wait for a response."""
+        return math.inf
 
-    def get(self, name: str) -> bytes:
-        return self._call(name, CALL_SECONDS, lambda: self._store.get(name))
+    def waiting(self) -> AbstractContextManager[None]:
+        return nullcontext()
 
-    def list(self) -> Iterable[tuple[str, datetime]]:
-        return self._call("", LIST_SECONDS, lambda: list(self._store.list()))
+    def check(self, stalls: int) -> None:
+        """Raises an error once nobody needs the transfer."""
 
-    def delete(self, name: str) -> None:
-        self._call(name, CALL_SECONDS, lambda: self._store.delete(name))
+    async def report(self, stall: str | None) -> None:
+        """Shows a stall, or its end."""
+        if stall:
+            log.warning("%s, so the request is sent again", stall)
 
-    def _call(self, name: str, seconds: float, call: Callable[[], T]) -> T:
-        seconds *= 1 << min(self._timeouts.count(name), _DOUBLINGS_MAX)
-        deadline = time.monotonic() + seconds
-        outcome = _start(call)
 
-        while not wait([outcome], _CHECK_SECONDS).done:
-            if is_abandoned.get()():
-                raise TimeoutError("the task has ended")
-            if time.monotonic() >= deadline:
-                self._timeouts.append(name)
-                raise TimeoutError(f"timed out after {seconds:g} s")
-        return outcome.result()
+@dataclass
+class _Progress:
+    """What the tries of one transfer share."""
+
+    at: float = field(default_factory=time.monotonic)
+    largest_upload: int = 0
+    is_over: bool = False
+
+
+_progress: ContextVar[_Progress | None] = ContextVar("progress", default=None)
+
+
+def before_call(upload_bytes: int = 0) -> None:
+    """Notes that a call of the store begins, or stops a try that is no longer needed."""
+    if progress := _progress.get():
+        if progress.is_over:
+            raise TimeoutError("the transfer has ended")
+        progress.at = time.monotonic()
+        progress.largest_upload = max(progress.largest_upload, upload_bytes)
+
+
+async def hedged(work: Callable[[], T], waiter: Waiter) -> T:
+    """Runs blocking work off the event loop. Returns its first try's outcome, unless a later try succeeds earlier."""
+    progress = _Progress()
+    affordable = waiter.patience()
+
+    def run() -> T:
+        _progress.set(progress)
+        return work()
+
+    first = asyncio.ensure_future(asyncio.to_thread(run))
+    tries: set[asyncio.Future[T]] = {first}
+    stalls = 0
+    try:
+        with waiter.waiting():
+            while not (winner := await _next_winner(tries, first)):
+                waiter.check(stalls)
+                patience = min(PATIENCE + progress.largest_upload // BYTES_PER_SECOND, affordable) * GROWTH**stalls
+                if time.monotonic() >= progress.at + patience:
+                    stalls += 1
+                    progress.at = time.monotonic()
+                    # Hung calls may occupy all threads of the executor.
+                    tries.add(asyncio.wrap_future(_start(run)))
+                    await waiter.report(f"the codec's store has not responded for {patience:.0f} s")
+            if stalls:
+                await waiter.report(None)
+        return winner.result()
+    finally:
+        progress.is_over = True
+        for one in tries:
+            one.cancel()
+
+
+async def _next_winner(tries: set[asyncio.Future[T]], first: asyncio.Future[T]) -> asyncio.Future[T] | None:
+    done, _ = await asyncio.wait(tries, timeout=_CHECK_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+    for one in done - {first}:
+        if not one.exception():
+            return one
+        # A store may reject a second request, or another thread, while the first try is healthy.
+        log.warning("a repeated transfer failed: %s", one.exception())
+        tries.remove(one)
+    return first if first in done else None
+
+
+def is_parallel(store: Store | None) -> bool:
+    """Returns true if the store is known to be thread-safe. A subclass may have state that is not."""
+    return type(store) in (Folder, S3)
 
 
 def in_parallel(jobs: Sequence[Callable[[], T]], largest_bytes: int = 0) -> list[T]:
@@ -98,6 +159,7 @@ def in_parallel(jobs: Sequence[Callable[[], T]], largest_bytes: int = 0) -> list
 
 def _start(call: Callable[[], T]) -> Future[T]:
     outcome: Future[T] = Future()
+    outcome.set_running_or_notify_cancel()
 
     def run() -> None:
         try:

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from functools import cache, partial
 from typing import Any, Generic, Unpack, overload
 
+from .. import _tracing
 from .._values import fitted, present
 from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import StepFailed
@@ -139,7 +140,9 @@ class ChildSteps:
                 request, undo = build(), build_undo and build_undo().body()
                 if (size := run.lease.codec._size(len(request.payload.data))) > VALUE_BYTES_MAX:
                     raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
-                child = request.body() | ({"detached": True} if detached else {})
+                child: dict[str, Any] = request.body() | ({"detached": True} if detached else {})
+                if trace := _tracing.current():
+                    child["policy"] = {"trace_context": trace, **child.get("policy", {})}
                 if not run.lease.has_steps_3 and request.options.keys() & {"group", "start_within", "start_by"}:
                     run.lease.warn_once(None, _NEEDS_FORMAT_6)
                 former = run.journal.former_children.get(full) if run.lease.has_steps_2 else None

@@ -1,0 +1,150 @@
+//! Repeats a transfer that gets no response, so that one lost request cannot hold a task for ever.
+//!
+//! A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins.
+
+use super::envelope::{BoxError, Codec, Store, hex_digest};
+use crate::worker::{Coded, TRANSFERRING};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The wait before the second request.
+const PATIENCE: Duration = Duration::from_mins(1);
+
+/// An upload gets one more second for this many bytes.
+const BYTES_PER_SECOND: u64 = 64 << 10;
+
+/// Each wait is this many times longer than the last, because the requests may share a slow link.
+const GROWTH: u32 = 4;
+
+/// The time for which the other requests of a finished upload may continue.
+const LEFTOVER_TIME: Duration = Duration::from_hours(1);
+
+type Request<T> = BoxFuture<'static, Result<T, BoxError>>;
+
+/// The open requests of one transfer. Each ends with its result, or with `None` if that does not count.
+type Requests<T> = FuturesUnordered<BoxFuture<'static, Option<Result<T, BoxError>>>>;
+
+impl Codec {
+    /// Sets the store of large values. An upload or download that gets no response is sent again.
+    #[must_use]
+    pub fn store(mut self, store: impl Store) -> Self {
+        Arc::make_mut(&mut self.0).store = Some((Arc::new(Hedged(Arc::new(store))), hex_digest));
+        self
+    }
+}
+
+struct Hedged(Arc<dyn Store>);
+
+#[async_impl]
+impl Store for Hedged {
+    async fn put(&self, name: &str, data: Bytes) -> Result<(), BoxError> {
+        let request = || {
+            let store = self.0.clone();
+            let name = name.to_owned();
+            let data = data.clone();
+            async move { store.put(&name, data).await }.boxed()
+        };
+        let patience = PATIENCE + Duration::from_secs(data.len() as u64 / BYTES_PER_SECOND);
+        let mut open = Requests::new();
+        let result = transfer(&mut open, patience, &request).await;
+
+        // Dropping a write halfway could truncate the object, in a store that writes in place.
+        if !open.is_empty() {
+            tokio::spawn(tokio::time::timeout(LEFTOVER_TIME, open.count()));
+        }
+        result
+    }
+
+    async fn get(&self, name: &str) -> Result<Bytes, BoxError> {
+        let request = || {
+            let store = self.0.clone();
+            let name = name.to_owned();
+            async move { store.get(&name).await }.boxed()
+        };
+        transfer(&mut Requests::new(), PATIENCE, &request).await
+    }
+
+    async fn list(&self) -> Result<Vec<(String, TimestampMs)>, BoxError> {
+        self.0.list().await
+    }
+
+    /// A delete is never repeated, because a late one could remove an object that has been written again.
+    async fn delete(&self, name: &str) -> Result<(), BoxError> {
+        self.0.delete(name).await
+    }
+}
+
+async fn transfer<T: Send + 'static>(
+    open: &mut Requests<T>,
+    patience: Duration,
+    request: &(dyn Fn() -> Request<T> + Sync),
+) -> Result<T, BoxError> {
+    // `Codec::encode` and `decode` also work on other executors, which have no timer for us.
+    if tokio::runtime::Handle::try_current().is_err() {
+        return request().await;
+    }
+    let Ok(task) = TRANSFERRING.try_with(Coded::clone) else { return race(open, patience, request, None).await };
+
+    let patience = patience.min(task.patience().unwrap_or(Duration::MAX));
+    task.losing_time(race(open, patience, request, Some(&task))).await
+}
+
+/// Returns the result of the first request, unless a later one succeeds before it.
+async fn race<T: Send + 'static>(
+    open: &mut Requests<T>,
+    mut patience: Duration,
+    request: &(dyn Fn() -> Request<T> + Sync),
+    task: Option<&Coded>,
+) -> Result<T, BoxError> {
+    open.push(request().map(Some).boxed());
+    let mut has_stalled = false;
+    let result = loop {
+        tokio::select! {
+            biased;
+            Some(result) = next_result(open) => break result,
+            () = sleep(task, patience) => {}
+        }
+
+        let reason = format!("the codec's store has not responded for {} s", patience.as_secs());
+        match task {
+            Some(task) if task.is_lease_lost() && has_stalled => return Err(reason.into()),
+            Some(task) => task.show(&reason).await,
+            None => tracing::warn!(reason, "a transfer is sent again"),
+        }
+        open.push(request().map(unless_failed).boxed());
+        has_stalled = true;
+        patience *= GROWTH;
+    };
+
+    if let Some(task) = task.filter(|_| has_stalled) {
+        task.note("").await;
+    }
+    result
+}
+
+async fn next_result<T>(open: &mut Requests<T>) -> Option<Result<T, BoxError>> {
+    loop {
+        if let Some(result) = open.next().await? {
+            return Some(result);
+        }
+    }
+}
+
+/// A store may reject a second request for an object while the first one is healthy.
+fn unless_failed<T>(result: Result<T, BoxError>) -> Option<Result<T, BoxError>> {
+    result.inspect_err(|error| tracing::warn!(%error, "a repeated transfer failed")).ok().map(Ok)
+}
+
+#[expect(clippy::disallowed_methods, reason = "outside a worker, a codec has no injected clock")]
+async fn sleep(task: Option<&Coded>, time: Duration) {
+    match task {
+        Some(task) => task.engine().clock().sleep(time).await,
+        None => tokio::time::sleep(time).await,
+    }
+}
