@@ -148,6 +148,8 @@ fn writing(options: &SqliteOptions, path: &Path) -> SqliteConnectOptions {
         .synchronous(synchronous)
         .pragma("wal_autocheckpoint", options.checkpoint_pages.saturating_mul(COPY_LATE).to_string())
         .pragma("journal_size_limit", options.wal_limit_bytes.min(i64::MAX as u64).to_string())
+        // An erasure cannot reach the earlier versions of a row in free space, so every delete must overwrite its bytes.
+        .pragma("secure_delete", "ON")
         // Every statement of a batch in every size it is used in.
         .statement_cache_capacity(256)
         .thread_name(|number| format!("sqlite-writer-{number}"))

@@ -3,8 +3,8 @@
 //! An output that has been closed, as `| head` does, is no error: whoever
 //! closed it wants no more. Any other failure to write changes the exit code.
 
-use crate::progress;
 use crate::table::Table;
+use crate::{json_escape, progress};
 use futures::future::BoxFuture;
 use leasehold_contract::SignalOutcome;
 use serde_json::{Value, json};
@@ -106,7 +106,7 @@ pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
 
 /// Writes a value as one line of JSON to the standard output.
 pub fn json(value: &Value) {
-    data(&value.to_string());
+    data(&json_escape::escape(&value.to_string()));
 }
 
 /// Shows an answer as JSON, or else some of its fields side by side.

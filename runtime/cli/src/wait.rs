@@ -7,7 +7,7 @@ use crate::server::Server;
 use crate::{output, payload, progress, time};
 use bytes::Bytes;
 use clap::Args;
-use leasehold_contract::{Reads, Work};
+use leasehold_contract::{Reads, Work, check_result_not_erased};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use serde_json::{Value, json};
@@ -51,6 +51,9 @@ pub(crate) async fn finish(
             _ => server.ask(server.routes().read_execution_status(&id)).await?.status.reason,
         };
         let result = result(&server, id, state, connection.json).await?;
+        if state == PublicState::Completed && result.is_none() {
+            server.ask(Box::pin(check_result_not_erased(&server.engine, id))).await?;
+        }
         Ok(Some((state, reason.filter(|reason| !reason.is_empty()), result)))
     };
     let (state, reason, result) = reconnect.until(connection, format!("wait {}", id.plain()), end).await?;

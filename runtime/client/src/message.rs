@@ -8,7 +8,7 @@ use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
 use leasehold_contract::EngineError;
-use leasehold_wire::{Envelope, STATE_HEADER};
+use leasehold_wire::{ERASED_HEADER, Envelope, STATE_HEADER};
 use std::fmt;
 use std::time::Duration;
 
@@ -74,6 +74,8 @@ pub struct Response {
     pub bytes: Bytes,
     /// The header with the final state of an execution.
     pub(crate) state: Option<HeaderValue>,
+    /// Whether a missing result was erased, if the server says so.
+    pub(crate) is_erased: Option<bool>,
     pub(crate) retry_after_ms: Option<u64>,
 }
 
@@ -121,9 +123,10 @@ impl Download {
     pub(crate) async fn collect(self) -> Result<Response, Error> {
         let status = self.status();
         let state = self.0.headers().get(STATE_HEADER).cloned();
+        let is_erased = self.0.headers().get(ERASED_HEADER).map(|value| value == "true");
         let retry_after_ms = retry_after_ms(self.0.headers());
         match Limited::new(self.0.into_body(), BODY_BYTES_MAX).collect().await {
-            Ok(body) => Ok(Response { status, bytes: body.to_bytes(), state, retry_after_ms }),
+            Ok(body) => Ok(Response { status, bytes: body.to_bytes(), state, is_erased, retry_after_ms }),
             Err(error) if error.is::<LengthLimitError>() => Err(Error::TooLarge(BODY_BYTES_MAX)),
             Err(error) => Err(Error::broken(&*error)),
         }

@@ -1,5 +1,7 @@
-//! The types of `erase_executions`.
+//! The types of `erase_executions`, and the check for an erased result.
 
+use crate::{Engine, EngineError, EngineResult};
+use leasehold_core::erasure::{ERASED_TAG, result_erased};
 use leasehold_core::ids::{ExecutionId, Namespace};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -96,5 +98,21 @@ impl ExecutionsErased {
     /// Joins the answers.
     pub const fn new(items: Vec<ErasedExecution>) -> Self {
         Self { items }
+    }
+}
+
+/// Tells an erased result from an empty one, after a read has found no result. It works with older servers too.
+///
+/// # Errors
+///
+/// The cause `result_erased`, or the error of reading the execution.
+#[doc(hidden)]
+pub async fn check_result_not_erased(engine: &dyn Engine, id: ExecutionId) -> EngineResult<()> {
+    match engine.get_execution_tag(id, ERASED_TAG.0).await {
+        Ok(Some(_)) => Err(result_erased(id)),
+        Ok(None) | Err(EngineError::NotFound { .. }) => Ok(()),
+        // A read token may read the result, but not the tags.
+        Err(EngineError::Contextual { context, .. }) if context == "scope_missing" => Ok(()),
+        Err(error) => Err(error),
     }
 }

@@ -61,7 +61,10 @@ mod work;
 mod workers;
 
 pub use derived::*;
-pub use erase::{ERASE_COPIES_MAX, ERASE_IDS_MAX, EraseExecutions, EraseOutcome, ErasedExecution, ExecutionsErased};
+pub use erase::{
+    ERASE_COPIES_MAX, ERASE_IDS_MAX, EraseExecutions, EraseOutcome, ErasedExecution, ExecutionsErased,
+    check_result_not_erased,
+};
 pub use executions::{BULK_MAX, Executions};
 pub use feed::{Feed, Resumable};
 pub use flows::{

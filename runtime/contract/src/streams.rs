@@ -256,12 +256,15 @@ pub struct FollowEnd {
     pub encoding: FrameEncoding,
     /// The reason why it did not complete.
     pub failure_reason: Option<String>,
+    /// True if the execution was erased, so that its frames and its result are gone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub erased: bool,
 }
 
 impl FollowEnd {
     /// Describes an end.
     pub fn new(public_state: PublicState, result: Option<&[u8]>, failure_reason: Option<String>) -> Self {
         let (result, encoding) = result.map(FrameEncoding::spell).unzip();
-        Self { public_state, result, encoding: encoding.unwrap_or_default(), failure_reason }
+        Self { public_state, result, encoding: encoding.unwrap_or_default(), failure_reason, erased: false }
     }
 }

@@ -254,6 +254,8 @@ pub trait Work: Send + Sync {
     }
 
     /// Waits as [`Self::wait_terminal`] does, and also returns the result. The default body answers `unavailable`.
+    ///
+    /// An erased result is an error with the cause `result_erased`.
     #[doc(hidden)]
     async fn wait_result(&self, _execution_id: ExecutionId, _max_wait: Duration) -> EngineResult<Option<Ending>> {
         Err(EngineError::Unavailable { op: "wait_result" })

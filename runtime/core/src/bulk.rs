@@ -8,7 +8,9 @@ use crate::state::PublicState;
 use crate::text;
 
 #[doc(hidden)]
-pub use crate::record::bulk::{BulkAction, BulkJob, BulkRefusal, BulkRoll, BulkState, IncompleteFlows, Order, Target};
+pub use crate::record::bulk::{
+    BulkAction, BulkJob, BulkRefusal, BulkRoll, BulkState, IncompleteFlows, Order, ReplayProgress, Target,
+};
 
 /// The most jobs that run at once.
 pub const RUNNING_MAX: usize = 16;

@@ -16,7 +16,7 @@ use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use leasehold_operations::OF_READ_TOKEN;
-use leasehold_wire::STATE_HEADER;
+use leasehold_wire::{ERASED_HEADER, STATE_HEADER};
 use std::sync::Arc;
 use thiserror::Error;
 
@@ -124,6 +124,9 @@ pub(crate) async fn apply(State(policy): State<Policy>, request: Request, next: 
         response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, policy.cors.allow_origin(&origin));
         if response.headers().contains_key(STATE_HEADER) {
             response.headers_mut().insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(STATE_HEADER));
+        }
+        if response.headers().contains_key(ERASED_HEADER) {
+            response.headers_mut().append(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(ERASED_HEADER));
         }
     }
     vary(&policy, response)

@@ -221,12 +221,16 @@ pub struct WaitTerminalQuery {
 /// The header with the final state, in the answer of a `get_execution_result` that has waited.
 pub const STATE_HEADER: &str = "leasehold-state";
 
+/// The header that says whether a completed execution lacks its result because of an erasure: `true` or `false`.
+pub const ERASED_HEADER: &str = "leasehold-erased";
+
 /// The query of `get_execution_result`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ResultQuery {
     /// The longest wait for the end, at most 60,000. The answer then names the final state in the header
     /// `Leasehold-State`. It is 204 if there is no result, and also lacks that header if the execution has not ended.
+    /// The header `Leasehold-Erased: true` marks the 204 of a result that was erased.
     pub wait_ms: Option<u64>,
 }
 

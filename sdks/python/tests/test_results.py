@@ -3,11 +3,11 @@
 import pytest
 from conftest import PATIENCE, forward, start
 
-from leasehold import ExecutionFailed, Permanent, StillRunning, Task, Worker
+from leasehold import ExecutionFailed, Permanent, ResultErased, StillRunning, Task, Worker
 from leasehold.codec import Codec, Encryption
 from leasehold.testing import Engine
 
-STATE = ["Leasehold-State"]
+STATE = ["Leasehold-State", "Leasehold-Erased"]
 
 
 def route(path):
@@ -31,6 +31,18 @@ def test_a_result_is_one_request(leasehold, mock_server, run_with, output, value
     id = leasehold.client.submit(task).id
     assert run_with(lambda client: client.execution(id, task).result(PATIENCE), mock_server(counting)) == value
     assert routes == ["result?wait_ms"]
+
+
+@pytest.mark.parametrize("headers", [STATE, STATE[:1], []], ids=["current", "0.4.0", "proxy"])
+def test_an_erased_result_is_an_error_and_an_empty_one_is_not(leasehold, mock_server, run_with, headers):
+    url = mock_server(lambda path, body: forward(leasehold.url, path, body, headers=headers))
+    id = start(leasehold, lambda: None).id
+    assert run_with(lambda client: client.execution(id).result(PATIENCE), url) is None
+
+    leasehold.client.call("erase_executions", execution_ids=[id])
+    with pytest.raises(ResultErased, match=f"the result of {id} was erased"):
+        run_with(lambda client: client.execution(id).result(PATIENCE), url)
+    assert run_with(lambda client: client.execution(id).wait(PATIENCE), url) == "completed"
 
 
 def test_a_result_passes_the_codec(run_with):

@@ -39,6 +39,7 @@ export {
   OutcomeUnknown,
   Permanent,
   Refused,
+  ResultErased,
   StepFailed,
   StillRunning,
   Transient,

@@ -1,6 +1,6 @@
 // The requests of `result()`, and its way back to the calls of an older server.
 import type { ServerResponse } from "node:http";
-import { bytes, Client, Permanent, StillRunning, task } from "leasehold";
+import { bytes, Client, Permanent, ResultErased, StillRunning, task } from "leasehold";
 import { expect, test } from "vitest";
 import { clock, engine, proxy, signal, worker } from "./rig.js";
 
@@ -92,4 +92,20 @@ test("an empty result arrives although a proxy removes the header", async () => 
   const { client, asked } = await spied(e.url, (response) => response.writeHead(204).end());
   expect(await client.execution((await e.client.submit("echo")).id).result()).toBeUndefined();
   expect(asked.slice(0, 3)).toEqual(["result?wait_ms", "wait?timeout_ms", "result"]);
+});
+
+test.each([
+  ["the current server", undefined],
+  ["a 0.4.0 server", (response: ServerResponse) => response.writeHead(204, { "leasehold-state": "completed" }).end()],
+  ["a proxy that removes headers", (response: ServerResponse) => response.writeHead(204).end()],
+])("an erased result is an error with %s, and an empty one is not", async (_, answer) => {
+  const e = await echoing();
+  const { client } = await spied(e.url, answer);
+  const run = client.execution((await e.client.submit("echo")).id);
+  await run.wait();
+  expect(await run.result()).toBeUndefined();
+
+  await e.client.call("erase_executions", { execution_ids: [run.id] });
+  await expect(run.result()).rejects.toThrow(ResultErased);
+  expect(await run.wait()).toBe("completed");
 });

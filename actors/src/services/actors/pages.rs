@@ -20,6 +20,8 @@ const READERS: u16 = 16;
 const SCANS_MAX: usize = 16;
 /// The fewest records of a scan, so that small groups do not cost a scan each.
 const SCAN_MIN: usize = 32;
+/// With a prefix, the first scan reads one record, and each further scan this many times more.
+const SCAN_GROWTH: usize = 8;
 /// Sorts after all keys, because no text has this byte.
 const LAST: u8 = 0xff;
 
@@ -81,13 +83,20 @@ async fn scan(
     room: usize,
 ) -> EngineResult<(Vec<Arc<Mailbox>>, Option<Place>)> {
     let kind = if args.stuck { KeptKind::StuckMailbox } else { KeptKind::Mailbox };
-    let (home, mut range, asked) = (Partition::flow(place.partition), kind.into(), room.max(SCAN_MIN));
+    let home = Partition::flow(place.partition);
+    let mut range = kind.into();
     if let (Some(namespace), Some(name)) = (&args.namespace, &args.name) {
         let group = MailboxAddress::group_of(namespace, name);
         range = kind.under(group);
         place = place.max(Place::before(home.index, group, args.prefix.as_deref().unwrap_or_default()));
     }
-    let (mut found, mut has_more) = (Vec::new(), true);
+
+    // Most partitions have few keys with a given prefix, or none. A full page would mostly hold the keys after them.
+    let asked_max = room.max(SCAN_MIN);
+    let mut asked = if args.prefix.is_some() { 1 } else { asked_max };
+    let is_one_group = args.namespace.is_some() && args.name.is_some();
+    let mut found = Vec::new();
+    let mut has_more = true;
     'scans: for _ in 0..SCANS_MAX {
         let after = kind.key(&[place.group.as_bytes(), &place.after]);
         let page =
@@ -101,11 +110,13 @@ async fn scan(
                 break 'scans;
             }
         }
-        if page.len() < asked {
+        if page.len() < asked || (is_one_group && place.after == [LAST]) {
             has_more = false;
             break;
         }
+        asked = asked_max.min(asked * SCAN_GROWTH);
     }
+
     if args.stuck {
         let keys: Vec<_> = found.iter().filter_map(address_in).map(|one| one.record_key(KeptKind::Mailbox)).collect();
         found = engine.read(op, home, &keys).await?.into_iter().flatten().collect();

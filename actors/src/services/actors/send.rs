@@ -11,6 +11,7 @@ use leasehold_contract::{
     SentMessage, SentToActor,
 };
 use leasehold_core::command::Sender;
+use leasehold_core::erasure::result_erased;
 use leasehold_core::error::ValidationKind;
 use leasehold_core::format::Format;
 use leasehold_core::record::Execution;
@@ -150,6 +151,8 @@ async fn add_state(engine: &EngineHandle, sent: &mut SentMessage, wait: Option<&
 
 async fn add_outcome(engine: &EngineHandle, sent: &mut SentMessage, execution: &Execution) -> EngineResult<()> {
     match execution.vector().public_state() {
+        // The response then has no state, so the client requests the result and learns about the erasure.
+        PublicState::Completed if execution.is_erased() => return Err(result_erased(execution.id)),
         PublicState::Completed => {
             let bytes = match execution.result.as_ref().map(in_record) {
                 None => return Ok(()),

@@ -113,16 +113,31 @@ async fn import_round(
 
 fn is_same(stored: &ActorSnapshot, item: &ExportedActor) -> bool {
     stored.schema == Some(item.schema)
-        && stored.state.as_ref().is_some_and(|state| tokens(state).eq(tokens(&item.state)))
+        && stored.state.as_ref().is_some_and(|state| normalized(state) == normalized(&item.state))
 }
 
-/// Returns the bytes of JSON without the space between its tokens, which a line of a file cannot always keep.
-fn tokens(json: &JsonText) -> impl Iterator<Item = u8> {
+/// Returns JSON without the differences that an export causes: space between tokens, and escapes of control characters.
+fn normalized(json: &JsonText) -> String {
+    let decode = |escape: &str| {
+        let code = u32::from_str_radix(escape.strip_prefix('u')?.get(..4)?, 16).ok()?;
+        char::from_u32(code).filter(|c| *c > '~')
+    };
+
+    let json = String::from_utf8_lossy(json.bytes());
+    let mut chars = json.chars();
+    let mut normalized = String::with_capacity(json.len());
     let mut is_in_text = false;
-    let mut is_escaped = false;
-    json.bytes().iter().copied().filter(move |byte| {
-        is_in_text ^= *byte == b'"' && !is_escaped;
-        is_escaped = *byte == b'\\' && !is_escaped;
-        is_in_text || !byte.is_ascii_whitespace()
-    })
+    while let Some(c) = chars.next() {
+        is_in_text ^= c == '"';
+        if c != '\\' {
+            normalized.extend((is_in_text || !c.is_ascii_whitespace()).then_some(c));
+        } else if let Some(decoded) = decode(chars.as_str()) {
+            normalized.push(decoded);
+            chars.nth(4);
+        } else {
+            normalized.push(c);
+            normalized.extend(chars.next());
+        }
+    }
+    normalized
 }

@@ -2,8 +2,10 @@
 //!
 //! A job takes all matches of a flow when it meets the first. It replays them upstreams first, so that each can wait
 //! for those before it. It cancels them downstreams first, so that no end lets another target start.
+//! A replay takes the messages of mailboxes separately, oldest first.
 
 use super::lasting;
+use super::messages::Messages;
 use crate::engine::EngineHandle;
 use crate::services::search::scan;
 use futures::future::OptionFuture;
@@ -12,6 +14,7 @@ use leasehold_contract::{BulkAction, BulkState, EngineError, EngineResult};
 use leasehold_core::bulk::{BulkJob, Target};
 use leasehold_core::flow::Graph;
 use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_core::mailbox::{MailboxAddress, MessageOrder};
 use leasehold_core::record::{Execution, RecordKey};
 use leasehold_core::search::{Filter, Place};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,22 +27,36 @@ pub(super) const TURN: usize = 256;
 /// The flows or records that are read at once.
 const AT_ONCE: usize = 8;
 
-/// The targets of one turn. Only `targets` and `next` are stored.
+/// The targets of one turn. Their waves are not stored.
 #[derive(Default)]
 pub(super) struct Batch {
     pub targets: Vec<Target>,
     pub next: Option<Place>,
     /// The flows with a missing member that is no target of a replay.
     pub incomplete: Vec<FlowId>,
-    /// The wave of each member. Other targets are in the first.
+    /// The last message that the job has taken, with these targets.
+    pub last_message: Option<MessageOrder>,
+    /// The wave of each member and message. Other targets are in the first.
     waves: BTreeMap<ExecutionId, u32>,
     /// The flows that the job has taken, each with the place of its last match. The search meets refused ones again.
     taken: BTreeMap<FlowId, Place>,
 }
 
+/// An execution that the search has found.
+struct Match {
+    target: Target,
+    place: Place,
+    flow_id: Option<FlowId>,
+    is_message: bool,
+}
+
 /// Returns the flow of an execution if the job must mind its dependencies.
 fn flow_of(job: &BulkJob, execution: &Execution) -> Option<FlowId> {
     execution.flow_id.filter(|_| job.order.action != BulkAction::Priority)
+}
+
+fn is_replayed_message(job: &BulkJob, execution: &Execution) -> bool {
+    job.order.action == BulkAction::Replay && execution.is_message()
 }
 
 fn waves_of<'g>(job: &BulkJob, graph: &'g Graph) -> impl Iterator<Item = (&'g Execution, u32)> {
@@ -56,19 +73,35 @@ impl Batch {
     /// Orders the stored targets of a job anew, after a failure or on another node.
     pub async fn recover(engine: &EngineHandle, job: &BulkJob) -> EngineResult<Self> {
         let mut batch = Self { targets: job.targets.clone(), ..Self::default() };
-        let ids: Vec<_> = job.targets.iter().map(|target| target.execution_id).collect();
+        batch.read_waves(engine, job).await?;
+        Ok(batch)
+    }
+
+    /// Assigns the waves. Each replayed message of a mailbox gets its own, so that a failed write cannot reorder them.
+    async fn read_waves(&mut self, engine: &EngineHandle, job: &BulkJob) -> EngineResult<()> {
+        let mut counts = BTreeMap::<MailboxAddress, u32>::new();
+        let ids: Vec<_> = self.targets.iter().map(|target| target.execution_id).collect();
         let read = |id: ExecutionId| engine.read_one::<Execution>(OP, id.home(), RecordKey::Execution(id.uuid()));
         for ids in ids.chunks(AT_ONCE) {
-            let unplaced = ids.iter().copied().filter(|id| !batch.waves.contains_key(id));
+            let unplaced = ids.iter().copied().filter(|id| !self.waves.contains_key(id));
             for execution in futures::future::join_all(unplaced.map(read).collect::<Vec<_>>()).await {
-                let execution = readable(execution)?.flatten().filter(|found| !batch.waves.contains_key(&found.id));
-                let Some(flow_id) = execution.and_then(|found| flow_of(job, &found)) else { continue };
+                let execution = readable(execution)?.flatten().filter(|found| !self.waves.contains_key(&found.id));
+                let Some(execution) = execution else { continue };
+                if is_replayed_message(job, &execution)
+                    && let Some(message) = readable(execution.message())?.flatten()
+                {
+                    let count = counts.entry(message.address).or_default();
+                    self.waves.insert(execution.id, *count);
+                    *count += 1;
+                }
+
+                let Some(flow_id) = flow_of(job, &execution) else { continue };
                 if let Some(graph) = readable(engine.graph(OP, flow_id).await)? {
-                    batch.waves.extend(waves_of(job, &graph).map(|(member, wave)| (member.id, wave)));
+                    self.waves.extend(waves_of(job, &graph).map(|(member, wave)| (member.id, wave)));
                 }
             }
         }
-        Ok(batch)
+        Ok(())
     }
 
     /// Returns the places of the targets, in groups. A group must be through before the next begins.
@@ -81,20 +114,34 @@ impl Batch {
     }
 
     /// Finds the targets of the next turn.
-    pub async fn following(self, engine: &EngineHandle, job: &BulkJob) -> EngineResult<Self> {
+    pub async fn following(self, engine: &EngineHandle, job: &BulkJob, messages: &mut Messages) -> EngineResult<Self> {
         let mut batch = Self { next: job.next, taken: self.taken, ..Self::default() };
         if job.next.is_none() || job.state == BulkState::Stopping {
             return Ok(batch);
         }
         batch.taken.retain(|_, last| Some(*last) < job.next);
         let limit = job.room().min(TURN as u64) as usize;
-        let convert = |found: &Execution| Some((job.target(found)?, Place::of(found), flow_of(job, found)));
+        messages.advance(job)?;
+        batch.last_message = messages.last;
+        if messages.is_active() {
+            return batch.take_messages(engine, job, messages, limit).await;
+        }
+
+        let convert = |found: &Execution| {
+            let is_message = is_replayed_message(job, found);
+            let target = job.target(found).filter(|_| !(is_message && messages.is_done()))?;
+            Some(Match { target, place: Place::of(found), flow_id: flow_of(job, found), is_message })
+        };
         let found = scan(engine, &job.order.filter, Filter::matches, job.next, limit, convert).await?;
+        if found.items.iter().any(|item| item.is_message) {
+            return batch.take_messages(engine, job, messages, limit).await;
+        }
+
         let mut asked: BTreeSet<_> = batch.taken.keys().copied().collect();
-        let first_met = found.items.iter().map(|(_, _, flow_id)| flow_id.filter(|flow_id| asked.insert(*flow_id)));
+        let first_met = found.items.iter().map(|item| item.flow_id.filter(|flow_id| asked.insert(*flow_id)));
         let graphs = first_met.map(|flow_id| OptionFuture::from(flow_id.map(|flow_id| engine.graph(OP, flow_id))));
         let mut graphs = stream::iter(graphs.collect::<Vec<_>>()).buffered(AT_ONCE);
-        for (target, place, flow_id) in found.items {
+        for Match { target, place, flow_id, .. } in found.items {
             if batch.targets.len() >= limit {
                 return Ok(batch);
             }
@@ -107,6 +154,21 @@ impl Batch {
         }
         batch.next = found.next;
         Ok(batch)
+    }
+
+    /// Takes the next messages, and leaves the cursor of the search unchanged.
+    async fn take_messages(
+        mut self,
+        engine: &EngineHandle,
+        job: &BulkJob,
+        messages: &mut Messages,
+        limit: usize,
+    ) -> EngineResult<Self> {
+        let next = messages.next(engine, job, limit).await?;
+        self.last_message = next.last().map(|(order, _)| *order).or(messages.last);
+        self.targets = next.into_iter().map(|(_, target)| target).collect();
+        self.read_waves(engine, job).await?;
+        Ok(self)
     }
 
     /// Takes the matches of a flow that the search has met at a place.

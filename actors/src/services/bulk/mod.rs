@@ -1,6 +1,7 @@
 //! Starts, shows and cancels bulk jobs, and runs the duty that carries them out.
 
 mod batch;
+mod messages;
 
 use crate::engine::EngineHandle;
 use crate::services::search::scan;
@@ -17,6 +18,7 @@ use leasehold_core::ids::BulkId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Named, Record};
 use leasehold_core::search::Filter;
+use messages::Messages;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,10 +97,11 @@ async fn keep(engine: &EngineHandle, bulk_id: BulkId, step: KeepBulk) -> EngineR
 /// Gives each open job a turn, until none is left. Then sleeps without touching the store.
 pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (mut was_failing, mut batches) = (false, BTreeMap::new());
+        let mut was_failing = false;
+        let mut states = BTreeMap::new();
         loop {
             engine.env.search.bulk_open.notified().await;
-            let failure = round(&engine, &mut batches).await.err();
+            let failure = round(&engine, &mut states).await.err();
             if let Some(error) = &failure {
                 if !was_failing {
                     tracing::warn!(%error, "a bulk job cannot go on now; it keeps trying");
@@ -111,26 +114,42 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     })
 }
 
-/// `batches` holds what the last round has found for each job.
-async fn round(engine: &EngineHandle, batches: &mut BTreeMap<BulkId, Batch>) -> EngineResult<()> {
-    let mut last = std::mem::take(batches);
+/// What this node remembers about a job between its turns.
+#[derive(Default)]
+struct JobState {
+    turn: u64,
+    batch: Option<Batch>,
+    messages: Messages,
+}
+
+async fn round(engine: &EngineHandle, states: &mut BTreeMap<BulkId, JobState>) -> EngineResult<()> {
     if engine.env.cluster.is_some() && !engine.keeps_registry() {
         // The next owner of the system partition continues the jobs.
+        states.clear();
         return Ok(());
     }
+
+    let jobs = engine.router.submit(KeepBulk::ReadOpen).await?;
+    states.retain(|id, _| jobs.iter().any(|job| job.bulk_id == *id));
+
     let mut result = Ok(());
-    for job in engine.router.submit(KeepBulk::ReadOpen).await? {
+    for job in jobs {
         // Before the turn, so that the next round comes even after a panic.
         engine.env.search.bulk_open.notify_one();
-        let turned = turn(engine, &job, last.remove(&job.bulk_id)).await;
-        result = turned.map(|batch| drop(batches.insert(job.bulk_id, batch))).and(result);
+        result = turn(engine, &job, states.entry(job.bulk_id).or_default()).await.and(result);
     }
     result
 }
 
-/// Changes the stored targets, and stores and returns the next ones.
-async fn turn(engine: &EngineHandle, job: &BulkJob, last: Option<Batch>) -> EngineResult<Batch> {
-    let last = match last.filter(|last| last.targets == job.targets) {
+/// Changes the stored targets, and stores the next ones.
+async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> EngineResult<()> {
+    // If the store has lost commits, this node remembers progress that has not happened.
+    if job.turn < state.turn {
+        *state = JobState::default();
+    }
+    state.turn = job.turn;
+
+    let last = match state.batch.take().filter(|last| last.targets == job.targets) {
         Some(last) => last,
         None => Batch::recover(engine, job).await?,
     };
@@ -146,13 +165,16 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, last: Option<Batch>) -> Engi
             }
         }
     }
-    let next = lasting(last.following(engine, job).await)?;
+    let next = lasting(last.following(engine, job, &mut state.messages).await)?;
     let found = next.as_ref().map(|next| (next.targets.clone(), next.next)).map_err(Clone::clone);
     let next = next.unwrap_or_default();
     let is_stored = !next.incomplete.is_empty() && engine.env.format.in_force() >= Format::FOUR;
-    let turn = BulkTurn { number: job.turn, acted, found, incomplete: is_stored.then(|| next.incomplete.clone()) };
+    let incomplete = is_stored.then(|| next.incomplete.clone());
+    let last_message = next.last_message.filter(|_| engine.env.format.in_force() >= Format::SEVEN);
+    let turn = BulkTurn { number: job.turn, acted, found, incomplete, last_message };
     keep(engine, job.bulk_id, KeepBulk::Advance(job.bulk_id, turn)).await?;
-    Ok(next)
+    state.batch = Some(next);
+    Ok(())
 }
 
 /// Passes on a result that belongs in the report. Fails with an error of the machinery, which repeats the turn.

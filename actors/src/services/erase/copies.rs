@@ -23,6 +23,7 @@ pub(super) async fn list(
     let mut linked = children(engine, execution).await?;
     linked.extend(execution.parent()?.map(|link| link.id));
     linked.extend(execution.tells()?);
+    linked.extend(execution.told_by()?);
     if execution.may_have_hooks() {
         linked.extend((0..=execution.replay_count).map(|replays| execution.hook_id(replays)));
     }

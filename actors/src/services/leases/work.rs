@@ -19,6 +19,7 @@ use leasehold_contract::{
     Assignment, Ending, EngineResult, Leases, PollTasks, Reads, RenewLease, TIMEOUTS_CAPABILITY, Task, TaskTerms, Work,
 };
 use leasehold_core::command::ClaimedExecution;
+use leasehold_core::erasure::result_erased;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, PollId, RequestId, WorkerInstanceId};
 use leasehold_core::record::{BlobKey, BlobKind, Execution, Holder};
@@ -127,7 +128,7 @@ impl EngineHandle {
     ///
     /// # Errors
     ///
-    /// Those of [`Work::wait_terminal`] and [`Reads::get_execution_result`].
+    /// Those of [`Work::wait_terminal`] and [`Reads::get_execution_result`], and the cause `result_erased`.
     pub async fn wait_outcome(
         &self,
         execution_id: ExecutionId,
@@ -135,9 +136,17 @@ impl EngineHandle {
     ) -> EngineResult<Option<(PublicState, Option<Bytes>)>> {
         let Some(execution) = self.wait_ended(execution_id, max_wait).await? else { return Ok(None) };
         let result = match execution.result.as_ref().map(in_record) {
+            None if execution.is_result_erased() => return Err(result_erased(execution_id)),
             None => None,
             Some(Some(bytes)) => Some(bytes),
-            Some(None) => self.get_execution_result(execution_id).await?,
+            Some(None) => {
+                let stored = self.get_execution_result(execution_id).await?;
+                // An erasure may have happened between the two reads.
+                if stored.is_none() && self.get("wait_result", execution_id).await?.is_result_erased() {
+                    return Err(result_erased(execution_id));
+                }
+                stored
+            }
         };
         Ok(Some((execution.vector().public_state(), result)))
     }

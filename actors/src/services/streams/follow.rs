@@ -178,7 +178,9 @@ impl Follower {
             PublicState::Cancelled => execution.cancellation_reason.clone(),
             _ => execution.failure_reason.clone(),
         };
-        let item = FollowItem::Ended(FollowEnd::new(state, result.transpose()?.as_deref(), reason));
+        let mut end = FollowEnd::new(state, result.transpose()?.as_deref(), reason);
+        end.erased = execution.is_erased();
+        let item = FollowItem::Ended(end);
         self.ready.push_back(Followed { cursor: END.to_owned(), item });
         self.ended = true;
         Ok(())

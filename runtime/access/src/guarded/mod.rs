@@ -38,6 +38,7 @@ mod audit;
 mod creates;
 mod declarations;
 mod derived;
+mod erasure;
 mod imports;
 mod limits;
 mod lists;

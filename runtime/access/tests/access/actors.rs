@@ -96,3 +96,23 @@ async fn a_tenant_imports_exports_deletes_and_erases_only_in_its_namespace_with_
     assert_eq!(["import_actors", "delete_actors", "erase_executions"].map(entries), [4, 2, 2]);
     assert!(!format!("{audit:?}").contains("MARKER"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_erases_nothing_in_a_lane_that_it_may_not_use() {
+    let world = World::new().await;
+    let root = world.guard(ROOT).await;
+    let mut key = confined("a");
+    key.lanes = vec!["mail".parse().unwrap()];
+    let tenant = world.key(key).await;
+    for (number, namespace, lane) in [(1, "a", "a:own"), (2, "a", "mail"), (3, "b", "ledger"), (4, "a", "ledger")] {
+        let (_, handle) = running(&root, create(id(number), namespace, lane)).await;
+        root.complete(&handle, None).await.unwrap();
+    }
+
+    assert_eq!(code(tenant.erase_executions(EraseExecutions::new(vec![id(1), id(4)])).await), "lane_refused");
+    let erased = tenant.erase_executions(EraseExecutions::new(vec![id(1), id(2), id(3)])).await.unwrap();
+    let outcomes: Vec<_> = erased.items.iter().map(|item| item.outcome.as_str()).collect();
+    assert_eq!(outcomes, ["erased", "erased", "not_found"]);
+    let by_root = root.erase_executions(EraseExecutions::new(vec![id(4)])).await.unwrap();
+    assert_eq!(by_root.items[0].outcome, EraseOutcome::Erased);
+}

@@ -9,11 +9,12 @@ use crate::error::CliError;
 use crate::refusal::ClientError;
 use crate::rows::{self, Layout, unbuffered};
 use crate::server::Server;
-use crate::{codec, output, payload, progress};
+use crate::{codec, json_escape, output, payload, progress};
 use clap::Args;
 use encoding_rs::Encoding;
 use leasehold_contract::{ExportActors, ExportedActor, ImportActors, JsonText, Streams, TRANSFER_BYTES};
 use leasehold_core::ids::Namespace;
+use leasehold_core::mailbox::STATE_BYTES_MAX;
 use serde::Serialize;
 use serde_json::json;
 use std::fs::File;
@@ -84,8 +85,7 @@ impl Export {
             })?;
             for item in &page.items {
                 let line = serde_json::to_string(item).map_err(|error| ClientError::Garbled(error.to_string()))?;
-                // JSON has line breaks only between its tokens.
-                output::data(&line.replace(['\n', '\r'], " "));
+                output::data(&json_escape::escape(&line));
             }
             if output::is_closed() {
                 return Ok(());
@@ -140,6 +140,17 @@ impl Report {
 /// The checked lines, each after its number and a space.
 type Checked = io::Lines<BufReader<File>>;
 
+/// Parses one line. The check and the import must agree, or a bad line would leave the file partly imported.
+fn parse_line(line: &str) -> Result<ExportedActor, String> {
+    if !line.starts_with('{') {
+        return Err("expected an object with `name`, `key`, `schema` and `state`".to_owned());
+    }
+
+    // The escapes of an export must not push a state over the size limit.
+    let shorter = (line.len() > STATE_BYTES_MAX).then(|| json_escape::unescape(line));
+    leasehold_input::from_json(shorter.as_deref().unwrap_or(line).as_bytes()).map_err(|error| error.to_string())
+}
+
 impl Import {
     pub async fn run(&self, server: &Server) -> Result<(), CliError> {
         let as_json = self.connection.json;
@@ -178,11 +189,7 @@ impl Import {
         let mut source = payload::open(&self.file)?;
         let read = Layout::json_lines(self.encoding).read(&self.file, &mut *source, &mut |row| {
             let line = row.payload;
-            if !line.starts_with('{') {
-                return Err("expected an object with `name`, `key`, `schema` and `state`".to_owned());
-            }
-            let mut item: ExportedActor =
-                leasehold_input::from_json(line.as_bytes()).map_err(|error| error.to_string())?;
+            let mut item = parse_line(line)?;
             if self.namespace.is_some() {
                 if *first_namespace.get_or_insert_with(|| item.namespace.clone()) != item.namespace {
                     return Err("it has another namespace than the first, and --namespace would mix them".to_owned());
@@ -218,7 +225,7 @@ impl Import {
         while numbers.len() < CALL_ITEMS && bytes < TRANSFER_BYTES {
             let Some(line) = lines.next().transpose()? else { break };
             let (number, json) = line.split_once(' ').ok_or(io::ErrorKind::InvalidData)?;
-            let mut item: ExportedActor = serde_json::from_str(json)?;
+            let mut item = parse_line(json).map_err(io::Error::other)?;
             item.namespace = self.namespace.clone().or(item.namespace);
             bytes += json.len();
             numbers.push(number.to_owned());

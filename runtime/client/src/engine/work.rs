@@ -4,7 +4,10 @@ use super::HttpEngine;
 use super::batch::{Answered, Item, Sent, is_repeatable};
 use crate::call::Call;
 use hyper::{Method, StatusCode};
-use leasehold_contract::{Assignment, Ending, EngineError, EngineResult, PollTasks, Task, Work};
+use leasehold_contract::{
+    Assignment, Ending, EngineError, EngineResult, PollTasks, RefusalCause, Task, Work, check_result_not_erased,
+};
+use leasehold_core::erasure::result_erased;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_macros::async_impl;
@@ -54,6 +57,7 @@ impl Work for HttpEngine {
         for wait_ms in self.waits.filling(max_wait) {
             match self.wait_result_once(execution_id, wait_ms).await {
                 Ok(None) => {}
+                Err(error) if error.refusal_cause() == Some(RefusalCause::ResultErased) => return Err(error),
                 // An older server refuses the parameter. A key without `payloads` may still wait.
                 Err(error) if error.root().code() == "invalid_input" => {
                     self.waiting_result.pause();
@@ -92,6 +96,11 @@ impl HttpEngine {
         let state = state.to_str().ok().and_then(PublicState::parse).ok_or_else(|| unreadable("not a state"))?;
         match result {
             Some(bytes) => Ok(Some((state, Some(self.filter_response("get_execution_result", bytes).await?)))),
+            None if response.is_erased == Some(true) => Err(result_erased(id)),
+            None if response.is_erased.is_none() && state == PublicState::Completed => {
+                check_result_not_erased(self, id).await?;
+                Ok(Some((state, None)))
+            }
             None => Ok(Some((state, None))),
         }
     }

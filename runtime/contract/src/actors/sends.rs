@@ -80,7 +80,8 @@ pub struct SentMessage {
     /// The parts in which a duplicate differs from the stored message: `payload`, `lane` or `policy`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differs: Vec<String>,
-    /// Its state when it was stored, or its end. It is null for a duplicate that cannot be read, as after retention.
+    /// Its state when it was stored, or its end. It is null for a duplicate that cannot be read, as after retention,
+    /// and for a duplicate ask whose result was erased.
     pub public_state: Option<PublicState>,
     /// The result.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]

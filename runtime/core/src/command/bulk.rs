@@ -2,13 +2,18 @@
 
 use super::flow::{FlowView, Halt, On, member_step};
 use super::replay_execution::ReplayAmongMany;
-use super::{CancelExecution, ChangePriority, CommandSource, FenceTriple, ReplayExecution, Step, Subject, text};
+use super::{
+    CancelExecution, ChangePriority, CommandSource, FenceTriple, ReplayExecution, Step, Subject, mailbox, text,
+};
 use crate::bulk::{self, EXAMPLES_MAX, KEPT_MAX, RUNNING_MAX};
 use crate::error::EngineError;
 use crate::ids::{BulkId, FlowId};
 use crate::log::Notice;
+use crate::mailbox::MessageOrder;
 use crate::partition::Partition;
-use crate::record::bulk::{BulkAction, BulkJob, BulkRefusal, BulkRoll, BulkState, IncompleteFlows, Target};
+use crate::record::bulk::{
+    BulkAction, BulkJob, BulkRefusal, BulkRoll, BulkState, IncompleteFlows, ReplayProgress, Target,
+};
 use crate::record::{Named, RecordKey};
 use crate::search::Place;
 use crate::steps::ChildRole;
@@ -59,6 +64,7 @@ impl Step for ActInBulk {
             BulkAction::Replay => {
                 let replay = ReplayExecution { execution_id, requested_by: Some(by), reason: order.reason.clone() };
                 member_step::decide(&ReplayAmongMany(replay), view, on)?;
+                mailbox::keep_ahead_of_poison(&mut view.view, on.context, &self.job, &execution)?;
                 member_step::follow_upstreams(view, on, execution_id, &|upstream| self.job.has_changed(upstream))?;
             }
             BulkAction::Priority => {
@@ -85,6 +91,9 @@ pub struct BulkTurn {
     /// The flows of those targets that their replay leaves incomplete. It needs format 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<Vec<FlowId>>,
+    /// The last message that a replay has taken as a target. It needs format 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_message: Option<MessageOrder>,
 }
 
 /// Arguments of `keep_bulk`. Answers with the jobs concerned.
@@ -180,6 +189,9 @@ fn advance(job: &mut BulkJob, turn: &BulkTurn) -> Result<(), EngineError> {
             job.targets.clone_from(targets);
             job.matched += targets.len() as u64;
             job.next = next.filter(|_| job.room() > 0);
+            if let Some(last) = turn.last_message {
+                job.extensions.set(&ReplayProgress(last))?;
+            }
             if let Some(flows) = &turn.incomplete {
                 let mut all = job.extensions.get::<IncompleteFlows>()?.unwrap_or_default();
                 all.count += flows.len() as u64;

@@ -45,6 +45,8 @@ causes! {
     CursorRolledBack "cursor_rolled_back" "cursor"
         "cursor_rolled_back: it is ahead of the log of this store, which was restored or has lost writes; \
          subscribe from an older cursor, `start` or `now`";
+    /// The execution has completed, but its result was erased.
+    ResultErased "result_erased" "execution_id" "the result of {} was erased";
 }
 
 const VALUE: &str = "{}";

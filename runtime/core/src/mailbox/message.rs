@@ -199,7 +199,7 @@ impl Execution {
         self.message().unwrap_or_default().filter(|message| message.is_actor && !self.has_journal())
     }
 
-    /// Returns the time at which a brief message goes once it has completed, unless its lane has a rule of its own.
+    /// Returns the time at which a brief message goes once it has completed, unless retention has a reason to keep it.
     pub fn brief_until(&self) -> Option<TimestampMs> {
         let ended_at = self.ended_at().filter(|_| !self.is_lost())?;
         self.brief()?.key_until.max(Some(ended_at.plus(BRIEF_MS))).filter(|until| *until < NEVER)

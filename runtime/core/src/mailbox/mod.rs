@@ -7,6 +7,7 @@ mod address;
 mod calls;
 mod events;
 mod message;
+mod order;
 mod records;
 mod task;
 
@@ -17,6 +18,7 @@ pub use calls::{
 };
 pub use events::thin_events;
 pub use message::{Message, is_rejection};
+pub use order::MessageOrder;
 pub use records::{ActorReminder, ActorState, Mailbox, MailboxPage, MailboxPause, StuckMailbox};
 pub use task::{ActorTask, Follower};
 

@@ -6,6 +6,7 @@
 
 use super::{Execution, Extension, Extensions, KeptKind, Named, RecordKey, Tag};
 use crate::ids::{BulkId, ExecutionId, FlowId};
+use crate::mailbox::MessageOrder;
 use crate::search::{Filter, Place};
 use crate::state::wire_enum;
 use crate::time::TimestampMs;
@@ -95,6 +96,14 @@ pub struct IncompleteFlows {
 
 impl Extension for IncompleteFlows {
     const TAG: u16 = Tag::IncompleteFlows as u16;
+}
+
+/// The last message that a replay has taken. The search cursor cannot say that, because it moves newest first.
+#[derive(bincode::Encode, bincode::Decode)]
+pub struct ReplayProgress(pub MessageOrder);
+
+impl Extension for ReplayProgress {
+    const TAG: u16 = Tag::ReplayProgress as u16;
 }
 
 /// A job with its progress.

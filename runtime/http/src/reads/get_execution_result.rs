@@ -12,23 +12,27 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, NoContent, Response};
 use bytes::Bytes;
-use leasehold_contract::{Ending, Engine, EngineError, EngineResult};
+use leasehold_contract::{Ending, Engine, EngineError, EngineResult, RefusalCause, check_result_not_erased};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_wire::openapi::Endpoint;
-use leasehold_wire::{ResultQuery, STATE_HEADER, WAIT_MAX_MS};
+use leasehold_wire::{ERASED_HEADER, ResultQuery, STATE_HEADER, WAIT_MAX_MS};
 use std::time::Duration;
 
 /// The result or 204. After a wait that has seen the end, a header names the state.
 pub(crate) struct ResultAnswer {
     state: Option<PublicState>,
     result: Option<Bytes>,
+    is_erased: bool,
 }
 
 impl IntoResponse for ResultAnswer {
     fn into_response(self) -> Response {
         let header = self.state.map(|state| [(STATE_HEADER, state.as_str())]);
-        (header, self.result.map(Octets).ok_or(NoContent)).into_response()
+        // `false` tells a client that no older server or proxy has left the header out.
+        let lacks_result = self.state == Some(PublicState::Completed) && self.result.is_none();
+        let erased = lacks_result.then_some([(ERASED_HEADER, if self.is_erased { "true" } else { "false" })]);
+        (header, erased, self.result.map(Octets).ok_or(NoContent)).into_response()
     }
 }
 
@@ -47,16 +51,20 @@ pub(crate) async fn handle(
 ) -> Result<ResultAnswer, Refusal> {
     let Some(wait_ms) = query.wait_ms else {
         let result = api.engine.get_execution_result(id).await?.ok_or_else(no_result)?;
-        return Ok(ResultAnswer { state: None, result: Some(result) });
+        return Ok(ResultAnswer { state: None, result: Some(result), is_erased: false });
     };
     let wait = Duration::from_millis(ids::within("wait_ms", wait_ms, 0, WAIT_MAX_MS)?);
     let ending = tokio::select! {
         biased;
-        ending = wait_for_result(&*api.engine, id, wait) => ending?,
-        () = Closing::closed(closing) => None,
+        ending = wait_for_result(&*api.engine, id, wait) => ending,
+        () = Closing::closed(closing) => Ok(None),
     };
-    let (state, result) = ending.unzip();
-    Ok(ResultAnswer { state, result: result.flatten() })
+    if ending.as_ref().is_err_and(|error| error.refusal_cause() == Some(RefusalCause::ResultErased)) {
+        return Ok(ResultAnswer { state: Some(PublicState::Completed), result: None, is_erased: true });
+    }
+
+    let (state, result) = ending?.unzip();
+    Ok(ResultAnswer { state, result: result.flatten(), is_erased: false })
 }
 
 /// Waits for an end with its result. An engine without `wait_result` gets two calls.
@@ -66,7 +74,11 @@ async fn wait_for_result(engine: &dyn Engine, id: ExecutionId, max_wait: Duratio
         answer => return answer,
     }
     let Some(state) = engine.wait_terminal(id, max_wait).await? else { return Ok(None) };
-    Ok(Some((state, engine.get_execution_result(id).await?)))
+    let result = engine.get_execution_result(id).await?;
+    if state == PublicState::Completed && result.is_none() {
+        check_result_not_erased(engine, id).await?;
+    }
+    Ok(Some((state, result)))
 }
 
 fn no_result() -> Refusal {

@@ -1,7 +1,9 @@
 //! Waits for the result of a message to a durable actor.
 
 use super::target::{self, Target};
-use leasehold_contract::{EngineError, EngineResult, ExplainExecution, Feed, FollowExecution, FollowItem, SentMessage};
+use leasehold_contract::{
+    EngineError, EngineResult, ExplainExecution, Feed, FollowExecution, FollowItem, RefusalCause, SentMessage,
+};
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::mailbox::{REJECTED, is_rejection};
 use leasehold_core::state::PublicState;
@@ -52,7 +54,7 @@ pub enum AskError {
         /// The reason why it waits, or why its end could not be read.
         cause: String,
     },
-    /// The engine has refused the message, or the result has another type.
+    /// The engine has refused the message, or the result was erased or has another type.
     Engine(EngineError),
 }
 
@@ -154,6 +156,7 @@ async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Optio
                 return Err(AskError::Timeout { execution_id, cause: cause(target, execution_id).await });
             }
             Err(error @ EngineError::NotFound { .. }) => return Err(error.into()),
+            Err(error) if error.refusal_cause() == Some(RefusalCause::ResultErased) => return Err(error.into()),
             // The caller must not take this for a refusal, and send the message again.
             Err(error) => return Err(AskError::Timeout { execution_id, cause: error.to_string() }),
         },

@@ -71,7 +71,7 @@ pub use {events::forward_events, local::Client};
 use bytes::Bytes;
 use leasehold_contract::{
     CancelExecution, Cancelled, CommandSource, EngineResult, ExecutionSnapshot, Executions, FenceTriple, Reads,
-    ReplayExecution, Replayed,
+    ReplayExecution, Replayed, check_result_not_erased,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
@@ -122,7 +122,7 @@ both_clients!(
         /// # Errors
         ///
         /// `timeout` when it has not; `execution_not_found`. A partition without
-        /// an owner is waited for.
+        /// an owner is waited for. An erased result is an error with the cause `result_erased`.
         pub async fn wait(&self, id: ExecutionId, max: Duration) -> EngineResult<Outcome> {
             target::wait(&*self.target, id, max).await
         }
@@ -140,9 +140,12 @@ both_clients!(
         ///
         /// # Errors
         ///
-        /// Returns the error from the store.
+        /// Returns the error from the store, or one with the cause `result_erased`.
         pub async fn result(&self, id: ExecutionId) -> EngineResult<Option<Bytes>> {
             let stored = retrying(&*self.target, || self.engine().get_execution_result(id)).await?;
+            if stored.is_none() {
+                retrying(&*self.target, || check_result_not_erased(self.engine(), id)).await?;
+            }
             self.target.codec().open_bytes(stored).await
         }
 

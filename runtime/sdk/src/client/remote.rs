@@ -18,6 +18,7 @@ use leasehold_client::wire::{
 };
 use leasehold_contract::{
     DeliverSignal, Engine, EngineError, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work,
+    check_result_not_erased,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
@@ -330,7 +331,12 @@ impl Target for Remote {
         };
         let ended = self.answered(left + grace, self.engine.wait_terminal(id, left)).await;
         let Some(public_state) = ended.transpose()?.flatten() else { return Ok(None) };
-        Ok(Some(Outcome { public_state, result: self.engine.get_execution_result(id).await? }))
+
+        let outcome = Outcome { public_state, result: self.engine.get_execution_result(id).await? };
+        if outcome.is_success() && outcome.result.is_none() {
+            check_result_not_erased(self.engine(), id).await?;
+        }
+        Ok(Some(outcome))
     }
 }
 

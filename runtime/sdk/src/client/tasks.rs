@@ -153,7 +153,7 @@ pub enum TaskError {
         /// The reason why the task is waiting, or why the engine could not be reached.
         cause: String,
     },
-    /// The engine refused the request, or the result could not be decoded.
+    /// The engine refused the request, or the result was erased or could not be decoded.
     Engine(EngineError),
 }
 

@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._overload import is_overload
 from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, advised_pause, is_outage
-from .errors import LeaseholdError, Refused, StillRunning
+from .errors import LeaseholdError, Refused, ResultErased, StillRunning
 
 if TYPE_CHECKING:
     from .execution import AsyncExecution
+
+ERASED_TAG = "leasehold.erased"
 
 _WAITING_RESULT = "result with wait_ms"
 
@@ -66,6 +68,20 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
             raise StillRunning(f"{id} has not ended in time{cause}; `leasehold explain {id}` shows the cause")
 
 
+async def check_not_erased(execution: AsyncExecution[Any], header: str | None = None) -> None:
+    """Raises `ResultErased` if an erasure has removed the result. Without the server's header, it reads the tag."""
+    is_erased = header == "true"
+    if header is None:
+        try:
+            is_erased = ERASED_TAG in (await execution._call("describe_execution"))["tags"]
+        except Refused as refusal:
+            # A read token may not read tags, and retention may have removed the execution since its end.
+            if refusal.code not in ("scope_missing", "execution_not_found"):
+                raise
+    if is_erased:
+        raise ResultErased(execution.id)
+
+
 def _seconds_until(end: float) -> float:
     return max(min(end - time.monotonic(), WAIT_MAX), 0)
 
@@ -97,6 +113,8 @@ async def _with_result(execution: AsyncExecution[Any], seconds: float) -> Ending
             servers.note_lack(_WAITING_RESULT)
         return None
     if state := headers[0].get("Leasehold-State"):
+        if state == "completed" and data is None:
+            await check_not_erased(execution, headers[0].get("Leasehold-Erased"))
         return Ending(state, data or b"")
     if data is not None:  # A server of 0.1.0 ignores the parameter.
         servers.note_lack(_WAITING_RESULT)

@@ -64,6 +64,14 @@ class ExecutionFailed(LeaseholdError):
         self.id, self.state, self.category, self.reason = id, state, category, reason
 
 
+class ResultErased(LeaseholdError):
+    """The execution `id` has completed, but its result was erased."""
+
+    def __init__(self, id: str) -> None:
+        super().__init__(f"the result of {id} was erased")
+        self.id = id
+
+
 class StillRunning(LeaseholdError, TimeoutError):
     """The caller's timeout passed. Nothing was cancelled."""
 

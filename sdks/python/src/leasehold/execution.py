@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from uuid import uuid4
 
 from ._blocking import blocking
-from ._ending import wait_for_end
+from ._ending import check_not_erased, wait_for_end
 from ._io import drive
 from ._values import MAILBOX_MARK, Duration, Json, Misfit, decode, encode, ms, present, wait_ms
 from .errors import REJECTED, ExecutionFailed, Refused, StillRunning
@@ -106,7 +106,10 @@ class AsyncExecution(Generic[Out]):
         return (await wait_for_end(self, _end_of(timeout), wants_result=False)).state
 
     async def result(self, timeout: Duration | None = None) -> Out:
-        """Waits for the result. Raises `ExecutionFailed` for any other end, and `StillRunning` after the timeout."""
+        """Waits for the result. Raises `ExecutionFailed` for any other end, and `StillRunning` after the timeout.
+
+        Raises `ResultErased` if the execution completed and was then erased.
+        """
         state, data = await wait_for_end(self, _end_of(timeout), wants_result=True)
         if state != "completed":
             raise await self._failure(state)
@@ -116,6 +119,7 @@ class AsyncExecution(Generic[Out]):
             except Refused as refusal:
                 if refusal.code != "result_not_found":
                     raise
+                await check_not_erased(self)
         return self._decode(data)
 
     def _decode(self, data: bytes | None) -> Out:

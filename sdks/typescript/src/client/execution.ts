@@ -112,11 +112,12 @@ export class Execution<Out = unknown> {
     }
   }
 
-  /** Waits for the end and returns the result. Any other end is thrown as `ExecutionFailed`. */
+  /** Waits for the result. Any other end is thrown as `ExecutionFailed`, and an erasure as `ResultErased`. */
   async result(options: WaitOptions = {}): Promise<Out> {
     const { state, stored } = await this.#wait(options, "endWithResult");
     if (state !== "completed") throw await this.#failure(state);
     const bytes = stored ? stored.bytes : await this.#link.results.stored(this.id);
+    if (!bytes) await this.#link.results.checkNotErased(this.id, stored?.erasedHeader);
     return decode(bytes && (await this.#api.codec.decode(bytes)), this.#output, "the result");
   }
 

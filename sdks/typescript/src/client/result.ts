@@ -3,13 +3,13 @@ import { type Connection, segment } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
-import { isRefused, Refused } from "../core/errors.js";
+import { isRefused, Refused, ResultErased } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 
 export interface End {
   state: Wire["PublicState"];
   /** Set if the result came with the end. Its `bytes` are absent if the execution has none. */
-  stored?: { bytes?: Uint8Array };
+  stored?: { bytes?: Uint8Array; erasedHeader?: string };
 }
 
 const pathOf = (id: string) => `/v1/executions/${segment(id, "id")}/result`;
@@ -21,7 +21,7 @@ const lacksWait = (error: unknown) =>
 async function read(reply: Reply) {
   const bytes = await reply.bytes();
   const state = reply.header("leasehold-state") as End["state"] | undefined;
-  return { state, bytes: reply.status === 204 ? undefined : bytes };
+  return { state, bytes: reply.status === 204 ? undefined : bytes, erasedHeader: reply.header("leasehold-erased") };
 }
 
 export class Results {
@@ -52,8 +52,8 @@ export class Results {
         overloadMs: waitMs,
         signal,
       };
-      const { state, bytes } = await this.connection.send(call, read);
-      if (state) return { state, stored: { bytes } };
+      const { state, bytes, erasedHeader } = await this.connection.send(call, read);
+      if (state) return { state, stored: { bytes, erasedHeader } };
       if (bytes) this.#wait.noteLack();
       // An early 204 may be an end whose header a proxy has removed. The same request again would spin.
       else if (waitMs > 0 && performance.now() - begun >= waitMs / 2) return undefined;
@@ -62,6 +62,20 @@ export class Results {
       this.#wait.noteLack();
     }
     return this.end(id, waitMs, signal);
+  }
+
+  /** Throws `ResultErased` if an erasure has removed the result. Without the server's header, it reads the tag. */
+  async checkNotErased(execution_id: string, header: string | undefined): Promise<void> {
+    let isErased = header === "true";
+    if (!header) {
+      try {
+        isErased = "leasehold.erased" in (await this.connection.call("describe_execution", { execution_id })).tags;
+      } catch (error) {
+        // A read token may not read tags, and retention may have removed the execution since its end.
+        if (!isRefused(error, "scope_missing") && !isRefused(error, "execution_not_found")) throw error;
+      }
+    }
+    if (isErased) throw new ResultErased(execution_id);
   }
 
   /** Reads the result of an execution that has completed. Returns none for an empty one. */

@@ -85,6 +85,19 @@ export class ExecutionFailed extends LeaseholdError {
   }
 }
 
+/** The execution has completed, but its result was erased. */
+export class ResultErased extends LeaseholdError {
+  static {
+    share(this, "ResultErased");
+  }
+
+  override name = "ResultErased";
+
+  constructor(readonly id: string) {
+    super(`The result of ${id} was erased.`);
+  }
+}
+
 /** A wait has timed out. The execution goes on. */
 export class StillRunning extends LeaseholdError {
   static {

@@ -1,9 +1,10 @@
 //! `stage_dependency_edge`: one more dependency of the graph. Nothing waits
 //! for it before it is applied.
 
-use super::edges::{Counts, NewEdge, connect, downstreams};
+use super::edges::{Counts, NewEdge, connect, data_ref, downstreams};
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
+use crate::erasure::result_erased;
 use crate::error::{ConflictKind, StateKind};
 use crate::flow::{CYCLE_SEARCH_NODES_MAX, Reach, check_dependency_kind, check_edges, check_revision, reaches};
 use crate::ids::{EdgeId, ExecutionId, FlowId};
@@ -73,6 +74,9 @@ impl DecideFlow for StageDependencyEdge {
         }
         if view.execution(downstream)?.vector().is_terminal() {
             return Err(StateKind::NotRunnable.into());
+        }
+        if data_ref(self.data_passing_ref.as_deref()).is_some() && view.execution(upstream)?.is_result_erased() {
+            return Err(result_erased(upstream).into());
         }
         check_edges(flow.edge_count as usize + 1)?;
 

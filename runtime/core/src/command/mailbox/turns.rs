@@ -1,8 +1,10 @@
 //! Lets messages join and leave, frees each front in its turn, and notices one that is stuck.
 
 use super::kept::keeps_result;
+use super::replay_order::replayed_ahead;
 use crate::command::{losses, standing};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::mailbox::{ActorState, Mailbox, MailboxAddress, MailboxPause, Message, OnFailure, STUCK_MS};
@@ -43,9 +45,14 @@ pub(in crate::command) fn join(
             Some(pause) => pause.poison = None,
             None => mailbox.resume(view, now),
         }
-        mailbox.insert(0, id);
+        let position = replayed_ahead(view, &mailbox, &next);
+        mailbox.insert(position, id);
         message.page = Some(0);
     } else if message.page.is_none() {
+        let is_new = next.replay_count == 0 && next.attempt.is_none();
+        if is_new && view.format() >= Format::SEVEN {
+            mailbox.number_arrival(&mut next)?;
+        }
         message.page = Some(mailbox.push(view, id)?);
     } else if mailbox.front() == Some(id) {
         // It is replayed before it has settled, and keeps its place.

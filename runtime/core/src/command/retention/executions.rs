@@ -83,13 +83,34 @@ pub(super) fn is_given_up(
     }
     if !cuts.cover(execution) {
         let is_over = execution.brief_until().is_some_and(|until| until <= now);
-        return is_over && !cuts.rules.lanes.contains_key(&execution.lane_id);
+        // An unreadable link keeps the message.
+        return is_over
+            && !cuts.rules.lanes.contains_key(&execution.lane_id)
+            && !links_to_copies(view, execution).unwrap_or(true);
     }
     let Some(due_at) = failures.until(&cuts.rules, execution).filter(|until| now.max(cuts.at) < *until) else {
         return true;
     };
     remind(view, Reminder { due_at, of: Reminded::Failure(execution.id) });
     false
+}
+
+/// Returns true if a message has exchanged values with an execution outside its mailbox.
+///
+/// A purge of the actor finds that execution only through the message, so the message must not be removed early.
+fn links_to_copies(view: &mut View<'_>, message: &Execution) -> Result<bool, EngineError> {
+    let tells = message.tells()?;
+    if message.has_parent() || message.told_by()?.is_some() || tells.iter().any(|id| id.home() != message.id.home()) {
+        return Ok(true);
+    }
+
+    let own = message.message()?.map(|link| link.address);
+    for told in tells.into_iter().filter_map(|id| view.find_execution(id)) {
+        if told.message()?.map(|link| link.address) != own {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns true if an execution may go. `given_up` is the verdict of its lane or flow.

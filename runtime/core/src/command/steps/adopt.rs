@@ -67,13 +67,15 @@ impl Ledger {
             _ => return anew("had other options"),
         }
         let Some(child) = self.own(view, id)? else { return anew("was removed") };
-        if child.is_erased() {
+        // A new child would repeat the effects of a completed one. The parent gets an error in place of the result.
+        if child.is_erased() && !child.is_result_erased() {
             return anew("was erased");
         }
         let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return anew("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
         // Payloads that cannot be compared pass, because a new child would repeat the effects of the earlier one.
-        if child.spec.kind != wanted.execution_kind || compare(&payload, &wanted.input_payload) == Likeness::Different {
+        let has_other_payload = !child.is_erased() && compare(&payload, &wanted.input_payload) == Likeness::Different;
+        if child.spec.kind != wanted.execution_kind || has_other_payload {
             return anew("had another kind or payload");
         }
         if child.is_lost() && child.is_settled()? {

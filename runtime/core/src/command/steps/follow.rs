@@ -6,7 +6,7 @@ use crate::command::mailbox::yields;
 use crate::command::{fitted, groups, promote_delayed};
 use crate::decision::Context;
 use crate::envelope::readable;
-use crate::error::EngineError;
+use crate::error::{EngineError, RefusalCause};
 use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
@@ -122,10 +122,7 @@ fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Opti
     reported.set_extension(&Parent { is_reported: true, ..link })?;
     view.put_execution(Arc::new(reported));
     if child.is_posted() {
-        let has_steps = child.journal()?.is_some_and(|journal| journal.has_steps);
-        let remains = if has_steps { Remains::Steps } else { Remains::Execution };
-        let entry = Box::new(ended(view, &child, &link));
-        view.post(link.id, now, PostBody::Ended { link, entry, remains });
+        post_end(view, &child, link, now)?;
         return Ok(None);
     }
     let Some(mut parent) = Ledger::of_parent(view, &link)? else { return Ok(None) };
@@ -136,6 +133,20 @@ fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Opti
     }
     parent.close(view)?;
     Ok(Some(link.id))
+}
+
+/// Posts the end of a settled child to its parent.
+pub(super) fn post_end(
+    view: &mut View<'_>,
+    child: &Execution,
+    link: Parent,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
+    let has_steps = child.journal()?.is_some_and(|journal| journal.has_steps);
+    let remains = if has_steps { Remains::Steps } else { Remains::Execution };
+    let entry = Box::new(ended(view, child, &link));
+    view.post(link.id, now, PostBody::Ended { link, entry, remains });
+    Ok(())
 }
 
 /// Appends the end of a child. The step of a failed undo counts again, so that a replay does not repeat its effect.
@@ -182,6 +193,16 @@ fn ended(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
         by_parent: link.by_parent,
         ..StepEntry::new(EntryKind::Ended)
     };
+    // Nobody reads the result of an undo.
+    if child.is_result_erased() && link.role != ChildRole::Undo {
+        return StepEntry {
+            outcome: Some(PublicState::Failed),
+            reason: Some(format!("the result of {} was erased; replay with --from to run a new child", child.id)),
+            category: Some(RefusalCause::ResultErased.as_str().to_owned()),
+            ..entry
+        };
+    }
+
     let result = match &child.result {
         Some(ResultRef::Inline(bytes)) => Some(bytes.clone().into()),
         Some(ResultRef::Stored(_)) => view.blob(BlobKey { execution: child.id.uuid(), kind: BlobKind::Result }),

@@ -172,3 +172,28 @@ async fn mailboxes_with_one_cause_are_one_finding_whose_command_repairs_only_the
     server.line("actor resume ordered/d --skip").await.says(0, "nothing to skip: the mailbox has no messages");
     server.line("actor forget ordered/d bill").await.says(1, "has none named \"bill\"");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_line_that_passes_the_check_is_imported() {
+    let server = Server::start().await;
+    let line = state("x", 2).replace(r#""schema":2"#, r#""schema":2.0"#);
+    server.import(&[], line.as_bytes()).await.says(0, "");
+    assert_eq!(server.exported().await, [state("x", 2)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_escapes_control_characters_and_imports_as_unchanged() {
+    let server = Server::start().await;
+    // With its escapes, the second state is over the size limit.
+    let texts = ["\u{9b}2J \u{202e}\u{7f}".to_owned(), format!("\\u009b\"\n{}", "\u{9b}".repeat(170_000))];
+    for (key, text) in ["a", "b"].into_iter().zip(texts) {
+        let item = json!({"namespace": "default", "name": "cart", "key": key, "schema": 1, "state": {"text": text}});
+        server.import(&[], item.to_string().as_bytes()).await.says(0, "");
+
+        let exported = server.run(&["actor", "export", "--prefix", key]).await.data;
+        assert!(exported.trim_end().chars().all(|c| matches!(c, ' '..='~')));
+        assert_eq!(serde_json::from_str::<Value>(&exported).unwrap(), item);
+        let again = server.import(&[], exported.as_bytes()).await;
+        assert_eq!(again.data, "0 created, 0 replaced, 1 unchanged, 0 refused\n");
+    }
+}

@@ -10,6 +10,7 @@ mod codec;
 mod connection;
 mod controls;
 mod doctor;
+mod erasure;
 mod files;
 mod flow_files;
 mod flows;
