@@ -14,7 +14,7 @@ class Stock(Actor, name="stock"):
 
     def count(self) -> None: ...
 
-    def watch(self) -> None:
+    def restock(self) -> None:
         self.remind("count", Stock.count, every=60)
         self.tell(Task("ship"))
 
@@ -103,12 +103,12 @@ def test_a_trigger_passes_its_trace_on_and_a_restart_leaves_it(leasehold, export
 
 def test_tells_and_the_work_that_an_actor_starts_only_link(leasehold, exporter):
     with request():
-        leasehold.client.actor(Stock, "a").ask(Stock.watch)
+        leasehold.client.actor(Stock, "a").ask(Stock.restock)
         leasehold.client.actor(Stock, "b").tell(Stock.reserve)
     leasehold.advance(130)
 
     assert paths(exporter) == {
-        "request > run stock.watch",
+        "request > run stock.restock",
         "request ~ run stock.reserve",
         "request ~ run stock.count",
         "request ~ run ship",
