@@ -17,7 +17,7 @@ type Loop = fn(EngineHandle) -> Job;
 const DUTIES: &[(Role, Loop)] = &[
     (Role::Cluster, crate::cluster::duty),
     (Role::Census, crate::services::stats::census::duty),
-    (Role::Findings, crate::services::stats::findings::duty),
+    (Role::Findings, |engine| keep_findings(engine).boxed()),
     (Role::Cache, |engine| relieve_cache(engine).boxed()),
     (Role::Bulk, crate::services::bulk::duty),
     (Role::Ageing, |engine| crate::services::lanes::ageing::run(engine).boxed()),
@@ -25,6 +25,12 @@ const DUTIES: &[(Role, Loop)] = &[
     (Role::WorkerSweep, |engine| crate::services::workers::registry::sweep(engine).boxed()),
     (Role::Retention, crate::services::retention::run),
 ];
+
+/// Counts the findings for the metrics, and searches for the stranded work that they list.
+async fn keep_findings(engine: EngineHandle) {
+    let count = crate::services::stats::findings::duty(engine.clone());
+    futures::future::join(count, crate::services::steps::stranded::watch(&engine)).await;
+}
 
 /// Makes all partitions evict while the cache is over its limit. An idle one would wait for the next heartbeat.
 async fn relieve_cache(engine: EngineHandle) {

@@ -4,8 +4,10 @@ pub(crate) mod allowance;
 pub(crate) mod cache;
 pub(crate) mod failure_log;
 mod format;
+pub(crate) mod incidents;
 pub(crate) mod joint;
 mod loads;
+mod lost_commits;
 #[cfg(any(test, feature = "chaos"))]
 pub mod observer;
 mod pace;
@@ -17,6 +19,7 @@ pub(crate) mod throttle;
 pub mod time;
 
 use crate::cluster::{Cluster, ClusterOptions};
+use crate::shared::commit_history::CommitHistory;
 use crate::shared::logs::Logs;
 use crate::shared::meters::Meters;
 use crate::shared::retention::Retention;
@@ -229,6 +232,12 @@ pub struct Env {
     pub(crate) stalls: stalls::Stalls,
     /// The ids under which this engine has owned partitions. Its fleets outlast each of them.
     pub(crate) lives: dashmap::DashSet<NodeId>,
+    /// The commits that the store has acknowledged.
+    pub(crate) commit_history: CommitHistory,
+    /// Finds those that it has lost since.
+    loss_check: lost_commits::LossCheck,
+    /// The monotonic time at which a lagging replica was last reported.
+    pub(crate) lag_reported_at: tokio::sync::Mutex<Option<Duration>>,
     /// Sums up failures for the log.
     pub(crate) failure_log: FailureLog,
 
@@ -290,6 +299,9 @@ impl Env {
             fired_timers: Arc::default(),
             stalls: stalls::Stalls::default(),
             lives: dashmap::DashSet::new(),
+            commit_history: CommitHistory::new(&options.partitions),
+            loss_check: lost_commits::LossCheck::default(),
+            lag_reported_at: tokio::sync::Mutex::default(),
             failure_log: FailureLog::default(),
             meters: Meters::new(options.partitions.num_flow_partitions, (clock.monotonic(), time.now())),
             backend,

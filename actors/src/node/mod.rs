@@ -267,6 +267,8 @@ impl NodeState {
         self.tasks.spawn(Role::Ownership, async move {
             let node = NodeId::from_uuid(env.entropy.uuid());
             let nonce = env.entropy.next_u64();
+            // A takeover may overwrite the heads that show a loss.
+            env.check_for_lost_commits().await;
             let sent = lease.sending();
             let result = env.tasks.guard(Role::Ownership, Box::pin(life::register(&env, node))).await;
             drop(myself.cast(NodeMsg::Begun { result: result.map(|()| (node, nonce)), sent }));

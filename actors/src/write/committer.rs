@@ -28,7 +28,7 @@ use crate::env::store_error::engine_error;
 use crate::write::commit_queue::{Blame, Client, CommitQueue, Settled};
 use crate::write::gather::Gather;
 use crate::write::slot::size_of;
-use leasehold_backend::{Batch, Part, PartOutcome, StoreError};
+use leasehold_backend::{Acknowledged, Batch, Part, PartOutcome, StoreError};
 use leasehold_core::error::{ContentionKind, EngineError};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -129,7 +129,7 @@ impl Committer {
                         PartOutcome::Failed(error @ StoreError::Busy { .. }) => Some(error.clone()),
                         _ => None,
                     });
-                    let (busy, unknown) = self.tell(jobs, outcomes);
+                    let (busy, unknown) = self.tell(jobs, outcomes, batch.seq);
                     if !unknown.is_empty() {
                         self.resolve(&unknown, batch.seq, Count::Done).await;
                     }
@@ -174,13 +174,13 @@ impl Committer {
 
     /// Tells partitions what became of their parts; those whose part found
     /// the store busy, and those of whose part nobody knows, come back.
-    fn tell(&self, jobs: Vec<Job>, outcomes: Vec<PartOutcome>) -> (Vec<Job>, Vec<Job>) {
+    fn tell(&self, jobs: Vec<Job>, outcomes: Vec<PartOutcome>, seq: u64) -> (Vec<Job>, Vec<Job>) {
         let (mut busy, mut unknown) = (Vec::new(), Vec::new());
         for (job, outcome) in jobs.into_iter().zip(outcomes) {
             match outcome {
                 PartOutcome::Applied => {
                     self.env.store_health.wrote(|| job.part.grows());
-                    self.env.log.committed(&job.part);
+                    self.note_applied(&job.part, seq);
                     job.tell(Settled::Durable);
                 }
                 PartOutcome::Refused => job.tell(Settled::Lost),
@@ -193,6 +193,12 @@ impl Committer {
             }
         }
         (busy, unknown)
+    }
+
+    fn note_applied(&self, part: &Part, batch: u64) {
+        self.env.log.committed(part);
+        let acknowledged = Acknowledged { node: self.node, committer: self.index, batch, expected: part.expected };
+        self.env.note_acknowledged(acknowledged, part.time);
     }
 
     /// Lets a busy store rest before the same is sent again; nothing is left
@@ -244,7 +250,7 @@ impl Committer {
                             None => job.tell(Settled::Lost),
                             Some(&epoch) if landed => {
                                 job.client.slot.renew(epoch);
-                                self.env.log.committed(&job.part);
+                                self.note_applied(&job.part, seq);
                                 job.tell(Settled::Recovered { epoch });
                             }
                             Some(&epoch) => {

@@ -11,6 +11,7 @@ pub mod committer;
 mod deferred;
 pub(crate) mod delivery;
 pub mod dispatcher;
+pub(crate) mod failover;
 pub(crate) mod gather;
 pub(crate) mod last_suspension;
 pub(crate) mod limits;

@@ -92,7 +92,7 @@ impl Slot {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds changes decided at `time`.
+    /// Adds changes decided at `time`. Even an empty set causes a commit, which checks the partition's head.
     pub fn stage(&self, changes: ChangeSet, time: TimestampMs) -> Staged {
         let mut inner = self.lock();
         inner.time = inner.time.max(time);
@@ -132,8 +132,8 @@ impl Slot {
         if inner.turn != turn {
             return None;
         }
-        inner.queued = false;
-        if inner.poisoned || inner.staged.is_empty() {
+        let was_queued = std::mem::take(&mut inner.queued);
+        if inner.poisoned || !was_queued {
             return None;
         }
         let changes = inner.staged.take();

@@ -10,7 +10,7 @@ use leasehold_memory::CommitFault;
 const HOME: Partition = Partition::flow(0);
 
 /// Writes the spawns of so many spread children after the entry `seen`.
-async fn spread(node: &Fixture, parent: &Task, seen: u64, count: usize, bytes: usize) -> EngineResult<u64> {
+pub async fn spread(node: &Fixture, parent: &Task, seen: u64, count: usize, bytes: usize) -> EngineResult<u64> {
     let (mut entry, mut child) = (NewEntry::named(EntryKind::Spawn, "part"), ChildRequest::new("part"));
     child.policy = JsonText::new(r#"{"spread":true}"#);
     entry.child = Some(Box::new(child.with_payload(vec![0; bytes])));

@@ -1,6 +1,7 @@
 //! A commit: change sets of several partitions that become durable together.
 
 use crate::error::{StoreError, StoreResult};
+use crate::failover::{Acknowledged, Replication};
 use crate::inspect::Capacity;
 use async_trait::async_trait;
 use leasehold_core::decision::{Change, ChangeSet};
@@ -77,6 +78,29 @@ pub trait Commits {
     /// Answers as [`landed`](Self::landed) does, for a batch of [`commit_as`](Self::commit_as).
     async fn landed_as(&self, _committer: usize, batch: &Batch) -> StoreResult<Vec<bool>> {
         self.landed(batch).await
+    }
+
+    /// Returns true for each acknowledged part that the store has certainly lost, in a failover or a restore.
+    ///
+    /// The parts must be less than a week old, because a store then forgets dead nodes.
+    async fn find_lost(&self, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
+        Ok(vec![false; parts.len()])
+    }
+
+    /// Returns true if some partitions can lose their latest commits while others keep theirs.
+    fn is_sharded(&self) -> bool {
+        false
+    }
+
+    /// Waits until a failover can no longer lose the commits that a partition has now. It delays no commit.
+    ///
+    /// Only a [sharded](Self::is_sharded) store waits.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Busy`] if a server was replaced since the node registered. The commits may be lost already.
+    async fn wait_for_replicas(&self, _partition: Partition) -> StoreResult<Replication> {
+        Ok(Replication::Confirmed)
     }
 }
 

@@ -23,6 +23,7 @@ mod clock;
 pub mod credentials;
 mod entropy;
 mod error;
+mod failover;
 #[doc(hidden)]
 pub mod heartbeats;
 mod inbox;
@@ -38,6 +39,8 @@ mod silence;
 #[doc(hidden)]
 pub mod sql;
 #[doc(hidden)]
+pub mod transfer;
+#[doc(hidden)]
 pub mod upgrade;
 #[doc(hidden)]
 pub mod urgency;
@@ -47,6 +50,7 @@ pub use batch::{Batch, Commits, Expected, Part, PartOutcome, replaces_execution}
 pub use clock::{Clock, ManualClock, Sleep, SystemClock};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use error::{StoreError, StoreResult};
+pub use failover::{Acknowledged, Replication};
 pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{Capacity, ClockReading, Holdings, Obstacle};
 pub use joint::{HeadLimits, HeadPages, JointReads, Wanted};

@@ -46,6 +46,8 @@ pub enum Setting {
     Secret,
     /// The operators' holds, drains and pins.
     Wishes,
+    /// Lost commits, lagging replicas and stranded work, for the findings.
+    Incidents,
 }
 
 impl Setting {
@@ -54,6 +56,7 @@ impl Setting {
         match self {
             Self::Secret => "secret",
             Self::Wishes => "wishes",
+            Self::Incidents => "incidents",
         }
     }
 }

@@ -7,9 +7,9 @@ use crate::plan::FaultPlan;
 use crate::size::Measured;
 use crate::wire::Wire;
 use leasehold_backend::{
-    Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Membership, NodeRow, Ownership,
-    PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans, StoreError, StoreIdentity, StoreResult, Taken, kept_bounds,
-    key_cursor, split_key_cursor,
+    Acknowledged, Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Membership, NodeRow,
+    Ownership, PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Replication, Scans, StoreError, StoreIdentity,
+    StoreResult, Taken, kept_bounds, key_cursor, split_key_cursor,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
@@ -21,6 +21,7 @@ use leasehold_macros::async_impl;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
@@ -276,6 +277,27 @@ impl Commits for MemoryBackend {
 
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
         self.apply(batch).await
+    }
+
+    /// Takes no fault of the plan, so that a scripted fault reaches the call that it is meant for.
+    async fn find_lost(&self, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
+        self.store.with(|data| {
+            let is_lost = |part: &Acknowledged| {
+                data.partitions.get(&part.expected.partition).is_none_or(|partition| partition.has_lost(part))
+            };
+            Ok(parts.iter().map(is_lost).collect())
+        })
+    }
+
+    fn is_sharded(&self) -> bool {
+        self.store.with(|data| data.is_sharded)
+    }
+
+    async fn wait_for_replicas(&self, partition: Partition) -> StoreResult<Replication> {
+        while self.store.with(|data| data.lagging == Some(partition)) {
+            self.clock.sleep(Duration::from_millis(100)).await;
+        }
+        Ok(Replication::Confirmed)
     }
 
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {

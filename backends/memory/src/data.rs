@@ -53,6 +53,9 @@ pub(crate) struct Data {
     born_format: u32,
     pub reads_jointly: bool,
     pub committers: usize,
+    pub is_sharded: bool,
+    /// The partition whose replica receives nothing.
+    pub lagging: Option<Partition>,
     pub format: u32,
     config: Option<PartitionConfig>,
     pub nodes: Nodes,
@@ -79,6 +82,8 @@ impl MemoryStore {
             born_format: FORMAT,
             reads_jointly: false,
             committers: 1,
+            is_sharded: false,
+            lagging: None,
             format: FORMAT,
             config: None,
             nodes: Nodes::default(),
@@ -160,6 +165,25 @@ impl MemoryStore {
     pub fn back_up(&self) -> impl Fn() + use<> {
         let (store, copy) = (self.clone(), self.with(|data| data.partitions.clone()));
         move || store.with(|data| data.partitions.clone_from(&copy))
+    }
+
+    /// The same store, in which each partition is a shard with a replica.
+    #[must_use]
+    pub fn sharded(self) -> Self {
+        self.with(|data| data.is_sharded = true);
+        self
+    }
+
+    /// Holds back the replication of one partition, or of none.
+    pub fn set_lagging(&self, partition: Option<Partition>) {
+        self.with(|data| data.lagging = partition);
+    }
+
+    /// Acts as [`Self::back_up`] for one partition. Putting it back is the failover of one shard.
+    pub fn back_up_partition(&self, partition: Partition) -> impl Fn() + use<> {
+        let store = self.clone();
+        let copy = self.with(|data| data.partitions.get(&partition).cloned().unwrap_or_default());
+        move || store.with(|data| data.partitions.entry(partition).or_default().clone_from(&copy))
     }
 
     /// Returns the keys of all records and blobs of a partition.

@@ -2,7 +2,7 @@
 
 use crate::entries::Entries;
 use bytes::Bytes;
-use leasehold_backend::{Expected, Part};
+use leasehold_backend::{Acknowledged, Expected, Part};
 use leasehold_core::decision::Change;
 use leasehold_core::event::EventId;
 use leasehold_core::ids::NodeId;
@@ -61,6 +61,12 @@ impl PartitionData {
             .into_iter()
             .flatten()
             .any(|mark| mark.epoch == expected.epoch && mark.nonce == expected.nonce && mark.seq > expected.seq)
+    }
+
+    /// Returns true if the heads prove that an acknowledged part is gone.
+    pub fn has_lost(&self, part: &Acknowledged) -> bool {
+        let head = |Mark { epoch, nonce, seq }| Expected { epoch, nonce, seq, ..part.expected };
+        part.is_missing_from(Some(head(self.head)), self.previous.map(head))
     }
 
     /// The first thing about a part that makes it impossible to write, where

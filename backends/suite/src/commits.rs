@@ -2,7 +2,8 @@
 
 use crate::{Engine, Place, TTL_MS};
 use leasehold_backend::prelude::*;
-use leasehold_backend::{PartOutcome, StoreError};
+use leasehold_backend::{Acknowledged, PartOutcome, StoreError};
+use leasehold_core::decision::ChangeSet;
 use leasehold_core::partition::Partition;
 
 pub async fn a_part_whose_partition_was_taken_is_refused_and_the_other_goes_through<P: Place>() {
@@ -52,6 +53,25 @@ pub async fn a_batch_that_never_arrived_has_not_landed<P: Place>() {
     assert_eq!(engine.store.landed(&batch).await.unwrap(), [false]);
     // And it cannot arrive any more.
     assert_eq!(engine.store.commit(&batch).await.unwrap(), [PartOutcome::Refused]);
+}
+
+pub async fn an_empty_part_is_a_commit_and_takeovers_do_not_make_it_look_lost<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let create = engine.create(engine.id(1));
+    let mut batch = engine.batch(vec![create]);
+    batch.parts[0].changes = ChangeSet::default();
+    let part = Acknowledged { node: batch.node, committer: 0, batch: batch.seq, expected: batch.parts[0].expected };
+    if engine.store.membership().is_some() {
+        assert_eq!(engine.store.find_lost(&[part]).await.unwrap(), [true]);
+    }
+
+    assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Applied]);
+    for _ in 0..3 {
+        assert_eq!(engine.store.find_lost(&[part]).await.unwrap(), [false]);
+        engine.take(&[1]).await;
+        engine.created([1]).await;
+    }
 }
 
 pub async fn what_was_refused_unnoticed_can_be_sent_again_under_the_new_epoch<P: Place>() {

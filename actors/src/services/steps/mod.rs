@@ -2,6 +2,7 @@
 
 pub(crate) mod check;
 mod page;
+pub(crate) mod stranded;
 
 pub(crate) use super::executions::replays::replay_steps_with_warnings;
 pub(crate) use page::list_steps;

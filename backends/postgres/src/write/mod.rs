@@ -28,6 +28,7 @@ mod erasure;
 mod form;
 mod head;
 mod landed;
+mod lost;
 mod packs;
 mod rows;
 mod sections;
@@ -48,7 +49,7 @@ use crate::binds::Binds;
 use crate::errors::is_lock_timeout;
 use crate::stats::{Counters, RecordedCommit};
 use head::Advance;
-use leasehold_backend::{Batch, Commits, PartOutcome, StoreError, StoreResult};
+use leasehold_backend::{Acknowledged, Batch, Commits, PartOutcome, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
 use rows::Rows;
@@ -148,6 +149,10 @@ impl Commits for PostgresBackend {
 
     async fn landed_as(&self, committer: usize, batch: &Batch) -> StoreResult<Vec<bool>> {
         landed::landed(self, committer, batch).await
+    }
+
+    async fn find_lost(&self, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
+        lost::find_lost(self, parts).await
     }
 }
 

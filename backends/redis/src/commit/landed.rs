@@ -1,11 +1,13 @@
-//! Determines from each partition's head which parts of a batch were applied, after an unknown outcome.
+//! Determines from each partition's head which parts the store has, after an unknown outcome or a failover.
 
 use crate::RedisBackend;
 use crate::keys::{Kind, tag_of};
 use crate::values::Place;
 use crate::wire::{Call, How};
-use leasehold_backend::{Batch, Expected, StoreResult};
+use leasehold_backend::{Acknowledged, Batch, Expected, StoreResult};
+use leasehold_core::partition::Partition;
 use redis::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The marks a head carries: the present one, and the last one under which
 /// anything was written before.
@@ -15,38 +17,44 @@ const MARKS: [&str; 6] = ["epoch", "nonce", "seq", "previous_epoch", "previous_n
 /// for replicas as a commit does, and what it waited for includes everything
 /// written before it, so that a part that landed is as durable as any other.
 pub(crate) async fn landed(store: &RedisBackend, batch: &Batch) -> StoreResult<Vec<bool>> {
-    let calls = batch
-        .parts
-        .iter()
-        .map(|part| {
-            let partition = part.expected.partition;
-            let marks = redis::cmd("HMGET").arg(store.keys.of(partition, Kind::Head)).arg(&MARKS).clone();
-            Call::new(&tag_of(partition), vec![marks])
-        })
-        .collect();
-    let answers = store.wire.calls(&How::READ, calls).await;
-    batch
-        .parts
-        .iter()
-        .zip(answers)
-        .map(|(part, answer)| {
-            let value = answer.read()?.pop().unwrap_or(Value::Nil);
-            stands_behind(&part.expected, value)
-        })
-        .collect()
+    let heads = read_heads(store, batch.parts.iter().map(|part| part.expected.partition).collect()).await?;
+    let has_landed = |Expected { partition, epoch, nonce, seq }| {
+        heads[&partition].iter().flatten().any(|head| head.epoch == epoch && head.nonce == nonce && head.seq > seq)
+    };
+    Ok(batch.parts.iter().map(|part| has_landed(part.expected)).collect())
 }
 
-fn stands_behind(expected: &Expected, value: Value) -> StoreResult<bool> {
-    let place = Place::new("head", &expected.partition);
-    let values = place.list(value)?;
-    let mut numbers: Vec<Option<u64>> = Vec::with_capacity(MARKS.len());
-    for (name, value) in MARKS.iter().zip(&values) {
-        numbers.push(place.maybe_number(name, value)?);
+pub(super) async fn find_lost(store: &RedisBackend, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
+    let heads = read_heads(store, parts.iter().map(|part| part.expected.partition).collect()).await?;
+    let is_lost = |part: &Acknowledged| {
+        let [current, previous] = heads[&part.expected.partition];
+        part.is_missing_from(current, previous)
+    };
+    Ok(parts.iter().map(is_lost).collect())
+}
+
+/// Reads the current and the previous head of each partition.
+async fn read_heads(
+    store: &RedisBackend,
+    partitions: BTreeSet<Partition>,
+) -> StoreResult<BTreeMap<Partition, [Option<Expected>; 2]>> {
+    let call = |partition: &Partition| {
+        let marks = redis::cmd("HMGET").arg(store.keys.of(*partition, Kind::Head)).arg(&MARKS).clone();
+        Call::new(&tag_of(*partition), vec![marks])
+    };
+    let answers = store.wire.calls(&How::READ, partitions.iter().map(call).collect()).await;
+
+    let mut heads = BTreeMap::new();
+    for (partition, answer) in partitions.into_iter().zip(answers) {
+        let place = Place::new("head", &partition);
+        let values = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        let numbers = MARKS.iter().zip(&values).map(|(name, value)| place.maybe_number(name, value));
+        let numbers: Vec<Option<u64>> = numbers.collect::<StoreResult<_>>()?;
+        let head = |first: usize| match *numbers.get(first..first + 3)? {
+            [Some(epoch), Some(nonce), Some(seq)] => Some(Expected { partition, epoch, nonce, seq }),
+            _ => None,
+        };
+        heads.insert(partition, [head(0), head(3)]);
     }
-    Ok(numbers.chunks(3).any(|mark| match mark {
-        [Some(epoch), Some(nonce), Some(seq)] => {
-            (*epoch, *nonce) == (expected.epoch, expected.nonce) && *seq > expected.seq
-        }
-        _ => false,
-    }))
+    Ok(heads)
 }

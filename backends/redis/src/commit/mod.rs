@@ -32,7 +32,9 @@ use crate::options::Durability;
 use crate::stats::Counters;
 use crate::wire::{Answer, Call, How, Lane, slot_of};
 use groups::Groups;
-use leasehold_backend::{Batch, Capacity, Commits, Part, PartOutcome, StoreError, StoreResult};
+use leasehold_backend::{
+    Acknowledged, Batch, Capacity, Commits, Part, PartOutcome, Replication, StoreError, StoreResult,
+};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
@@ -104,6 +106,21 @@ impl Commits for RedisBackend {
 
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
         landed::landed(self, batch).await
+    }
+
+    async fn find_lost(&self, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
+        landed::find_lost(self, parts).await
+    }
+
+    fn is_sharded(&self) -> bool {
+        self.is_cluster()
+    }
+
+    async fn wait_for_replicas(&self, partition: Partition) -> StoreResult<Replication> {
+        if !self.is_cluster() {
+            return Ok(Replication::Confirmed);
+        }
+        self.wire.wait_for_replicas(slot_of(&tag_of(partition))).await
     }
 }
 

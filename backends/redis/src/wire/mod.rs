@@ -11,8 +11,10 @@ mod cut;
 mod dial;
 mod group;
 mod link;
+mod replication;
 mod runs;
 mod sentinels;
+mod shard;
 mod survey;
 mod topology;
 

@@ -2,6 +2,7 @@
 
 use super::cut::Cut;
 use super::link::{Link, Role, Timeouts};
+use super::replication::ReplicaWatch;
 use super::runs::Runs;
 use crate::address::{Address, Endpoint};
 use crate::stats::Counters;
@@ -40,6 +41,7 @@ pub(crate) struct Primary {
     ownership: Link,
     /// Opened by the first heartbeat, so the runtime of heartbeats drives it.
     heartbeats: Link,
+    pub(super) replicas: ReplicaWatch,
 }
 
 /// Which connection a call travels on.
@@ -68,6 +70,7 @@ impl Primary {
             writes: link(timeouts.writes),
             ownership: link(timeouts.writes),
             heartbeats: link(timeouts.writes),
+            replicas: ReplicaWatch::new(link(timeouts.reads)),
         }
     }
 
@@ -115,6 +118,7 @@ impl Primary {
 
     async fn close(&self) {
         self.heartbeats.close_now();
+        self.replicas.close();
         for link in self.reads.iter().chain([&self.writes, &self.ownership]) {
             link.close().await;
         }

@@ -48,6 +48,11 @@ fn value_of(entry: &mut StepEntry) -> Option<&mut Bytes> {
 }
 
 impl StoredStep {
+    /// Returns the child that the entry is about.
+    pub const fn child_id(&self) -> Option<ExecutionId> {
+        self.entry.child_id
+    }
+
     /// Returns the records of an entry.
     pub(crate) fn records(execution_id: ExecutionId, mut entry: StepEntry, before: Sums) -> Vec<Record> {
         let (seq, mut rest) = (entry.seq, Bytes::new());

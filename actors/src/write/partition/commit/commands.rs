@@ -6,6 +6,7 @@
 use super::release::{Release, answer};
 use crate::env::store_error;
 use crate::supervision::Role;
+use crate::write::failover;
 use crate::write::partition::leases::table::MemoryRenewal;
 use crate::write::partition::parked::{Parked, Tried};
 use crate::write::partition::scanners::scans::RETRY_PAUSE;
@@ -181,6 +182,10 @@ impl State {
             answer(submit, Err(EngineError::Timeout { op, elapsed_ms }));
             return;
         }
+        // The sender has given up, perhaps because the store has lost the cause of these posts.
+        if matches!(submit.command, Command::ReceivePosts(_)) && submit.port.is_closed() {
+            return self.alone_decided(0);
+        }
         // The router asked the same, before the store turned out to be full.
         if submit.command.grows() && self.env.backend.is_full() {
             self.alone_decided(0);
@@ -266,7 +271,7 @@ impl State {
             return Tried::Decided(Err(full), self.commit.durable);
         }
         let mut commit = self.commit.hot.staged_in(&touched);
-        if !changes.is_empty() {
+        if !changes.is_empty() || failover::needs_commit(&self.env, command) {
             commit = commit.max(self.stage(changes, now));
         }
         Tried::Decided(outcome, commit)

@@ -2,7 +2,6 @@
 
 use super::Kind;
 use crate::env::Env;
-use crate::write::deferred;
 use crate::write::limits::PAUSE;
 use crate::write::limits::upkeep::Upkeep;
 use crate::write::messages::{PartitionMsg, Report};
@@ -10,6 +9,7 @@ use crate::write::partition::commit::quota_names::NAMES_MAX;
 use crate::write::partition::parked::Parked;
 use crate::write::partition::state::State;
 use crate::write::router::Router;
+use crate::write::{deferred, failover};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::partition::Partition;
@@ -48,12 +48,12 @@ impl Turn {
         }
     }
 
-    async fn run(self, router: &Router, home: Partition) -> Report {
+    async fn run(self, router: &Router, home: Partition, epoch: u64) -> Report {
         let env = router.env();
         let upkeep = Upkeep { env, router, home };
         match self {
             Self::Deliver(target, intents) => {
-                let sent = deferred::deliver(router, home, target, &intents).await;
+                let sent = failover::deliver(router, (home, epoch), target, &intents).await;
                 Report::Delivered(target, paced(env, sent.map(|()| intents.len())).await)
             }
             Self::Tend(until) => Report::Tended(paced(env, upkeep.turn(until).await).await),
@@ -99,11 +99,12 @@ impl State {
 
     fn assign(&mut self, turn: Turn) {
         let (router, myself, home) = (self.router.clone(), self.myself.clone(), self.partition);
+        let epoch = self.commit.slot.epoch();
         let reconciler = &mut self.reconcilers.children[turn.kind() as usize];
         reconciler.turns += 1;
         reconciler.child.run(|child| {
             Box::pin(async move {
-                let report = Box::new(turn.run(&router, home).await);
+                let report = Box::new(turn.run(&router, home, epoch).await);
                 // The successor of an actor that has ended starts from the records.
                 drop(myself.cast(PartitionMsg::Reconciled { report, child }));
             })

@@ -21,6 +21,7 @@ pub(super) mod probe;
 mod replay;
 mod send_message;
 mod spawn;
+pub(super) mod stranded;
 pub(super) mod succession;
 mod write;
 

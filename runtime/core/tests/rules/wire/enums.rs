@@ -25,7 +25,7 @@ operations! {
         FireReminder LookAtMailbox RemoveReminder EndUnrun NoteLoss ForgetLoss Erase EraseReasons
         StoreCutOff ForgetCutOff CancelInGroup
         GiveBack SettleDelivery FreeSlot
-        AppendSteps SendMessage ReplaySteps AdvanceJournal
+        AppendSteps SendMessage ReplaySteps AdvanceJournal RecoverChild
         StoreSchedule ChangeSchedule FireSchedule TriggerRun BackfillRuns DeclareSet
         StoreApiKey ChangeApiKey SeedSigningSecret BeginAudit EndAudit TrimAudit EndLogin
         ExpireRecords TendLimit RecountLimit RecountFlow ActInBulk KeepBulk Age SetLaneState ApplyLaneOrder

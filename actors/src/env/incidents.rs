@@ -1,0 +1,90 @@
+//! Stores what failovers have done, so that every node lists the same findings, also after a restart.
+//!
+//! It is a setting of the store. So a node can write it without owning a partition, and older releases never read it.
+
+use leasehold_backend::{Backend, Setting, StoreError, StoreResult};
+use leasehold_core::error::EngineError;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::time::TimestampMs;
+use serde::{Deserialize, Serialize};
+
+/// The most tries of a change that races with other nodes.
+const TRIES_MAX: usize = 16;
+
+/// The most losses that are kept.
+const LOSSES_MAX: usize = 16;
+
+/// Losses that are closer together than this are one incident, which several nodes have reported.
+const SAME_LOSS_MS: u64 = 60_000;
+
+/// The period in which lost commits had been acknowledged.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LostCommits {
+    pub from: TimestampMs,
+    pub until: TimestampMs,
+    pub noticed_at: TimestampMs,
+}
+
+/// The last time that an intent was delivered without waiting for a replica.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ReplicaLag {
+    pub at: TimestampMs,
+    pub reason: String,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Incidents {
+    pub losses: Vec<LostCommits>,
+    pub replica_lag: Option<ReplicaLag>,
+    /// Parents that wait for a lost child, each with the `seq` of one such spawn.
+    pub stranded: Vec<(ExecutionId, u64)>,
+}
+
+impl Incidents {
+    /// Reads them. A store without settings has no replicas, and so no incidents.
+    pub async fn read(backend: &dyn Backend) -> StoreResult<Self> {
+        let Some(store) = backend.membership() else { return Ok(Self::default()) };
+        Self::decode(store.read_setting(Setting::Incidents).await?.as_deref())
+    }
+
+    /// Changes them atomically.
+    pub async fn update(backend: &dyn Backend, change: impl Fn(&mut Self)) -> StoreResult<()> {
+        let Some(store) = backend.membership() else { return Ok(()) };
+        let mut stored = store.read_setting(Setting::Incidents).await?;
+        for _ in 0..TRIES_MAX {
+            let old = Self::decode(stored.as_deref())?;
+            let mut new = old.clone();
+            change(&mut new);
+            if new == old {
+                return Ok(());
+            }
+
+            let bytes = serde_json::to_vec(&new).expect("incidents have only texts and numbers");
+            stored = store.swap_setting(Setting::Incidents, stored.as_deref(), &bytes).await?;
+            if stored == Some(bytes) {
+                return Ok(());
+            }
+        }
+        Err(StoreError::busy("other nodes keep changing the list of incidents"))
+    }
+
+    pub fn add_loss(&mut self, mut loss: LostCommits) {
+        let is_same =
+            |last: &mut LostCommits| loss.from.since(last.until).max(last.from.since(loss.until)) < SAME_LOSS_MS;
+        if let Some(same) = self.losses.pop_if(is_same) {
+            loss.from = loss.from.min(same.from);
+            loss.until = loss.until.max(same.until);
+        }
+
+        self.losses.push(loss);
+        if self.losses.len() > LOSSES_MAX {
+            self.losses.remove(0);
+        }
+    }
+
+    fn decode(bytes: Option<&[u8]>) -> StoreResult<Self> {
+        let incidents = bytes.map_or_else(|| Ok(Self::default()), serde_json::from_slice);
+        incidents.map_err(|error| EngineError::corruption("settings", "incidents", &error.to_string()).into())
+    }
+}

@@ -1,0 +1,90 @@
+//! Compares the commits that the store has acknowledged with those that it still has, and reports the difference.
+//!
+//! A node checks before each new life, because every failover ends a life. It also checks when a partition commits
+//! under a new epoch, because Valkey keeps the head of only one earlier epoch.
+
+use super::Env;
+use super::incidents::{Incidents, LostCommits};
+use crate::supervision::Role;
+use leasehold_backend::{Acknowledged, StoreResult};
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// The age up to which commits are checked. A store can tell for a week.
+const CHECKED_MS: u64 = 6 * 86_400_000;
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct LossCheck {
+    /// True while a task is about to check.
+    is_scheduled: AtomicBool,
+    /// Losses that are not stored yet. The lock admits one check at a time.
+    unstored: Mutex<Vec<LostCommits>>,
+}
+
+impl Env {
+    /// Notes a part that the store has applied.
+    pub(crate) fn note_acknowledged(self: &Arc<Self>, part: Acknowledged, at: TimestampMs) {
+        if self.commit_history.of(part.expected.partition).add(part, at, self.clock.monotonic()) {
+            self.schedule_loss_check(Duration::ZERO);
+        }
+    }
+
+    /// Checks for lost commits. If the store fails, the check is repeated in the background.
+    pub(crate) async fn check_for_lost_commits(self: &Arc<Self>) {
+        let mut unstored = self.loss_check.unstored.lock().await;
+        self.loss_check.is_scheduled.store(false, SeqCst);
+        if let Err(error) = self.tasks.guard(Role::Ownership, Box::pin(self.report_losses(&mut unstored))).await {
+            tracing::debug!(%error, "the check for lost commits failed, and will be repeated");
+            self.schedule_loss_check(RETRY_PAUSE);
+        }
+    }
+
+    fn schedule_loss_check(self: &Arc<Self>, delay: Duration) {
+        if self.loss_check.is_scheduled.swap(true, SeqCst) {
+            return;
+        }
+        let env = Arc::clone(self);
+        self.tasks.spawn(Role::Ownership, async move {
+            env.clock.sleep(delay).await;
+            env.check_for_lost_commits().await;
+        });
+    }
+
+    async fn report_losses(&self, unstored: &mut Vec<LostCommits>) -> StoreResult<()> {
+        unstored.extend(self.find_loss().await?);
+        while let Some(&loss) = unstored.first() {
+            Incidents::update(&*self.backend, |incidents| incidents.add_loss(loss)).await?;
+            unstored.remove(0);
+        }
+        Ok(())
+    }
+
+    /// Returns and logs a loss that no earlier check has found.
+    async fn find_loss(&self) -> StoreResult<Option<LostCommits>> {
+        let noticed_at = self.time.now();
+        let spans = self.commit_history.unreported(noticed_at.minus(CHECKED_MS));
+        if spans.is_empty() {
+            return Ok(None);
+        }
+
+        let parts: Vec<_> = spans.iter().map(|span| span.last).collect();
+        let verdicts = self.backend.find_lost(&parts).await?;
+        let mut loss = None;
+        for (span, _) in spans.iter().zip(verdicts).filter(|(_, is_lost)| *is_lost) {
+            self.commit_history.mark_reported(span);
+            let loss = loss.get_or_insert(LostCommits { from: span.from, until: span.until, noticed_at });
+            loss.from = loss.from.min(span.from);
+            loss.until = loss.until.max(span.until);
+        }
+
+        if let Some(LostCommits { from, until, .. }) = loss {
+            tracing::error!(from = %Rfc3339(from), until = %Rfc3339(until), "the store has lost acknowledged commits");
+        }
+        Ok(loss)
+    }
+}

@@ -1,0 +1,61 @@
+//! Lists lost commits, lagging replicas, and work that a failover has stranded.
+
+use super::words::finding;
+use super::{OP, Scope};
+use crate::env::incidents::{Incidents, LostCommits, ReplicaLag};
+use crate::services::steps::stranded::waiting_parent;
+use futures::future::try_join_all;
+use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
+use leasehold_core::record::Execution;
+use leasehold_core::time::Rfc3339;
+
+/// The time for which lost commits are listed.
+const LOSS_LISTED_MS: u64 = 86_400_000;
+
+/// The time for which a lagging replica is listed after its last report.
+const LAG_LISTED_MS: u64 = 600_000;
+
+pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
+    let engine = scope.engine;
+    let incidents = Incidents::read(&*engine.env.backend).await.map_err(engine.store_failed(OP))?;
+    let parents = try_join_all(incidents.stranded.iter().map(|spawn| waiting_parent(engine, *spawn))).await?;
+
+    let now = engine.env.time.now();
+    let losses = incidents.losses.iter().filter(|loss| now.since(loss.noticed_at) < LOSS_LISTED_MS);
+    let lag = incidents.replica_lag.filter(|lag| now.since(lag.at) < LAG_LISTED_MS);
+    let parents = parents.iter().flatten().filter(|parent| scope.covers(&parent.spec.namespace));
+
+    let mut page = FindingPage::default();
+    page.items.extend(losses.map(of_loss));
+    page.items.extend(lag.map(|lag| of_lag(scope, &lag)));
+    page.items.extend(parents.map(|parent| of_stranded(parent)));
+    Ok(page)
+}
+
+fn of_loss(loss: &LostCommits) -> Finding {
+    let summary = format!("The store has lost commits from {} to {}.", Rfc3339(loss.from), Rfc3339(loss.until));
+    let mut found = Finding::new("commits_lost", Severity::Failure, summary);
+    found.detail.push_str(
+        "A failover or a restore took it back. Submits, messages and cancels from that period may be gone, so check \
+         them and send them again. Work that ran in that period may run again.",
+    );
+    found
+}
+
+fn of_lag(scope: Scope<'_>, lag: &ReplicaLag) -> Finding {
+    let summary = "Children and messages no longer wait for a replica of the store.".to_owned();
+    let detail = format!("{}. Until that is fixed, a failover can lose or repeat them.", lag.reason);
+    finding("replica_lagging", Severity::Warning, summary, scope.of_server(detail), &["doctor"])
+}
+
+fn of_stranded(parent: &Execution) -> Finding {
+    let id = parent.id.plain();
+    let summary = format!("{} {id} waits for a child that the store has lost.", parent.spec.kind);
+    let detail = "Check whether the child had any effect. Then cancel this execution and replay it.".to_owned();
+
+    let mut found = finding("work_stranded", Severity::Failure, summary, detail, &["cancel", &id]);
+    found.execution_id = Some(parent.id);
+    found.kind = Some(parent.spec.kind.to_string());
+    found.namespace = Some(parent.spec.namespace.clone());
+    found
+}

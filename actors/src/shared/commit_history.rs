@@ -1,0 +1,109 @@
+//! Remembers which commits the store has acknowledged to this process, across the lives of its node.
+
+use leasehold_backend::Acknowledged;
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The length of a new span, and so the precision of a report about recent commits.
+const SPAN_MS: u64 = 1000;
+
+/// The most spans of one partition. Older ones are merged to make room.
+const SPANS_MAX: usize = 32;
+
+/// Consecutive commits of a partition. A store loses only a tail, so it has them all if it has the last one.
+#[derive(Clone, Copy)]
+pub(crate) struct Span {
+    pub from: TimestampMs,
+    pub until: TimestampMs,
+    pub last: Acknowledged,
+    is_reported: bool,
+}
+
+#[derive(Default)]
+struct Commits {
+    spans: Vec<Span>,
+    /// The monotonic time at which the store last had the newest commit.
+    confirmed_at: Duration,
+}
+
+impl Commits {
+    /// Merges the two neighbours that cover the least time for their age.
+    fn make_room(&mut self, now: TimestampMs) {
+        let spans = &mut self.spans;
+        let loss_of_precision = |at: &usize| {
+            let from = spans[at - 1].from;
+            spans[*at].until.since(from) * 1000 / now.since(from).max(1)
+        };
+        if let Some(at) = (1..spans.len()).min_by_key(loss_of_precision) {
+            spans[at].from = spans[at - 1].from;
+            spans.remove(at - 1);
+        }
+    }
+}
+
+/// The acknowledged commits of one partition.
+#[derive(Default)]
+pub(crate) struct PartitionHistory {
+    commits: Mutex<Commits>,
+    /// Held while the newest commit is looked up in the store, so that all deliveries share one read.
+    pub confirming: tokio::sync::Mutex<()>,
+}
+
+impl PartitionHistory {
+    fn lock(&self) -> MutexGuard<'_, Commits> {
+        self.commits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a commit. Returns true if the one before it had another epoch.
+    pub fn add(&self, last: Acknowledged, at: TimestampMs, monotonic: Duration) -> bool {
+        let mut commits = self.lock();
+        commits.confirmed_at = monotonic;
+        let is_new_epoch = commits.spans.last().is_some_and(|span| span.last.expected.epoch != last.expected.epoch);
+
+        let extended = commits.spans.pop_if(|span| !is_new_epoch && at.since(span.from) < SPAN_MS);
+        if commits.spans.len() == SPANS_MAX {
+            commits.make_room(at);
+        }
+        commits.spans.push(Span { from: extended.map_or(at, |span| span.from), until: at, last, is_reported: false });
+        is_new_epoch
+    }
+
+    /// Returns the newest commit if it has this epoch, with the time at which the store last had it.
+    pub fn newest(&self, epoch: u64) -> Option<(Acknowledged, Duration)> {
+        let commits = self.lock();
+        let newest = commits.spans.last()?.last;
+        (newest.expected.epoch == epoch).then_some((newest, commits.confirmed_at))
+    }
+
+    pub fn confirm(&self, monotonic: Duration) {
+        self.lock().confirmed_at = monotonic;
+    }
+}
+
+/// The acknowledged commits of all partitions.
+pub(crate) struct CommitHistory(BTreeMap<Partition, PartitionHistory>);
+
+impl CommitHistory {
+    pub fn new(partitions: &PartitionConfig) -> Self {
+        Self(partitions.all().map(|partition| (partition, PartitionHistory::default())).collect())
+    }
+
+    pub fn of(&self, partition: Partition) -> &PartitionHistory {
+        &self.0[&partition]
+    }
+
+    /// Returns the spans that end after a time, and are not reported as lost yet.
+    pub fn unreported(&self, after: TimestampMs) -> Vec<Span> {
+        let spans = self.0.values().flat_map(|history| history.lock().spans.clone());
+        spans.filter(|span| !span.is_reported && span.until > after).collect()
+    }
+
+    pub fn mark_reported(&self, lost: &Span) {
+        for span in &mut self.of(lost.last.expected.partition).lock().spans {
+            span.is_reported |= span.last == lost.last;
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Waits until the replicas of a Cluster's primary have what that primary has now.
+//!
+//! A *round* reads the primary's replication offset, and polls each replica until it has reached that offset. All who
+//! wait when a round starts share its result. Rounds have their own connections, so they delay no commit or read.
+//! They ask the replicas directly, because the primary learns their offsets only once a second.
+
+use super::link::{Link, Role};
+use super::runs::Run;
+use super::shard::Shard;
+use super::{Answer, Primary, Wire, error_of};
+use crate::errors;
+use crate::values::{field, text};
+use leasehold_backend::{Clock, Replication, StoreError, StoreResult, SystemClock};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// The lag from which nobody waits for a replica, until it has caught up.
+const LAG_MAX: Duration = Duration::from_secs(60);
+
+/// The interval at which such a replica is polled, and the time limit of each poll.
+const RECHECK_EVERY: Duration = Duration::from_secs(5);
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The first and the longest pause between two polls of a round.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// A position in a replication stream.
+struct Position {
+    stream: String,
+    offset: u64,
+}
+
+impl Position {
+    fn parse(info: &str) -> Option<Self> {
+        let offset = field(info, "slave_repl_offset").or_else(|| field(info, "master_repl_offset"))?;
+        Some(Self { stream: field(info, "master_replid")?.to_owned(), offset: offset.parse().ok()? })
+    }
+}
+
+struct Replica {
+    link: Link,
+    /// The offset that it has failed to reach, and since when.
+    behind: Option<(u64, Duration)>,
+    polled_at: Duration,
+}
+
+enum Progress {
+    CaughtUp,
+    Behind,
+    /// It has been behind for [`LAG_MAX`].
+    Overdue,
+}
+
+impl Replica {
+    async fn progress(&mut self, wanted: &Position, now: Duration) -> Progress {
+        let (missed, since) = *self.behind.get_or_insert((wanted.offset, now));
+        let is_overdue = now >= since + LAG_MAX;
+        if is_overdue && now < self.polled_at + RECHECK_EVERY {
+            return Progress::Overdue;
+        }
+
+        self.polled_at = now;
+        let timeout = if is_overdue { RECHECK_TIMEOUT } else { LAG_MAX };
+        // An unreachable replica is behind, because the Cluster may still promote it.
+        let position = tokio::time::timeout(timeout, self.position()).await.ok().flatten();
+        let reached = position.filter(|position| position.stream == wanted.stream).map(|position| position.offset);
+
+        if reached >= Some(wanted.offset) {
+            self.behind = None;
+            Progress::CaughtUp
+        } else if is_overdue && reached < Some(missed) {
+            // It has caught up once it is less than one poll behind.
+            self.behind = Some((wanted.offset, since));
+            Progress::Overdue
+        } else {
+            self.behind.take_if(|_| is_overdue);
+            Progress::Behind
+        }
+    }
+
+    async fn position(&self) -> Option<Position> {
+        let values = self.link.send(redis::pipe().cmd("INFO").arg("replication")).await.ok()?;
+        Position::parse(&text(values.first()?)?)
+    }
+}
+
+type Replicas = BTreeMap<(String, u16), Replica>;
+
+/// The result of a round, and the slots for which it holds.
+type Round = StoreResult<(Replication, Vec<RangeInclusive<u16>>)>;
+
+#[derive(Default)]
+struct State {
+    replicas: Replicas,
+    /// The last finished round, with its number.
+    last: Option<(u64, Round)>,
+}
+
+/// Follows the replicas of one primary.
+pub(super) struct ReplicaWatch {
+    link: Link,
+    clock: SystemClock,
+    /// The number of the next round that starts.
+    next_round: AtomicU64,
+    state: Mutex<State>,
+}
+
+impl ReplicaWatch {
+    pub fn new(link: Link) -> Self {
+        Self { link, clock: SystemClock::default(), next_round: AtomicU64::new(0), state: Mutex::default() }
+    }
+
+    /// Closes its connections. A running round fails at its next poll.
+    pub fn close(&self) {
+        self.link.close_now();
+        if let Ok(mut state) = self.state.try_lock() {
+            state.replicas.clear();
+        }
+    }
+}
+
+impl Wire {
+    /// Waits for the replicas of the primary that serves a slot.
+    pub(crate) async fn wait_for_replicas(&self, slot: u16) -> StoreResult<Replication> {
+        let primary = self.topology().of(slot).cloned().ok_or_else(|| StoreError::busy("no server has the slot"))?;
+        let result = self.shared_round(&primary).await.and_then(|(replication, slots)| {
+            let has_slot = slots.iter().any(|range| range.contains(&slot));
+            has_slot.then_some(replication).ok_or_else(|| StoreError::busy("the slot has moved to another server"))
+        });
+        if result.is_err() {
+            Box::pin(self.follow()).await;
+        }
+
+        // A promoted server's replicas say nothing about the commits of its predecessor.
+        if self.runs().have_changed() {
+            return Err(StoreError::busy("a server of the Cluster was replaced, and may have lost commits"));
+        }
+        result
+    }
+
+    /// Returns the result of a round that started after this call.
+    async fn shared_round(&self, primary: &Primary) -> Round {
+        let watch = &primary.replicas;
+        let earliest = watch.next_round.load(SeqCst);
+        let mut state = watch.state.lock().await;
+        if let Some((_, round)) = state.last.as_ref().filter(|(number, _)| *number >= earliest) {
+            return round.clone();
+        }
+
+        let number = watch.next_round.fetch_add(1, SeqCst);
+        let round = Box::pin(self.round(primary, &mut state.replicas)).await;
+        state.last = Some((number, round.clone()));
+        round
+    }
+
+    async fn round(&self, primary: &Primary, replicas: &mut Replicas) -> Round {
+        let clock = &primary.replicas.clock;
+        let mut first_offset = None;
+        let mut pause = PAUSE_MIN;
+        loop {
+            // Each poll reads the shard again, because the Cluster may have marked a replica as failed.
+            let (current, shard) = match self.read_shard(primary).await? {
+                Ok(found) => found,
+                Err(reason) => return Ok((Replication::Unconfirmed(reason), vec![0..=u16::MAX])),
+            };
+            // The stream gets a new id when the first replica attaches, but the offsets go on.
+            let wanted =
+                Position { offset: current.offset.min(*first_offset.get_or_insert(current.offset)), ..current };
+            replicas.retain(|address, _| shard.replicas.contains(address));
+
+            let mut replication = Replication::Confirmed;
+            let mut must_wait = false;
+            for (host, port) in &shard.replicas {
+                let replica =
+                    replicas.entry((host.clone(), *port)).or_insert_with(|| self.replica(primary, host, *port));
+                match replica.progress(&wanted, clock.monotonic()).await {
+                    Progress::CaughtUp => {}
+                    Progress::Behind => must_wait = true,
+                    Progress::Overdue => {
+                        let seconds = LAG_MAX.as_secs();
+                        let reason =
+                            format!("The replica {host}:{port} has been behind or unreachable for over {seconds} s");
+                        replication = Replication::Unconfirmed(reason);
+                    }
+                }
+            }
+            if !must_wait {
+                return Ok((replication, shard.slots));
+            }
+
+            clock.sleep(pause).await;
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+    }
+
+    /// Reads a primary's position and shard. The inner error says why a working server does not reveal them.
+    async fn read_shard(&self, primary: &Primary) -> StoreResult<Result<(Position, Shard), String>> {
+        let address = &primary.address;
+        let mut commands = redis::pipe();
+        commands.cmd("INFO").arg("server").cmd("INFO").arg("replication").cmd("CLUSTER").arg("NODES");
+        let values = primary.replicas.link.send(&commands).await.map_err(|cut| StoreError::busy(cut.text()))?;
+        if let Some(error) = values.iter().filter_map(error_of).find(|error| matches!(error.code(), "NOPERM" | "ERR")) {
+            return Ok(Err(format!("The server {address} does not list its replicas: {}", errors::text(error))));
+        }
+
+        let values = Answer::Values(values).read()?;
+        let [server, replication, nodes] = [0, 1, 2].map(|at| values.get(at).and_then(text).unwrap_or_default());
+        if let Some(run) = Run::read(&server, &replication) {
+            self.runs().meet(address, run);
+        }
+        let found = Position::parse(&replication).zip(Shard::parse(&nodes, address));
+        Ok(found.ok_or_else(|| format!("The server {address} does not report its replicas or its replication offset")))
+    }
+
+    fn replica(&self, primary: &Primary, host: &str, port: u16) -> Replica {
+        let endpoint = primary.endpoint.at(host.to_owned(), port);
+        // The restart of a replica loses nothing, so it must not count as a changed server.
+        let runs = Arc::default();
+        let heartbeats = Arc::clone(&self.surveyor.heartbeats);
+        let link =
+            Link::new(endpoint, Role::Any, self.surveyor.timeouts.reads, Arc::clone(&self.counters), runs, heartbeats);
+        Replica { link, behind: None, polled_at: Duration::ZERO }
+    }
+}
