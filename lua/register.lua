@@ -12,8 +12,14 @@
 --   4    after how many ms a dead node is forgotten
 -- Returns:
 --   1
+-- Errors:
+--   RELOCATING the store is marked for a move, and the mark names another node.
 
 local function register(keys, args)
+  local mark = redis.call('HGET', keys[1], 'move')
+  if mark and not string.find(mark, args[1], 1, true) then
+    return redis.error_reply('RELOCATING `leasehold migrate --to` has closed this store; run `leasehold doctor`')
+  end
   local now, format = clock(args[2]), format_of(keys)
   local nodes = keys[format]
   if not redis.call('HGET', nodes, args[1]) then

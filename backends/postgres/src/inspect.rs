@@ -10,8 +10,9 @@ use crate::ownership;
 use crate::pool::Transaction;
 use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT, WITH_LEASES, format_of};
 use crate::wire::Purpose;
-use crate::{PostgresBackend, PostgresOptions, triggers};
+use crate::{PostgresBackend, PostgresOptions, mark, triggers};
 use leasehold_backend::sql::{Column, corrupt};
+use leasehold_backend::transfer::Mark;
 use leasehold_backend::upgrade::Remaining;
 use leasehold_backend::{Clock as _, ClockReading, Holdings, Lifecycle as _, Obstacle, StoreResult, SystemClock};
 use leasehold_core::ids::NodeId;
@@ -167,6 +168,8 @@ pub struct Report {
     pub contents: Contents,
     /// The triggers that are missing, disabled or outdated. [`restore_triggers`](crate::restore_triggers) mends them.
     pub broken_triggers: Vec<&'static str>,
+    /// The mark of a store that takes part in a move.
+    pub mark: Option<Mark>,
     /// The remaining work, if the store has an older format.
     pub upgrade: Option<Remaining>,
     /// The newest schema version this program knows.
@@ -181,7 +184,10 @@ impl Report {
     /// Why the engine must not run here with these partition counts, if it
     /// must not.
     pub fn obstacle(&self, config: &PartitionConfig) -> Option<Obstacle> {
-        self.server.obstacle().or_else(|| self.contents.obstacle(&self.schema, config))
+        self.server
+            .obstacle()
+            .or_else(|| self.contents.obstacle(&self.schema, config))
+            .or_else(|| self.mark.as_ref().map(Mark::obstacle))
     }
 
     /// Returns the reason why the engine must not run until the triggers are restored, if there is one.
@@ -239,10 +245,11 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
         _ => None,
     };
     let broken_triggers = triggers::broken(store, &mut transaction, contents.version()).await?;
+    let mark = mark::read_mark(store, &mut transaction).await?;
     transaction.commit().await?;
     let schema = store.texts().schema().to_owned();
     let known_version = MIGRATIONS.len() as u32;
-    Ok(Report { url, schema, server, contents, broken_triggers, upgrade, known_version, clock, holdings })
+    Ok(Report { url, schema, server, contents, broken_triggers, mark, upgrade, known_version, clock, holdings })
 }
 
 /// Returns the server and the contents of the store's schema.

@@ -19,7 +19,7 @@
 //! | `take_partitions`, `take_given` | 2 |
 //! | every load, scan and list, also of many partitions | 1 |
 //! | `landed` | 1, and 1 more where a commit was refused altogether |
-//! | `prepare` | 6 when the schema is up to date |
+//! | `prepare` | 7 when the schema is up to date |
 //!
 //! A statement costs one more the first time a connection sees it. Behind a
 //! pooler, which `dialer` detects, a trip becomes
@@ -51,6 +51,7 @@ pub mod inspect;
 mod layout;
 mod lease;
 mod lookup;
+mod mark;
 mod membership;
 mod open;
 mod options;
@@ -69,6 +70,7 @@ mod switch;
 mod takeover;
 mod texts;
 mod timeouts;
+mod transfer;
 mod triggers;
 mod upgrade;
 mod watch;
@@ -81,6 +83,7 @@ pub use stats::{RecordedCommit, Stats};
 pub use timeouts::Timeouts;
 
 use binds::Binds;
+use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Clock, Lifecycle, NodeRow, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::partition::PartitionConfig;
@@ -262,7 +265,9 @@ impl Lifecycle for PostgresBackend {
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
-        prepare::prepare(self, config).await
+        let identity = prepare::prepare(self, config, None).await?;
+        require_unmarked(self).await?;
+        Ok(identity)
     }
 
     async fn format(&self) -> StoreResult<u32> {

@@ -5,8 +5,9 @@ use crate::binds::Binds;
 use crate::inspect::{self, Contents};
 use crate::pool::Transaction;
 use crate::schema::{MARK, MIGRATIONS, WITH_HEADS, WITH_LEASES, format_of};
-use crate::triggers;
+use crate::{mark, triggers};
 use leasehold_backend::sql::{Column, corrupt};
+use leasehold_backend::transfer::NewStore;
 use leasehold_backend::{StoreError, StoreIdentity, StoreResult, SystemClock, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use std::sync::atomic::Ordering::Relaxed;
@@ -33,7 +34,11 @@ const SET_UP: &str = "INSERT INTO @meta \
     RETURNING store_id";
 
 /// Brings the schema to a version that this program serves, and checks that the store belongs to this configuration.
-pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
+pub(crate) async fn prepare(
+    store: &PostgresBackend,
+    config: &PartitionConfig,
+    new: Option<NewStore<'_>>,
+) -> StoreResult<StoreIdentity> {
     config.validate().map_err(|error| StoreError::refused(format!("The partition counts are unusable: {error}.")))?;
     let mut transaction = store.ownership_transaction().await?;
     let mut binds = Binds::default();
@@ -53,7 +58,12 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
             for (index, migration) in MIGRATIONS.iter().enumerate() {
                 apply(store, &mut transaction, index, migration).await?;
             }
-            (set_up(store, &mut transaction, config).await?, MIGRATIONS.len() as u32)
+            let mut store_id = set_up(store, &mut transaction, config).await?;
+            if let Some(new) = new {
+                mark::adopt(store, &mut transaction, new).await?;
+                store_id = new.identity.store_id;
+            }
+            (store_id, MIGRATIONS.len() as u32)
         }
     };
     let born_format = born_format(store, &mut transaction).await?;

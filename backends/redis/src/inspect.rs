@@ -11,6 +11,7 @@ use crate::server::Server;
 use crate::values::{self, Place};
 use crate::wire::{Call, How, Lane, Primary, Role, error_of};
 use crate::{RedisBackend, RedisOptions, library, nodes, server};
+use leasehold_backend::transfer::{Mark, Transfer as _};
 use leasehold_backend::upgrade::{FORMAT_BEFORE_SWITCH, Remaining};
 use leasehold_backend::{
     Clock as _, ClockReading, Holdings, Lifecycle as _, Obstacle, StoreError, StoreResult, SystemClock,
@@ -129,6 +130,8 @@ pub struct Report {
     pub clock: ClockReading,
     /// Nodes and partitions; none where there is no store.
     pub holdings: Option<Holdings>,
+    /// The mark of a store that takes part in a move.
+    pub mark: Option<Mark>,
     /// The remaining work, if the store has an older format.
     pub upgrade: Option<Remaining>,
     /// The keys, where they were asked for.
@@ -143,6 +146,7 @@ impl Report {
         of_servers
             .or_else(|| self.functions.iter().find_map(Functions::obstacle))
             .or_else(|| self.contents.obstacle(&self.prefix, config))
+            .or_else(|| self.mark.as_ref().map(Mark::obstacle))
     }
 
     /// Returns true if this program can serve the store as it is, and only the switch of its format remains.
@@ -212,6 +216,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
         let partitions = crate::upgrade::unconverted(store, &partitions).await?.len();
         upgrade = (version < SCHEMA_VERSION || partitions > 0).then_some(Remaining { partitions, nodes });
     }
+    let mark = if matches!(contents, Contents::Store { .. }) { store.mark().await? } else { None };
     let keys = if keys { Some(keyspace::count(store, &mut servers).await?) } else { None };
     Ok(Report {
         addresses: store.wire.addresses(),
@@ -223,6 +228,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
         contents,
         clock,
         holdings,
+        mark,
         upgrade,
         keys,
     })

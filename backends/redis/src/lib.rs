@@ -66,6 +66,7 @@ mod read;
 mod server;
 mod stats;
 mod tls;
+mod transfer;
 mod upgrade;
 mod values;
 mod wire;
@@ -77,6 +78,7 @@ pub use stats::Stats;
 
 use address::Address;
 use keys::{Keys, SYSTEM_TAG};
+use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Hints, Inbox, InboxEntry, Lifecycle, NodeRow, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::ExecutionId;
@@ -204,7 +206,9 @@ impl Lifecycle for RedisBackend {
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
-        prepare::prepare(self, config).await
+        let identity = prepare::prepare(self, config, None).await?;
+        require_unmarked(self).await?;
+        Ok(identity)
     }
 
     async fn format(&self) -> StoreResult<u32> {

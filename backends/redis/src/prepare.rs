@@ -8,6 +8,7 @@ use crate::server;
 use crate::upgrade::unconverted;
 use crate::values::Place;
 use crate::wire::{Call, How, Lane};
+use leasehold_backend::transfer::NewStore;
 use leasehold_backend::{
     Entropy, Obstacle, StoreError, StoreIdentity, StoreResult, SystemClock, SystemEntropy, upgrade,
 };
@@ -17,9 +18,16 @@ use uuid::Uuid;
 /// The field of the description that only the setup of a new store writes.
 const BORN: &str = "born_format";
 
+/// The field of the description that holds the mark of a move.
+pub(crate) const MARK: &str = "move";
+
 /// Brings the library up to date and checks that the store belongs to this
 /// configuration.
-pub(crate) async fn prepare(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
+pub(crate) async fn prepare(
+    store: &RedisBackend,
+    config: &PartitionConfig,
+    new: Option<NewStore<'_>>,
+) -> StoreResult<StoreIdentity> {
     config.validate().map_err(|error| StoreError::refused(format!("The partition counts are unusable: {error}.")))?;
     let primaries = store.wire.topology().primaries.clone();
     let mut wait = None;
@@ -46,7 +54,7 @@ pub(crate) async fn prepare(store: &RedisBackend, config: &PartitionConfig) -> S
     }
     let (store_id, version) = match known {
         Some(known) => known,
-        None => set_up(store, config).await?,
+        None => set_up(store, config, new).await?,
     };
     store.wire.set_identity(store.keys.meta(), store_id);
     store.set_prepared(*config, wait);
@@ -74,8 +82,8 @@ async fn described(store: &RedisBackend, config: &PartitionConfig) -> StoreResul
     })
 }
 
-async fn set_up(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<(Uuid, u32)> {
-    let store_id = SystemEntropy::default().uuid();
+async fn set_up(store: &RedisBackend, config: &PartitionConfig, new: Option<NewStore<'_>>) -> StoreResult<(Uuid, u32)> {
+    let store_id = new.map_or_else(|| SystemEntropy::default().uuid(), |new| new.identity.store_id);
     let values = [
         SCHEMA_VERSION.to_string(),
         store_id.to_string(),
@@ -87,7 +95,10 @@ async fn set_up(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<(
     for (field, value) in FIELDS.iter().zip(&values) {
         call.arg(field).arg(value);
     }
-    call.arg(BORN).arg(upgrade::FORMAT);
+    call.arg(BORN).arg(new.map_or(upgrade::FORMAT, |new| new.identity.born_format));
+    if let Some(new) = new {
+        call.arg(MARK).arg(new.mark.to_string());
+    }
     let how = How { lane: Lane::Ownership, repeatable: true, wait: None };
     store.wire.call(&how, Call::new(SYSTEM_TAG, vec![call])).await.read()?;
     // Another node may have been faster: what stands there counts.

@@ -8,8 +8,9 @@ use crate::descriptor::Descriptor;
 use crate::lock::Owner;
 use crate::row::Row;
 use crate::schema::{self, APPLICATION_ID, MIGRATIONS};
-use crate::{errors, paths, place};
+use crate::{errors, mark, paths, place};
 use leasehold_backend::sql::Column;
+use leasehold_backend::transfer::Mark;
 use leasehold_backend::upgrade::Remaining;
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use leasehold_core::partition::PartitionConfig;
@@ -59,6 +60,8 @@ pub struct FileReport {
     pub partitions: Option<PartitionConfig>,
     /// The process that has the store open according to the lock file, if any.
     pub owner: Option<String>,
+    /// The mark of a store that takes part in a move.
+    pub mark: Option<Mark>,
     /// The remaining work, if the store has an older format.
     pub upgrade: Option<Remaining>,
     /// The newest schema version this program knows.
@@ -79,7 +82,9 @@ impl FileReport {
             (FileKind::Store(_), Some(stored)) if stored != *config => {
                 Some(Obstacle::other_partitions(shown, stored, *config, "file"))
             }
-            (FileKind::Missing | FileKind::Empty | FileKind::Store(_), _) => place::obstacle(&self.path),
+            (FileKind::Missing | FileKind::Empty | FileKind::Store(_), _) => {
+                self.mark.as_ref().map(Mark::obstacle).or_else(|| place::obstacle(&self.path))
+            }
         }
     }
 }
@@ -99,8 +104,15 @@ pub(crate) fn foreign(path: &Path) -> Obstacle {
 /// damaged or locked answers with.
 pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
     let known_version = MIGRATIONS.len() as u32;
-    let report =
-        |kind| FileReport { path: path.to_owned(), kind, partitions: None, owner: None, upgrade: None, known_version };
+    let report = |kind| FileReport {
+        path: path.to_owned(),
+        kind,
+        partitions: None,
+        owner: None,
+        mark: None,
+        upgrade: None,
+        known_version,
+    };
     let cannot = |error: io::Error| {
         if let Some(obstacle) = place::obstacle(path) {
             return obstacle.into();
@@ -123,7 +135,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
     report.path.clone_from(&resolved);
     report.owner = Owner::of(&resolved).map_err(cannot)?.map(|owner| owner.text);
     if let FileKind::Empty | FileKind::Store(_) = report.kind {
-        (report.kind, report.partitions, report.upgrade) = contents(&resolved).await?;
+        read_contents(&resolved, &mut report).await?;
     }
     Ok(report)
 }
@@ -156,15 +168,19 @@ fn kind(header: &[u8]) -> FileKind {
     }
 }
 
-/// Reads the kind and the partition counts from the file and its log.
-async fn contents(path: &Path) -> StoreResult<(FileKind, Option<PartitionConfig>, Option<Remaining>)> {
+/// Completes the report from the file and its log.
+async fn read_contents(path: &Path, report: &mut FileReport) -> StoreResult<()> {
     let log = paths::beside(path, "-wal");
     let log_is_empty = log.metadata().map_or(true, |found| found.len() == 0);
     let options = if log_is_empty { paths::immutable(path) } else { paths::connecting(path).read_only(true) };
     let mut connection = options.connect().await.map_err(errors::of_read)?;
     let found = contents_of(&mut connection).await;
+    let mark = mark::read_mark(&mut connection).await;
     connection.close().await.map_err(errors::of_read)?;
-    found
+
+    (report.kind, report.partitions, report.upgrade) = found?;
+    report.mark = mark?;
+    Ok(())
 }
 
 async fn contents_of(

@@ -36,6 +36,7 @@ mod flush;
 pub mod inbox;
 mod inspect;
 mod lock;
+mod mark;
 mod open;
 mod options;
 mod ownership;
@@ -56,6 +57,7 @@ mod stats;
 #[path = "../tests/sqlite/support/mod.rs"]
 mod support;
 mod texts;
+mod transfer;
 mod upgrade;
 mod wal;
 mod write;
@@ -68,6 +70,7 @@ pub use stats::{RecordedTransaction, RecordedValue, Stats};
 
 use backup::Backups;
 use binds::Binds;
+use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Clock, Lifecycle, ReadGate, StoreError, StoreIdentity, StoreResult, SystemClock};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::NodeId;
@@ -297,7 +300,8 @@ impl Lifecycle for SqliteBackend {
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
-        let identity = prepare::prepare(self, config).await?;
+        require_unmarked(self).await?;
+        let identity = prepare::prepare(self, config, None).await?;
         // The log holds the new schema, or the commits from before a crash.
         self.quiet.note_commit();
         Ok(identity)

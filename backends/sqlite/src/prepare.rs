@@ -2,10 +2,11 @@
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use crate::inspect;
 use crate::schema::{APPLICATION_ID, KIND, META, MIGRATIONS, counts_of, version_of};
 use crate::writer::{Step, Writer};
+use crate::{inspect, mark};
 use leasehold_backend::sql::{Column, corrupt};
+use leasehold_backend::transfer::NewStore;
 use leasehold_backend::{Obstacle, StoreError, StoreIdentity, StoreResult, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use std::path::Path;
@@ -21,10 +22,14 @@ const RANDOM: &str = "SELECT randomblob(16)";
 
 /// Brings the schema up to date and checks that the store belongs to this
 /// configuration.
-pub(crate) async fn prepare(store: &SqliteBackend, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
+pub(crate) async fn prepare(
+    store: &SqliteBackend,
+    config: &PartitionConfig,
+    new: Option<NewStore<'_>>,
+) -> StoreResult<StoreIdentity> {
     config.validate().map_err(|error| StoreError::refused(format!("The partition counts are unusable: {error}.")))?;
     let mut writer = store.writer().await?;
-    let prepared = prepare_in(store, &mut writer, config).await;
+    let prepared = prepare_in(store, &mut writer, config, new).await;
     if prepared.is_err() {
         writer.roll_back().await;
     }
@@ -44,6 +49,7 @@ async fn prepare_in(
     store: &SqliteBackend,
     writer: &mut Writer,
     config: &PartitionConfig,
+    new: Option<NewStore<'_>>,
 ) -> StoreResult<(Uuid, usize)> {
     writer.run_plain("BEGIN IMMEDIATE").await?;
     let mut version = schema_version(writer, store.path_text()).await?;
@@ -55,10 +61,14 @@ async fn prepare_in(
         version = MIGRATIONS.len();
         apply(writer, 0, version).await?;
     }
-    let store_id = match known {
+    let mut store_id = match known {
         Some(store_id) => store_id,
         None => set_up(store, writer, config).await?,
     };
+    if let Some(new) = new.filter(|_| known.is_none()) {
+        mark::adopt(writer, new).await?;
+        store_id = new.identity.store_id;
+    }
     writer.run_plain("COMMIT").await?;
     Ok((store_id, version))
 }

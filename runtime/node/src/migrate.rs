@@ -3,10 +3,13 @@
 //! It does what a node outside a cluster does before it takes a store, by the same calls. So it also switches the
 //! format of a store that a cluster serves. What it prints beforehand comes from a look that alters nothing.
 
+mod to;
+
 use crate::config::{Config, ConfigError, StoreKind};
-use crate::options::{NoAddress, partitions, postgres_options, redis_options, sqlite_options};
+use crate::options::{NoAddress, partitions, postgres_options, redis_options, sqlite_options, unused_store_urls};
 use leasehold::{PostgresOptions, RedisOptions, SqliteOptions};
 use leasehold_actors::cluster::Card;
+use leasehold_backend::transfer::{Mark, Transfer};
 use leasehold_backend::upgrade::{self, FORMAT, Remaining};
 use leasehold_backend::{Backend, NodeRow, Obstacle, StoreError, StoreResult, SystemClock};
 use leasehold_cli::{MigrateArgs, output};
@@ -35,11 +38,16 @@ enum MigrateError {
 /// The work that a look at the store has found.
 #[derive(Default)]
 struct Plan {
+    /// Describes the store, without a password.
+    name: String,
+    /// The last step is about the store itself.
     steps: Vec<Step>,
     /// The triggers of PostgreSQL to create anew.
     triggers: Vec<&'static str>,
     upgrade: Option<Remaining>,
     obstacle: Option<Obstacle>,
+    /// The mark of a move. It is kept apart from `obstacle`, because a move may continue on a marked store.
+    mark: Option<Mark>,
 }
 
 /// One thing that has a version.
@@ -71,18 +79,31 @@ impl Step {
     }
 }
 
-/// Brings the configured store up to date.
+/// Brings the configured store up to date, or moves it.
 pub async fn run(args: MigrateArgs) -> ExitCode {
-    match migrate(&args).await {
-        Ok(plan) => {
-            tell(&args, &plan);
-            ExitCode::SUCCESS
-        }
+    match Box::pin(dispatch(&args)).await {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             output::note(&format!("error: {}", output::printable(&error.to_string())));
             ExitCode::FAILURE
         }
     }
+}
+
+async fn dispatch(args: &MigrateArgs) -> Result<(), MigrateError> {
+    let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
+    if let Some(url) = &args.to {
+        return to::run(&config, url, args.json).await;
+    }
+    if args.abandon {
+        return to::abandon(&config, args.json).await;
+    }
+
+    for unused in unused_store_urls(&config) {
+        output::note(&format!("warning: {unused}"));
+    }
+    tell(args, &migrate(args, &config).await?);
+    Ok(())
 }
 
 fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
@@ -119,21 +140,17 @@ fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
     }
 }
 
-async fn migrate(args: &MigrateArgs) -> Result<Plan, MigrateError> {
-    let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
-    let counts = partitions(&config);
-    let Some(target) = Target::of(&config)? else { return Ok(Plan::default()) };
+async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateError> {
+    let counts = partitions(config);
+    let Some(target) = Target::of(config)? else { return Ok(Plan::default()) };
     let plan = target.look(&counts).await?;
-    if let Some(obstacle) = plan.obstacle {
+    if let Some(obstacle) = plan.obstacle.clone().or_else(|| plan.mark.as_ref().map(Mark::obstacle)) {
         return Err(StoreError::from(obstacle).into());
     }
     if !args.dry_run {
         if plan.upgrade.is_some() {
             // The upgrade reports its progress through the log.
             crate::log::init(&config.log).map_err(MigrateError::Log)?;
-        }
-        if matches!(&target, Target::Sqlite(options) if leasehold_sqlite::is_backup(&options.path)) {
-            output::note("warning: this is a backup, in which revoked keys work again; see `leasehold api-key list`");
         }
         if let Target::Postgres(options) = &target
             && !plan.triggers.is_empty()
@@ -189,8 +206,10 @@ impl Target {
     async fn look(&self, counts: &PartitionConfig) -> StoreResult<Plan> {
         Ok(match self {
             Self::Sqlite(options) => {
-                let report = leasehold_sqlite::inspect(&options.path).await?;
+                let mut report = leasehold_sqlite::inspect(&options.path).await?;
                 Plan {
+                    name: format!("the file {}", report.path.display()),
+                    mark: report.mark.take(),
                     steps: vec![of_sqlite(&report)],
                     obstacle: report.obstacle(counts).or_else(|| in_use(&report)),
                     triggers: Vec::new(),
@@ -198,8 +217,10 @@ impl Target {
                 }
             }
             Self::Postgres(options) => {
-                let report = postgres::inspect(options.clone()).await?;
+                let mut report = postgres::inspect(options.clone()).await?;
                 Plan {
+                    name: format!("the schema {} of {}", report.schema, report.url),
+                    mark: report.mark.take(),
                     steps: vec![of_postgres(&report)],
                     obstacle: report.obstacle(counts),
                     triggers: report.broken_triggers,
@@ -207,14 +228,23 @@ impl Target {
                 }
             }
             Self::Redis(options) => {
-                let report = redis::inspect(options.clone(), counts, false).await?;
-                let obstacle = report.obstacle(counts);
-                Plan { steps: of_redis(&report), obstacle, triggers: Vec::new(), upgrade: report.upgrade }
+                let mut report = redis::inspect(options.clone(), counts, false).await?;
+                Plan {
+                    name: format!("the prefix `{}:` at {}", report.prefix, report.addresses.join(", ")),
+                    mark: report.mark.take(),
+                    steps: of_redis(&report),
+                    obstacle: report.obstacle(counts),
+                    triggers: Vec::new(),
+                    upgrade: report.upgrade,
+                }
             }
         })
     }
 
-    async fn open(self) -> StoreResult<Box<dyn Backend>> {
+    async fn open(self) -> StoreResult<Box<dyn Transfer>> {
+        if matches!(&self, Self::Sqlite(options) if leasehold_sqlite::is_backup(&options.path)) {
+            output::note("warning: this is a backup, in which revoked keys work again; see `leasehold api-key list`");
+        }
         Ok(match self {
             Self::Sqlite(options) => Box::new(SqliteBackend::open(options, Arc::new(SystemClock::default())).await?),
             Self::Postgres(options) => Box::new(PostgresBackend::open(options).await?),

@@ -7,6 +7,7 @@ pub use edge::{Edge, edge};
 use crate::config::{Cluster, Config, Durability, Http, StoreKind, Synchronous, Waitpoints};
 use leasehold::cluster::Tls;
 use leasehold::{EngineOptions, Node, NodeBuilder, PostgresOptions, RedisOptions, SqliteOptions, WaitpointKey};
+use leasehold_backend::Obstacle;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
 use leasehold_http::{BodyLimits, ConnectionLimits};
@@ -57,6 +58,18 @@ pub fn partitions(config: &Config) -> PartitionConfig {
         num_budget_partitions: config.partitions.budget.get(),
         num_quota_partitions: config.partitions.quota.get(),
     }
+}
+
+/// Finds store URLs that are set but have no effect, which usually means that `store.kind` was forgotten.
+pub fn unused_store_urls(config: &Config) -> impl Iterator<Item = Obstacle> {
+    let store = &config.store;
+    let urls = [(StoreKind::Postgres, "postgres", &store.postgres.url), (StoreKind::Redis, "redis", &store.redis.url)];
+    urls.into_iter().filter(|(kind, _, url)| *kind != store.kind && !url.0.trim().is_empty()).map(|(_, name, _)| {
+        Obstacle::new(
+            format!("store.{name}.url is set but not used, because store.kind is not \"{name}\""),
+            format!("Set store.kind to \"{name}\", or remove the URL. `leasehold migrate --to` moves existing work"),
+        )
+    })
 }
 
 pub fn builder(config: &Config) -> Result<NodeBuilder, NoAddress> {

@@ -83,6 +83,9 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     // Everything that can be refused is, before the store is touched.
     let edge = options::edge(&config).map_err(ServeError::Setting)?;
     check_listener(config.http.listen, edge.token.as_ref(), config.http.allow_insecure)?;
+    for unused in options::unused_store_urls(&config) {
+        tracing::warn!("{unused}");
+    }
     let file_handles = process::raise_handle_limit();
     // A signal that comes while the store is opened is not lost.
     let mut stop = Stop::new().map_err(ServeError::Signals)?;

@@ -3,6 +3,7 @@
 //! Those that decode a record are generic, so that the large decoders are compiled with the stores and not here.
 
 use super::column::{Cells, Column};
+use crate::upgrade::Turn;
 use crate::{
     DueEntry, Ended, ExpiredLease, InboxEntry, KeyPage, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, kept_name,
     kept_record, key_cursor, log,
@@ -172,4 +173,15 @@ fn stored_lane(row: &dyn Cells, layout: &Layout, partition: Partition, lane: &La
         state: LaneState::parse(state).ok_or_else(|| column.corrupt("state", state))?,
         registered_at: TimestampMs(column.int(layout.registered_at, "registered_at")?),
     })
+}
+
+/// Reads a page of the names and bytes of kept records, which are in the order of their names.
+pub fn kept_rows(rows: &[impl Cells], partition: Partition, limit: i64) -> StoreResult<Turn> {
+    let mut turn = Turn::default();
+    for row in rows {
+        let column = Column::of(row, "kept", &partition);
+        turn.rows.push((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()));
+    }
+    turn.next = turn.rows.last().filter(|_| rows.len() as i64 == limit).map(|(name, _)| name.clone());
+    Ok(turn)
 }

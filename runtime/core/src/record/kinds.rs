@@ -148,6 +148,25 @@ impl KeptKind {
         Self::Build,
     ];
 
+    /// The other kinds of waits and flows.
+    const UNLISTED: &[Self] = &[
+        Self::Waits,
+        Self::Keyring,
+        Self::WaitpointOwner,
+        Self::Summary,
+        Self::MemberPage,
+        Self::Member,
+        Self::Edge,
+        Self::OutPage,
+        Self::InPage,
+        Self::SiblingCancels,
+    ];
+
+    /// Returns the kind whose names begin with this byte.
+    pub fn from_byte(byte: u8) -> Option<Self> {
+        Self::LISTED.iter().chain(Self::UNLISTED).chain(Self::NAMED).copied().find(|kind| kind.byte() == byte)
+    }
+
     /// Returns true if stores can scan this kind.
     pub const fn is_listed(self) -> bool {
         self.attributes().listed

@@ -10,7 +10,7 @@ mod switch;
 
 use crate::cluster_command::access::FAR_STORE_MAX;
 use crate::config::{Config, DEFAULT_FILE, StoreKind};
-use crate::options::{NoAddress, edge, partitions, postgres_options, redis_options};
+use crate::options::{NoAddress, edge, partitions, postgres_options, redis_options, unused_store_urls};
 use leasehold_backend::{ClockReading, Obstacle, StoreError};
 use leasehold_cli::DoctorArgs;
 use leasehold_cli::doctor::{self, Finding, Verdict};
@@ -42,6 +42,7 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
                 Ok(_) => Finding::ok("config", from),
                 Err(error) => Finding::failure("config", error, "mend it; the server refuses to start"),
             });
+            findings.extend(unused_store_urls(&config).map(|url| Finding::warning("config", url.what, url.mend)));
             let limit = match config.store.kind {
                 _ if args.keys => GIVE_UP_COUNTING_AFTER,
                 StoreKind::Postgres | StoreKind::Redis => FAR_STORE_MAX,

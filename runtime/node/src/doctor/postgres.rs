@@ -36,6 +36,9 @@ fn durability(server: &Server) -> Vec<Finding> {
 
 fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     const CHECK: &str = "schema";
+    if let Some(mark) = &report.mark {
+        return of_obstacle(CHECK, &mark.obstacle());
+    }
     if let Some(obstacle) = report.contents.obstacle(&report.schema, config).or_else(|| report.trigger_obstacle()) {
         return of_obstacle(CHECK, &obstacle);
     }
@@ -87,6 +90,7 @@ mod tests {
             },
             broken_triggers: Vec::new(),
             known_version: 2,
+            mark: None,
             upgrade: None,
             clock: ClockReading { before: TIME, store: TIME, after: TIME },
             holdings: Some(Holdings::default()),

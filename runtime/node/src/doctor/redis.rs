@@ -112,6 +112,9 @@ fn functions(functions: &Functions) -> Finding {
 
 fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     const CHECK: &str = "schema";
+    if let Some(mark) = &report.mark {
+        return of_obstacle(CHECK, &mark.obstacle());
+    }
     if let Some(obstacle) = report.contents.obstacle(&report.prefix, config) {
         return of_obstacle(CHECK, &obstacle);
     }

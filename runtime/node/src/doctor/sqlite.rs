@@ -67,6 +67,7 @@ mod tests {
             partitions: Some(config),
             owner: Some("pid 7".to_owned()),
             known_version: 2,
+            mark: None,
             upgrade: None,
         };
         for (kind, verdict, told) in [

@@ -1,0 +1,87 @@
+//! Reads and writes the mark of a move.
+//!
+//! The mark is the comment on the function `reject_during_move`, which exists only while the store is marked. Every
+//! role can read a comment without a grant. Triggers on `inbox` and `nodes` call the function, so they also stop
+//! transactions whose snapshot is older than the mark.
+
+use crate::PostgresBackend;
+use crate::binds::Binds;
+use crate::pool::Transaction;
+use crate::row::Row;
+use crate::schema::{MIGRATIONS, format_of};
+use leasehold_backend::StoreResult;
+use leasehold_backend::sql::Column;
+use leasehold_backend::transfer::{INBOX_CLOSED, Mark, NewStore};
+
+const MARK: &str = "SELECT obj_description(p.oid, 'pg_proc') FROM pg_proc AS p \
+    JOIN pg_namespace AS n ON n.oid = p.pronamespace WHERE n.nspname = ?::text AND p.proname = 'reject_during_move'";
+
+pub(crate) const UNMARK: &str = "DROP FUNCTION IF EXISTS @reject_during_move() CASCADE";
+
+/// A store's first format is that of the migrations with the earliest time, so the others get a later time.
+const ADOPT: &str = "WITH identity AS (UPDATE @meta SET store_id = ?) \
+    UPDATE @migrations SET applied_at = applied_at + interval '1 millisecond' WHERE version > ?::int8";
+
+/// Reads the mark outside a transaction.
+pub(crate) async fn current_mark(store: &PostgresBackend) -> StoreResult<Option<Mark>> {
+    parse_mark(&store.own_again(MARK, || schema_name(store)).await?)
+}
+
+pub(crate) async fn read_mark(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<Option<Mark>> {
+    parse_mark(&transaction.run(store.texts().get(MARK), schema_name(store)).await?)
+}
+
+fn schema_name(store: &PostgresBackend) -> Binds {
+    let mut binds = Binds::default();
+    binds.text(store.texts().schema());
+    binds
+}
+
+fn parse_mark(rows: &[Row]) -> StoreResult<Option<Mark>> {
+    rows.first().map(|row| Column::of(row, "pg_proc", &"reject_during_move").text(0, "comment")?.parse()).transpose()
+}
+
+/// Turns a store into the target of a move, in the transaction that creates it.
+pub(crate) async fn adopt(
+    store: &PostgresBackend,
+    transaction: &mut Transaction<'_>,
+    new: NewStore<'_>,
+) -> StoreResult<()> {
+    let versions = 1..=MIGRATIONS.len() as i32;
+    let first_version = versions.take_while(|version| format_of(*version) <= new.identity.born_format).count();
+
+    let mut binds = Binds::default();
+    binds.uuid(new.identity.store_id);
+    binds.int(first_version as i64);
+    transaction.run(store.texts().get(ADOPT), binds).await?;
+    write_mark(store, transaction, new.mark).await
+}
+
+pub(crate) async fn write_mark(
+    store: &PostgresBackend,
+    transaction: &mut Transaction<'_>,
+    mark: &Mark,
+) -> StoreResult<()> {
+    let schema = store.texts().schema();
+    let node = mark.node.as_uuid();
+    let comment = literal(&mark.to_string());
+    let reason = literal(&mark.obstacle().to_string());
+    let statements = format!(
+        "SET LOCAL search_path TO \"{schema}\"; \
+        CREATE OR REPLACE FUNCTION reject_during_move() RETURNS trigger LANGUAGE plpgsql AS $$ \
+            BEGIN RAISE object_not_in_prerequisite_state USING MESSAGE = TG_ARGV[0]; END $$; \
+        COMMENT ON FUNCTION reject_during_move() IS {comment}; \
+        CREATE OR REPLACE TRIGGER reject_during_move BEFORE INSERT ON inbox \
+            FOR EACH ROW EXECUTE FUNCTION reject_during_move('{INBOX_CLOSED}'); \
+        CREATE OR REPLACE TRIGGER reject_during_move BEFORE INSERT ON nodes \
+            FOR EACH ROW WHEN (NEW.node <> '{node}') EXECUTE FUNCTION reject_during_move({reason}); \
+        ALTER TABLE inbox ENABLE ALWAYS TRIGGER reject_during_move; \
+        ALTER TABLE nodes ENABLE ALWAYS TRIGGER reject_during_move"
+    );
+    transaction.run_plain(&statements).await.map(drop)
+}
+
+/// Quotes text for statements that take no bound values.
+fn literal(text: &str) -> String {
+    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}

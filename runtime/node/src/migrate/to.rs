@@ -1,0 +1,180 @@
+//! `leasehold migrate --to` and `--abandon`: opens the stores of a move, and shows its progress and result.
+
+use super::{MigrateError, Target};
+use crate::config::{Config, StoreKind};
+use crate::options::partitions;
+use leasehold::store_move::{self, Counts, Move, Progress};
+use leasehold_backend::transfer::{Stage, Transfer};
+use leasehold_backend::{Clock as _, StoreError, SystemClock};
+use leasehold_cli::output;
+use serde_json::json;
+use std::mem::discriminant;
+use std::time::Duration;
+
+/// The least time between two lines about the same phase.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
+
+/// A place for a store, which this program is able to use.
+struct Place {
+    options: Target,
+    name: String,
+    has_store: bool,
+}
+
+impl Place {
+    async fn inspect(config: &Config) -> Result<Self, MigrateError> {
+        let Some(options) = Target::of(config)? else {
+            return Err(StoreError::refused("A store in memory cannot be moved. Check store.kind.").into());
+        };
+        let plan = options.look(&partitions(config)).await?;
+        if let Some(obstacle) = plan.obstacle {
+            return Err(StoreError::from(obstacle).into());
+        }
+        let has_store = plan.steps.last().is_some_and(|store| store.from.is_some());
+        Ok(Self { options, name: plan.name, has_store })
+    }
+
+    async fn source(config: &Config) -> Result<Self, MigrateError> {
+        let place = Self::inspect(config).await?;
+        if !place.has_store {
+            let message = format!("There is no store in {}. Pass the old store's settings with --config.", place.name);
+            return Err(StoreError::refused(message).into());
+        }
+        Ok(place)
+    }
+}
+
+/// Moves the configured store.
+pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(), MigrateError> {
+    let target_config = with_store_at(config, url)?;
+    let to = Place::inspect(&target_config).await?;
+    let from = Place::source(config).await?;
+    crate::log::init(&config.log).map_err(MigrateError::Log)?;
+
+    let source = from.options.open().await?;
+    let moved = async {
+        let target = to.options.open().await?;
+        let job = Move {
+            source: &*source,
+            source_name: &from.name,
+            target: &*target,
+            target_name: &to.name,
+            target_exists: to.has_store,
+            config: partitions(config),
+        };
+        let moved = Box::pin(job.run(&mut progress_printer(job.config.all().count()))).await;
+        target.close().await;
+        moved
+    };
+    let moved = moved.await;
+    if moved.is_err() {
+        explain_state(&*source).await;
+    }
+    source.close().await;
+
+    print_result(&from.name, &to.name, moved?, as_json);
+    print_next_steps(config.store.kind, target_config.store.kind);
+    Ok(())
+}
+
+/// Lets the configured store be served again after an interrupted move.
+pub(super) async fn abandon(config: &Config, as_json: bool) -> Result<(), MigrateError> {
+    let source = Place::source(config).await?.options.open().await?;
+    let abandoned = store_move::abandon(&*source).await;
+    source.close().await;
+
+    match abandoned?.map(|mark| mark.peer) {
+        target if as_json => output::json(&json!({ "abandoned": target.is_some(), "to": target })),
+        Some(target) => output::data(&output::printable(&format!(
+            "the move is abandoned, and the store can be served again; delete the unfinished copy in {target}"
+        ))),
+        None => output::data("the store is not being moved"),
+    }
+    Ok(())
+}
+
+/// Returns the configuration that will serve the target. The schema, the prefix and the timeouts stay as configured.
+fn with_store_at(config: &Config, url: &str) -> Result<Config, StoreError> {
+    let mut config = config.clone();
+    let store = &mut config.store;
+    match url.split_once(':').map(|(scheme, rest)| (scheme, rest.strip_prefix("//").unwrap_or(rest))) {
+        Some(("sqlite", path)) if !matches!(path, "" | ":memory:") => {
+            store.kind = StoreKind::Sqlite;
+            store.path = path.into();
+        }
+        Some(("postgres" | "postgresql", _)) => {
+            store.kind = StoreKind::Postgres;
+            url.clone_into(&mut store.postgres.url.0);
+        }
+        Some(("redis" | "rediss" | "valkey" | "valkeys", _)) => {
+            store.kind = StoreKind::Redis;
+            url.clone_into(&mut store.redis.url.0);
+        }
+        // The value is not repeated, because it may hold a password.
+        _ => return Err(StoreError::refused("--to must be sqlite:PATH, or a postgres://, redis:// or rediss:// URL.")),
+    }
+    Ok(config)
+}
+
+fn progress_printer(partitions: usize) -> impl FnMut(Progress) {
+    let clock = SystemClock::default();
+    let mut printed = None;
+    move |progress| {
+        let now = clock.monotonic();
+        let phase = discriminant(&progress);
+        if printed.is_some_and(|(last_phase, at)| last_phase == phase && now < at + REPORT_EVERY) {
+            return;
+        }
+        printed = Some((phase, now));
+
+        let so_far =
+            |counts: Counts| format!("partition {} of {partitions}, {}", counts.partitions + 1, totals(counts));
+        output::note(&match progress {
+            Progress::Checked => "checked both stores".to_owned(),
+            Progress::Frozen => "closed the source to servers and submits".to_owned(),
+            Progress::Created => "prepared the target".to_owned(),
+            Progress::Copying(counts) => format!("copying: {}", so_far(counts)),
+            Progress::Verifying(counts) => format!("verifying: {}", so_far(counts)),
+            Progress::Verified => "verified the copy".to_owned(),
+            Progress::Retired => "retired the source".to_owned(),
+        });
+    }
+}
+
+fn totals(Counts { executions, records, events, .. }: Counts) -> String {
+    format!("{executions} executions, {records} other records and {events} events")
+}
+
+/// Tells the operator how to go on if a failure has left the source frozen.
+async fn explain_state(source: &dyn Transfer) {
+    match source.mark().await {
+        Ok(Some(mark)) if mark.stage == Stage::Frozen => output::note(
+            "the source cannot be served until you run this command again, or run `leasehold migrate --abandon`",
+        ),
+        Ok(_) => {}
+        Err(error) => output::note(&output::printable(&format!("the state of the source is unknown: {error}"))),
+    }
+}
+
+fn print_result(from: &str, to: &str, moved: Option<Counts>, as_json: bool) {
+    if as_json {
+        let counts = |of: Counts| json!({ "executions": of.executions, "records": of.records, "events": of.events });
+        return output::json(&json!({ "from": from, "to": to, "moved": moved.map(counts) }));
+    }
+    output::data(&output::printable(&match moved {
+        Some(counts) => format!("moved {} to {to}", totals(counts)),
+        None => format!("the store was already moved to {to}"),
+    }));
+}
+
+fn print_next_steps(source: StoreKind, target: StoreKind) {
+    let settings = match target {
+        StoreKind::Postgres => "\"postgres\" and store.postgres.url",
+        StoreKind::Redis => "\"redis\" and store.redis.url",
+        StoreKind::Sqlite | StoreKind::Memory => "\"sqlite\" and store.path",
+    };
+    output::note(&format!("next, set store.kind to {settings} to the new store, and start the server"));
+    if source != StoreKind::Redis {
+        output::note("your own tables stay in the old database: `transact` still works there, but `within` now fails");
+    }
+}
