@@ -1,4 +1,4 @@
-//! What deleting actors reads, and which copies a late purge finds.
+//! Counts the reads of a deletion by prefix, and the copies that a late purge finds.
 
 use crate::fixture::{Fixture, settle};
 use leasehold_contract::{

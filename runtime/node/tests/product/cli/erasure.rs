@@ -1,4 +1,4 @@
-//! What the command line, the Rust clients and SQLite's file show of an erased result.
+//! Reads erased values through the command line, the Rust clients and SQLite's file.
 
 use crate::cli::Server;
 use leasehold::contract::{EraseExecutions, FollowItem, RefusalCause, Retention};
