@@ -8,7 +8,7 @@ use crate::workspace::{Workspace, execute, profile};
 use crate::{services, upgrade};
 
 /// The subcommands of the program `proofs`.
-pub const NAMES: [&str; 13] = [
+pub const NAMES: [&str; 14] = [
     "kills",
     "faults",
     "cluster",
@@ -17,6 +17,7 @@ pub const NAMES: [&str; 13] = [
     "orders",
     "deploys",
     "wallets",
+    "failovers",
     "follow-ups",
     "groups",
     "fires",

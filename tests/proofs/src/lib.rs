@@ -5,6 +5,7 @@
 
 mod cluster;
 mod deploys;
+mod failovers;
 mod faults;
 mod fires;
 mod follow_ups;
@@ -42,6 +43,7 @@ pub fn run(proof: &Proof) -> Fallible {
         Proof::DeployWorker { url, release } => block_on(deploys::worker::run(url, *release)),
         Proof::Wallets(args) => block_on(wallets::run(args)),
         Proof::WalletWorker { is_new, urls } => block_on(wallets::worker::run(*is_new, urls)),
+        Proof::Failovers(args) => block_on(failovers::run(args)),
         Proof::Groups(args) => block_on(groups::run(args)),
         Proof::FollowUps(args) => block_on(follow_ups::run(args)),
         Proof::Fires(args) => block_on(fires::run(args)),

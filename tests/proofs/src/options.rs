@@ -56,6 +56,8 @@ pub enum Proof {
         #[arg(required = true)]
         urls: Vec<String>,
     },
+    /// Runs orders and wallets through a restore, and through failovers to a replica that lags.
+    Failovers(Failovers),
     /// Runs a long chain of detached children, and one message with many tells through kills of the node.
     FollowUps(FollowUps),
     /// Cancels half of the customers' endless chains on a cluster, through the kill of a node.
@@ -241,6 +243,41 @@ pub struct OrderWorker {
     /// A mistake in the handler.
     #[arg(long, value_enum)]
     pub flaw: Option<Flaw>,
+    /// Prints requests to the bank of `failovers`, and spreads two of three children over the partitions.
+    #[arg(long)]
+    pub pays: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct Failovers {
+    /// The events, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "restore,postgres,sentinel,valkey-cluster")]
+    pub only: Vec<Failover>,
+    #[command(flatten)]
+    pub shape: Shape,
+    /// Runs one node outside a cluster.
+    #[arg(long)]
+    pub alone: bool,
+    /// The number of orders.
+    #[arg(long, default_value = "200")]
+    pub orders: NonZeroU32,
+    /// The least time for which the copy receives nothing. With 0, a replica loses nothing.
+    #[arg(long, default_value_t = 10_000)]
+    pub lag_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Failover {
+    /// A SQLite backup is restored.
+    Restore,
+    /// A PostgreSQL standby is promoted.
+    Postgres,
+    /// A Sentinel promotes a Valkey replica.
+    Sentinel,
+    /// One of three shards promotes its replica.
+    ValkeyCluster,
+    /// One shard's replica never catches up, and nothing fails over.
+    StalledReplica,
 }
 
 #[derive(Debug, Args)]

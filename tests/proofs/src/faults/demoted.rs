@@ -48,7 +48,7 @@ const REPLICATED: &str = "class replicated(1): nothing acknowledged is lost";
 const PROMOTED_MAX: Duration = Duration::from_secs(60);
 
 /// Starts a primary and its replica.
-fn pair(flavour: Flavour) -> Fallible<(Redis, Redis)> {
+pub(crate) fn pair(flavour: Flavour) -> Fallible<(Redis, Redis)> {
     let config = RedisConfig { flavour, ..RedisConfig::default() };
     let (primary, replica) = (Redis::start(&config)?, Redis::start(&config)?);
     replica.follow(&primary)?;

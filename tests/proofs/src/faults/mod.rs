@@ -16,7 +16,7 @@
 
 mod account;
 mod crowded;
-mod demoted;
+pub(crate) mod demoted;
 mod failover;
 mod flushed;
 mod frozen;

@@ -174,7 +174,7 @@ impl Shop<'_> {
         for (number, id) in (0..).zip(&self.orders) {
             let patience = Patience::default();
             let journal = loop {
-                match self.settled(number, *id).await {
+                match settled(&self.client, number, *id).await {
                     Ok(journal) => break journal,
                     Err(error) => patience.wait_for(&format!("order {id}: {error}")).await?,
                 }
@@ -186,17 +186,18 @@ impl Shop<'_> {
         }
         Ok(journals)
     }
+}
 
-    async fn settled(&self, number: u32, id: ExecutionId) -> Fallible<Vec<StepEntry>> {
-        self.client.wait(id, Duration::from_secs(5)).await?;
-        let journal = self.client.steps(id).await?;
-        let count = |kind| journal.iter().filter(|entry| entry.kind == kind).count();
-        let lacks_undo = is_rejected(number) && journal.iter().all(|entry| entry.undoes.is_none());
-        if lacks_undo || count(EntryKind::Spawn) > count(EntryKind::Ended) {
-            return Err("it has not unwound".into());
-        }
-        Ok(journal)
+/// Returns the journal of an order. Fails unless the order has ended and unwound.
+pub(super) async fn settled(client: &RemoteClient, number: u32, id: ExecutionId) -> Fallible<Vec<StepEntry>> {
+    client.wait(id, Duration::from_secs(5)).await?;
+    let journal = client.steps(id).await?;
+    let count = |kind| journal.iter().filter(|entry| entry.kind == kind).count();
+    let lacks_undo = is_rejected(number) && journal.iter().all(|entry| entry.undoes.is_none());
+    if lacks_undo || count(EntryKind::Spawn) > count(EntryKind::Ended) {
+        return Err("it has not unwound".into());
     }
+    Ok(journal)
 }
 
 fn notes_of(worker: &Program) -> Fallible<Vec<Note>> {

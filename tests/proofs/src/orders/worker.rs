@@ -18,12 +18,15 @@ use leasehold_core::partition::fnv1a64;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-pub(super) const ORDER: &str = "order";
-pub(super) const CHILD: &str = "pack";
-pub(super) const UNDO: &str = "refund";
+pub(crate) const ORDER: &str = "order";
+pub(crate) const CHILD: &str = "pack";
+pub(crate) const UNDO: &str = "refund";
 
 /// The tag with the number of the order, which its child and its undo have too.
-pub(super) const NUMBER_TAG: &str = "bench.order";
+pub(crate) const NUMBER_TAG: &str = "bench.order";
+
+/// Starts the line of a request to the bank, which has the order's number, the payer's kind and an idempotency key.
+pub(crate) const PAYMENT: &str = "payment ";
 
 /// The reason of a planned failure, before the version.
 pub(super) const REJECTED: &str = "rejected by version ";
@@ -38,7 +41,7 @@ pub(super) const fn bodies(version: u8) -> [&'static str; 5] {
 }
 
 /// Returns true if the order fails after its last step, which starts its undo.
-pub(super) const fn is_rejected(number: u32) -> bool {
+pub(crate) const fn is_rejected(number: u32) -> bool {
     number.is_multiple_of(4)
 }
 
@@ -76,7 +79,13 @@ impl Note {
 /// Works until the process is killed.
 pub(crate) async fn run(args: &OrderWorker) -> Fallible {
     let worker = RemoteWorker::new(&args.url, None)?.slots(16).lease_ttl(Duration::from_secs(3)).data(args.clone());
-    Ok(worker.on(ORDER, order).on(CHILD, errand).on(UNDO, errand).run(CancellationToken::new()).await?)
+    let errand = |kind| {
+        move |Payload(number): Payload<u32>, steps: Steps, task: TaskInfo, code: Data<OrderWorker>| async move {
+            let payer = code.pays.then_some((number, kind));
+            Ok::<_, HandlerError>(Json(step(&steps, &task, "errand", None, payer).await?))
+        }
+    };
+    Ok(worker.on(ORDER, order).on(CHILD, errand(CHILD)).on(UNDO, errand(UNDO)).run(CancellationToken::new()).await?)
 }
 
 async fn order(
@@ -85,7 +94,10 @@ async fn order(
     task: TaskInfo,
     code: Data<OrderWorker>,
 ) -> Result<Json<u8>, HandlerError> {
-    let child = |kind| Child::json(kind, &number).tag(NUMBER_TAG, number.to_string());
+    let child = |kind| {
+        let child = Child::json(kind, &number).tag(NUMBER_TAG, number.to_string());
+        if code.pays && kind == CHILD && !number.is_multiple_of(3) { child.spread() } else { child }
+    };
     for (place, name) in bodies(code.code_version).into_iter().enumerate() {
         if place == 3 {
             let suffix = if code.flaw == Some(Flaw::Child) { code.code_version } else { 0 };
@@ -98,7 +110,8 @@ async fn order(
             body(&task, name).await?;
         }
         let has_undo = name == "charge" || (code.flaw == Some(Flaw::Undo) && name == "reserve");
-        step(&steps, &task, name, has_undo.then(|| child(UNDO))).await?;
+        let payer = (code.pays && name == "charge").then_some((number, ORDER));
+        step(&steps, &task, name, has_undo.then(|| child(UNDO)), payer).await?;
     }
     if is_rejected(number) {
         return Err(HandlerError::permanent(format!("{REJECTED}{}", code.code_version)));
@@ -106,12 +119,19 @@ async fn order(
     Ok(Json(code.code_version))
 }
 
-async fn errand(steps: Steps, task: TaskInfo) -> Result<Json<u64>, HandlerError> {
-    Ok(Json(step(&steps, &task, "errand", None).await?))
-}
-
-async fn step(steps: &Steps, task: &TaskInfo, name: &str, undo: Option<Child>) -> Result<u64, StepFailed> {
-    let mut run = steps.run(name, |_| body(task, name));
+async fn step(
+    steps: &Steps,
+    task: &TaskInfo,
+    name: &str,
+    undo: Option<Child>,
+    payer: Option<(u32, &str)>,
+) -> Result<u64, StepFailed> {
+    let mut run = steps.run(name, |step| {
+        if let Some((number, kind)) = payer {
+            line(&format!("{PAYMENT}{}", serde_json::json!((number, kind, step.idempotency_key()))));
+        }
+        body(task, name)
+    });
     if let Some(undo) = undo {
         run = run.undo(|_| undo);
     }

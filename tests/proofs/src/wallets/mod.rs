@@ -261,7 +261,7 @@ impl Bank<'_> {
 }
 
 /// Repeats a call until it succeeds, or the patience is over.
-async fn insist<T>(awaited: &str, call: impl AsyncFn() -> Fallible<T>) -> Fallible<T> {
+pub(super) async fn insist<T>(awaited: &str, call: impl AsyncFn() -> Fallible<T>) -> Fallible<T> {
     let patience = Patience::default();
     loop {
         match call().await {

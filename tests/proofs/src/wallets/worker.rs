@@ -19,7 +19,7 @@ pub(super) const REGRETTED: &str = "regretted";
 type Done = Result<(), HandlerError>;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Transfer {
+pub(crate) struct Transfer {
     /// Its place among all transfers, from 1. It moves as many cents.
     pub number: u32,
     pub from: u32,
@@ -43,7 +43,7 @@ impl Transfer {
 
 /// A wallet begins empty, and may be overdrawn.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Wallet<const SCHEMA: u32> {
+pub(crate) struct Wallet<const SCHEMA: u32> {
     pub balance: i64,
     /// The number of the last message of each sender. The client sends under the wallet's own number.
     last: BTreeMap<u32, u32>,
