@@ -2,7 +2,7 @@
 
 A cluster of two nodes has four incidents, and each must raise its alert. Another server has the same load without the
 incidents, and a paused lane without a worker. It must raise nothing. The rules are unchanged, so this takes as long as
-they wait: about seven minutes.
+they wait: about six minutes.
 """
 
 import itertools
