@@ -19,21 +19,36 @@ def watch(connection: Any, **_: Any) -> None:
     """Observes the start and the commit of each `atomic`. Django has no signal for either."""
     if connection.vendor != "sqlite" or hasattr(connection, "_leasehold_changes"):
         return
-    connection._leasehold_changes = 0
 
-    # Looking the methods up on each call keeps patches of the class working.
-    def set_autocommit(*arguments: Any, **options: Any) -> None:
-        type(connection).set_autocommit(connection, *arguments, **options)
-        connection._leasehold_changes = connection.connection.total_changes
+    # Wrappers on the instance would make a copy of the connection act on the original.
+    backend = type(connection)
+    backend._leasehold_changes = 0
+    original_set_autocommit = _original(backend, "set_autocommit")
+    original_commit = _original(backend, "commit")
 
-    def commit() -> None:
-        for hook in _commit.hooks(connection):
+    def set_autocommit(self: Any, *arguments: Any, **options: Any) -> None:
+        original_set_autocommit(self)(*arguments, **options)
+        # Turning autocommit on runs the commit hooks, which may close the connection.
+        if not self.autocommit:
+            # A driver other than sqlite3 may lack the counter.
+            self._leasehold_changes = getattr(self.connection, "total_changes", 0)
+
+    def commit(self: Any) -> None:
+        for hook in _commit.hooks(self):
             if hook.before_commit:
                 hook.before_commit()
-        type(connection).commit(connection)
+        original_commit(self)()
 
-    connection.set_autocommit = set_autocommit
-    connection.commit = commit
+    backend.set_autocommit = set_autocommit
+    backend.commit = commit
+
+
+def _original(backend: Any, name: str) -> Callable[[Any], Any]:
+    """Binds a method to a connection. An inherited one is looked up each time, so patches of a base class work."""
+    own = vars(backend).get(name)
+    if own is None:
+        return lambda self: getattr(super(backend, self), name)
+    return lambda self: own.__get__(self) if hasattr(own, "__get__") else own
 
 
 def has_written(connection: Any) -> bool:
