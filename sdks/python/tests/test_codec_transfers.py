@@ -5,6 +5,7 @@ import base64
 import json
 import sqlite3
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from types import SimpleNamespace
 
@@ -55,6 +56,33 @@ def test_a_stalled_transfer_is_repeated_and_its_first_try_still_counts(silent, m
         return winner
 
     assert asyncio.run(transfer()) == ("second" if second == "succeeds" else "first")
+
+
+def test_a_hung_first_try_holds_neither_the_executor_nor_the_process(silent):
+    threads = []
+
+    def hang():
+        threads.append(threading.current_thread())
+        silent.get()
+
+    async def transfer():
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        threads.append(await transfers.hedged(threading.current_thread, transfers.Waiter()))
+        hung = asyncio.create_task(transfers.hedged(hang, transfers.Waiter()))
+        try:
+            with ThreadPoolExecutor(1) as other:
+                assert await asyncio.wrap_future(other.submit(silent.called.wait, PATIENCE))
+            assert threads[1].daemon
+            hung.cancel()
+            threads.append(await transfers.hedged(threading.current_thread, transfers.Waiter()))
+        finally:
+            silent.ended.set()
+
+    asyncio.run(asyncio.wait_for(transfer(), PATIENCE))
+    assert threads[0] is threads[1] is not threads[2]
+    for thread in threads:
+        thread.join(PATIENCE)
+        assert not thread.is_alive()
 
 
 def test_a_custom_store_is_called_in_the_thread_of_a_blocking_client(leasehold):

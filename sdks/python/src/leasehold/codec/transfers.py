@@ -9,16 +9,16 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import threading
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import wait
 from contextlib import AbstractContextManager, nullcontext
-from contextvars import ContextVar, copy_context
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from . import _daemons
 from .stores import S3, Folder, Store
 
 T = TypeVar("T")
@@ -91,7 +91,7 @@ async def hedged(work: Callable[[], T], waiter: Waiter) -> T:
         _progress.set(progress)
         return work()
 
-    first = asyncio.ensure_future(asyncio.to_thread(run))
+    first = asyncio.ensure_future(_daemons.to_thread(run))
     tries: set[asyncio.Future[T]] = {first}
     stalls = 0
     try:
@@ -103,7 +103,7 @@ async def hedged(work: Callable[[], T], waiter: Waiter) -> T:
                     stalls += 1
                     progress.at = time.monotonic()
                     # Hung calls may occupy all threads of the executor.
-                    tries.add(asyncio.wrap_future(_start(run)))
+                    tries.add(asyncio.wrap_future(_daemons.start(run)))
                     await waiter.report(f"the codec's store has not responded for {patience:.0f} s")
             if stalls:
                 await waiter.report(None)
@@ -152,23 +152,6 @@ def in_parallel(jobs: Sequence[Callable[[], T]], largest_bytes: int = 0) -> list
                 raise
 
     # All threads end before an error is raised, or retries would pile up transfers.
-    for outcome in wait([_start(work) for _ in range(width)]).done:
+    for outcome in wait([_daemons.start(work) for _ in range(width)]).done:
         outcome.result()
     return [results[index] for index in range(len(jobs))]
-
-
-def _start(call: Callable[[], T]) -> Future[T]:
-    outcome: Future[T] = Future()
-    outcome.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            outcome.set_result(call())
-        except BaseException as error:
-            outcome.set_exception(error)
-
-    try:
-        threading.Thread(target=copy_context().run, args=[run], name="leasehold-store", daemon=True).start()
-    except RuntimeError:  # No thread can start while the interpreter exits, but an `atexit` hook may still submit.
-        run()
-    return outcome
