@@ -39,6 +39,8 @@ pub(crate) struct Incidents {
     pub replica_lag: Option<ReplicaLag>,
     /// Parents that wait for a lost child, each with the `seq` of one such spawn.
     pub stranded: Vec<(ExecutionId, u64)>,
+    /// True if the last search for such parents could not read everything.
+    pub is_sweep_incomplete: bool,
 }
 
 impl Incidents {

@@ -215,3 +215,21 @@ async fn lost_ends_are_reported_again_with_their_outcome() {
     assert_eq!(ends(&node, id).await, vec![PublicState::Completed; executions(&node, AWAY).max(1)]);
     assert_eq!(findings(&node, "work_stranded").await, []);
 }
+
+#[tokio::test]
+async fn an_unreadable_child_does_not_hide_a_lost_one() {
+    let (mut node, parent) = sharded().await;
+    let restore = node.store.back_up_partition(AWAY);
+    spawn_children(&node, &parent).await;
+    restore();
+    node.crash().await;
+
+    let spawns = node.engine.list_steps(ListSteps::new(parent.claimed.execution_id)).await.unwrap().items;
+    let near = spawns.iter().filter_map(|entry| entry.child_id).find(|child| child.home() == HOME).unwrap();
+    node.plan.corrupt_record(RecordKey::Execution(near.uuid()));
+    node.pass(31).await;
+
+    let page = node.engine.list_findings(ListFindings::default()).await.unwrap();
+    assert!(page.items.iter().any(|found| found.code == "work_stranded"), "{page:?}");
+    assert!(page.unchecked.iter().any(|gap| gap.contains("lost children")), "{page:?}");
+}

@@ -23,7 +23,6 @@ mod clock;
 pub mod credentials;
 mod entropy;
 mod error;
-mod failover;
 #[doc(hidden)]
 pub mod heartbeats;
 mod inbox;
@@ -46,11 +45,10 @@ pub mod upgrade;
 pub mod urgency;
 
 pub use audit::{AUDIT_PAGE, AuditPage, AuditPlace, Flaw, FlawKind};
-pub use batch::{Batch, Commits, Expected, Part, PartOutcome, replaces_execution};
+pub use batch::{Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Replication, replaces_execution};
 pub use clock::{Clock, ManualClock, Sleep, SystemClock};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use error::{StoreError, StoreResult};
-pub use failover::{Acknowledged, Replication};
 pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{Capacity, ClockReading, Holdings, Obstacle};
 pub use joint::{HeadLimits, HeadPages, JointReads, Wanted};

@@ -52,55 +52,133 @@ pub(crate) async fn watch(engine: &EngineHandle) {
     }
 }
 
-/// Returns true if nothing is stranded.
+/// Returns true if everything could be checked, and nothing is stranded.
 async fn sweep(engine: &EngineHandle) -> EngineResult<bool> {
-    let env = &engine.env;
-    let mut stranded = Vec::new();
+    let mut sweep = Sweep { engine, suspects: Vec::new(), is_incomplete: false };
     for partition in (0..engine.partition_count()).map(Partition::flow) {
+        let collected = sweep.collect(partition).await;
+        sweep.unless_failed(collected);
+    }
+
+    // An intent is deleted only after it has taken effect. These phases follow the path from the spawn to the end,
+    // so a post that moves on between two of them is seen by a later one.
+    sweep.drop_undelivered(|spawn| (spawn.parent, spawn.child)).await;
+    for (spawn, _) in std::mem::take(&mut sweep.suspects) {
+        sweep.add_unless_open(spawn).await;
+    }
+    sweep.drop_undelivered(|spawn| (spawn.child, spawn.parent)).await;
+
+    let mut stranded = Vec::new();
+    for (spawn, status) in std::mem::take(&mut sweep.suspects) {
+        if sweep.unless_failed(recover(engine, spawn, status).await) == Some(false) {
+            stranded.push((spawn.parent, spawn.seq));
+        }
+    }
+    stranded.dedup_by_key(|(parent, _)| *parent);
+    stranded.truncate(LISTED_MAX);
+
+    let stored = Incidents::update(&*engine.env.backend, |incidents| {
+        incidents.stranded.clone_from(&stranded);
+        incidents.is_sweep_incomplete = sweep.is_incomplete;
+    });
+    stored.await.map_err(engine.store_failed(OP))?;
+    Ok(stranded.is_empty() && !sweep.is_incomplete)
+}
+
+/// A posted child that its parent waits for.
+#[derive(Clone, Copy)]
+struct Spawn {
+    parent: ExecutionId,
+    seq: u64,
+    child: ExecutionId,
+}
+
+struct Sweep<'a> {
+    engine: &'a EngineHandle,
+    /// The spawns whose child is not open, so that a post is either on its way or lost.
+    suspects: Vec<(Spawn, ChildStatus)>,
+    is_incomplete: bool,
+}
+
+impl Sweep<'_> {
+    /// Notes a failure, and logs the first. One unreadable record must not hide all other stranded work.
+    fn unless_failed<T>(&mut self, result: EngineResult<T>) -> Option<T> {
+        if let Err(error) = &result
+            && !std::mem::replace(&mut self.is_incomplete, true)
+        {
+            tracing::warn!(%error, "the search for stranded work skips some executions, and will be repeated");
+        }
+        result.ok()
+    }
+
+    async fn collect(&mut self, partition: Partition) -> EngineResult<()> {
+        let engine = self.engine;
         let mut after = None;
         loop {
-            let page = env.search.read(env.backend.list_executions(partition, after, PAGE)).await;
+            let page = engine.env.search.read(engine.env.backend.list_executions(partition, after, PAGE)).await;
             let page = page.map_err(engine.store_failed(OP))?;
             for parent in page.iter().filter(|execution| execution.has_open_children()) {
-                stranded.extend(recover(engine, parent).await?.map(|seq| (parent.id, seq)));
+                for spawn in self.unless_failed(awaited_spawns(engine, parent).await).unwrap_or_default() {
+                    self.add_unless_open(spawn).await;
+                }
             }
-            stranded.truncate(LISTED_MAX);
 
-            let Some(last) = page.last() else { break };
+            let Some(last) = page.last() else { return Ok(()) };
             after = Some(last.id.uuid());
         }
     }
 
-    let stored = Incidents::update(&*env.backend, |incidents| incidents.stranded.clone_from(&stranded)).await;
-    stored.map_err(engine.store_failed(OP))?;
-    Ok(stranded.is_empty())
-}
-
-/// Recovers what it can. Returns the `seq` of a spawn that stays stranded.
-async fn recover(engine: &EngineHandle, parent: &Execution) -> EngineResult<Option<u64>> {
-    let Some(journal) = parent.journal()? else { return Ok(None) };
-    let mut stranded = None;
-    for (seq, child) in awaited_children(engine, parent.id, journal.floor).await? {
-        let Some(status) = lost_post(engine, (parent.id, seq), child).await? else { continue };
-        let needs_no_decision = status == ChildStatus::Reported || journal.is_unwinding();
-        if needs_no_decision && engine.env.format.in_force() >= Format::SEVEN {
-            tracing::warn!(execution = %parent.id, %child, ?status, "ending a wait for a post that the store has lost");
-            engine.router.submit(RecoverChild { execution_id: parent.id, seq }).await?;
-        } else {
-            stranded = Some(seq);
+    async fn add_unless_open(&mut self, spawn: Spawn) {
+        let key = RecordKey::Execution(spawn.child.uuid());
+        let child = self.engine.read_one::<Execution>(OP, spawn.child.home(), key).await;
+        let status = child.and_then(|child| ChildStatus::of(child.as_deref(), spawn.parent, spawn.seq));
+        if let Some(status) = self.unless_failed(status).filter(|status| *status != ChildStatus::Open) {
+            self.suspects.push((spawn, status));
         }
     }
-    Ok(stranded)
+
+    /// Drops the suspects whose post is still stored. `route` returns the post's sender and its recipient.
+    async fn drop_undelivered(&mut self, route: fn(Spawn) -> (ExecutionId, ExecutionId)) {
+        let partitions: BTreeSet<_> = self.suspects.iter().map(|(spawn, _)| route(*spawn).0.home()).collect();
+        for partition in partitions {
+            let posts = undelivered(self.engine, partition).await;
+            let posts = self.unless_failed(posts);
+            self.suspects.retain(|(spawn, _)| {
+                let (sender, recipient) = route(*spawn);
+                sender.home() != partition
+                    || posts.as_ref().is_some_and(|posts| !posts.contains(&(recipient, spawn.child)))
+            });
+        }
+    }
 }
 
-async fn awaited_children(engine: &EngineHandle, id: ExecutionId, floor: u64) -> EngineResult<Vec<(u64, ExecutionId)>> {
+/// Ends the wait for a lost post. Returns false if that is left to the operator.
+async fn recover(
+    engine: &EngineHandle,
+    Spawn { parent, seq, child }: Spawn,
+    status: ChildStatus,
+) -> EngineResult<bool> {
+    let Some(waiting) = waiting_parent(engine, (parent, seq)).await? else { return Ok(true) };
+    let is_unwinding = waiting.journal()?.is_some_and(|journal| journal.is_unwinding());
+    if (status == ChildStatus::Missing && !is_unwinding) || engine.env.format.in_force() < Format::SEVEN {
+        return Ok(false);
+    }
+
+    tracing::warn!(execution = %parent, %child, ?status, "ending a wait for a post that the store has lost");
+    engine.router.submit(RecoverChild { execution_id: parent, seq }).await?;
+    Ok(true)
+}
+
+async fn awaited_spawns(engine: &EngineHandle, parent: &Execution) -> EngineResult<Vec<Spawn>> {
+    let id = parent.id;
+    let floor = parent.journal()?.map_or(1, |journal| journal.floor);
     let range = KeptKind::StepEntry.under(id.uuid());
     let mut after = StoredStep::key_of(id, floor - 1);
     let mut children = Vec::new();
     loop {
         let page = engine.scan_named::<StoredStep>(OP, id.home(), range, Some(&after), READ_ENTRIES).await?;
         for step in &page {
-            children.extend(awaited_child(step)?.map(|child| (step.seq(), child)));
+            children.extend(awaited_child(step)?.map(|child| Spawn { parent: id, seq: step.seq(), child }));
         }
 
         let Some(last) = page.get(READ_ENTRIES - 1) else { return Ok(children) };
@@ -123,38 +201,13 @@ pub(crate) async fn waiting_parent(
     Ok(awaited_child(&spawn)?.and_then(|_| parent.as_execution().cloned()))
 }
 
-/// Returns the status of a child if the parent waits for it in vain.
-async fn lost_post(
-    engine: &EngineHandle,
-    (parent, seq): (ExecutionId, u64),
-    child: ExecutionId,
-) -> EngineResult<Option<ChildStatus>> {
-    let read_status = || async move {
-        let stored = engine.read_one::<Execution>(OP, child.home(), RecordKey::Execution(child.uuid())).await?;
-        ChildStatus::of(stored.as_deref(), parent, seq)
-    };
-    if read_status().await? == ChildStatus::Open {
-        return Ok(None);
-    }
-
-    // An intent is deleted only after it has taken effect. These reads follow the path from the spawn to the end,
-    // so a post that moves on between two of them is seen by a later one.
-    if undelivered(engine, parent.home()).await?.contains(&(child, child)) {
-        return Ok(None);
-    }
-    let status = read_status().await?;
-    if status == ChildStatus::Open || undelivered(engine, child.home()).await?.contains(&(parent, child)) {
-        return Ok(None);
-    }
-    Ok(waiting_parent(engine, (parent, seq)).await?.map(|_| status))
-}
-
 /// Returns the recipient and the child of each stored post that starts or ends a child.
 async fn undelivered(engine: &EngineHandle, sender: Partition) -> EngineResult<BTreeSet<(ExecutionId, ExecutionId)>> {
     let mut found = BTreeSet::new();
     let mut after = None;
     loop {
-        let page = engine.scan_named::<Intent>(OP, sender, KeptKind::Intent.into(), after.as_ref(), PAGE).await?;
+        let page = engine.scan_named::<Intent>(OP, sender, KeptKind::Intent.into(), after.as_ref(), PAGE);
+        let page = engine.env.search.read(page).await?;
         let posts = page.iter().flat_map(|intent| &intent.effects).filter_map(Effect::as_post);
         found.extend(posts.filter_map(|post| Some((post.to, post.child()?))));
 

@@ -11,6 +11,7 @@ mod cut;
 mod dial;
 mod group;
 mod link;
+mod replicas;
 mod replication;
 mod runs;
 mod sentinels;

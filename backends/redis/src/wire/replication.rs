@@ -5,124 +5,20 @@
 //! They ask the replicas directly, because the primary learns their offsets only once a second.
 
 use super::link::{Link, Role};
+use super::replicas::{LAG_MAX, Position, Progress, Replica, Replicas, Round};
 use super::runs::Run;
 use super::shard::Shard;
 use super::{Answer, Primary, Wire, error_of};
 use crate::errors;
-use crate::values::{field, text};
-use leasehold_backend::{Clock, Replication, StoreError, StoreResult, SystemClock};
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use crate::values::text;
+use leasehold_backend::{Clock, Replication, StoreError, StoreResult};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
-use tokio::sync::Mutex;
-
-/// The lag from which nobody waits for a replica, until it has caught up.
-const LAG_MAX: Duration = Duration::from_secs(60);
-
-/// The interval at which such a replica is polled, and the time limit of each poll.
-const RECHECK_EVERY: Duration = Duration::from_secs(5);
-const RECHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The first and the longest pause between two polls of a round.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-
-/// A position in a replication stream.
-struct Position {
-    stream: String,
-    offset: u64,
-}
-
-impl Position {
-    fn parse(info: &str) -> Option<Self> {
-        let offset = field(info, "slave_repl_offset").or_else(|| field(info, "master_repl_offset"))?;
-        Some(Self { stream: field(info, "master_replid")?.to_owned(), offset: offset.parse().ok()? })
-    }
-}
-
-struct Replica {
-    link: Link,
-    /// The offset that it has failed to reach, and since when.
-    behind: Option<(u64, Duration)>,
-    polled_at: Duration,
-}
-
-enum Progress {
-    CaughtUp,
-    Behind,
-    /// It has been behind for [`LAG_MAX`].
-    Overdue,
-}
-
-impl Replica {
-    async fn progress(&mut self, wanted: &Position, now: Duration) -> Progress {
-        let (missed, since) = *self.behind.get_or_insert((wanted.offset, now));
-        let is_overdue = now >= since + LAG_MAX;
-        if is_overdue && now < self.polled_at + RECHECK_EVERY {
-            return Progress::Overdue;
-        }
-
-        self.polled_at = now;
-        let timeout = if is_overdue { RECHECK_TIMEOUT } else { LAG_MAX };
-        // An unreachable replica is behind, because the Cluster may still promote it.
-        let position = tokio::time::timeout(timeout, self.position()).await.ok().flatten();
-        let reached = position.filter(|position| position.stream == wanted.stream).map(|position| position.offset);
-
-        if reached >= Some(wanted.offset) {
-            self.behind = None;
-            Progress::CaughtUp
-        } else if is_overdue && reached < Some(missed) {
-            // It has caught up once it is less than one poll behind.
-            self.behind = Some((wanted.offset, since));
-            Progress::Overdue
-        } else {
-            self.behind.take_if(|_| is_overdue);
-            Progress::Behind
-        }
-    }
-
-    async fn position(&self) -> Option<Position> {
-        let values = self.link.send(redis::pipe().cmd("INFO").arg("replication")).await.ok()?;
-        Position::parse(&text(values.first()?)?)
-    }
-}
-
-type Replicas = BTreeMap<(String, u16), Replica>;
-
-/// The result of a round, and the slots for which it holds.
-type Round = StoreResult<(Replication, Vec<RangeInclusive<u16>>)>;
-
-#[derive(Default)]
-struct State {
-    replicas: Replicas,
-    /// The last finished round, with its number.
-    last: Option<(u64, Round)>,
-}
-
-/// Follows the replicas of one primary.
-pub(super) struct ReplicaWatch {
-    link: Link,
-    clock: SystemClock,
-    /// The number of the next round that starts.
-    next_round: AtomicU64,
-    state: Mutex<State>,
-}
-
-impl ReplicaWatch {
-    pub fn new(link: Link) -> Self {
-        Self { link, clock: SystemClock::default(), next_round: AtomicU64::new(0), state: Mutex::default() }
-    }
-
-    /// Closes its connections. A running round fails at its next poll.
-    pub fn close(&self) {
-        self.link.close_now();
-        if let Ok(mut state) = self.state.try_lock() {
-            state.replicas.clear();
-        }
-    }
-}
 
 impl Wire {
     /// Waits for the replicas of the primary that serves a slot.
@@ -224,6 +120,6 @@ impl Wire {
         let heartbeats = Arc::clone(&self.surveyor.heartbeats);
         let link =
             Link::new(endpoint, Role::Any, self.surveyor.timeouts.reads, Arc::clone(&self.counters), runs, heartbeats);
-        Replica { link, behind: None, polled_at: Duration::ZERO }
+        Replica::new(link)
     }
 }

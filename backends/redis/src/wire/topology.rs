@@ -2,7 +2,7 @@
 
 use super::cut::Cut;
 use super::link::{Link, Role, Timeouts};
-use super::replication::ReplicaWatch;
+use super::replicas::ReplicaWatch;
 use super::runs::Runs;
 use crate::address::{Address, Endpoint};
 use crate::stats::Counters;

@@ -105,7 +105,7 @@ impl Shop<'_> {
         if bank.ignored == 0 && self.loses_all_partitions() {
             problems.push("no payment was requested again, so the store has lost nothing".to_owned());
         }
-        problems.extend(self.stop_and_audit(&store).await?);
+        problems.extend(self.stop_and_audit(&store).await.unwrap_or_else(|error| vec![error.to_string()]));
         verdict(&problems)
     }
 

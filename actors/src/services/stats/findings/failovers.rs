@@ -29,6 +29,10 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     page.items.extend(losses.map(of_loss));
     page.items.extend(lag.map(|lag| of_lag(scope, &lag)));
     page.items.extend(parents.map(|parent| of_stranded(parent)));
+    if incidents.is_sweep_incomplete {
+        page.unchecked
+            .push("Some executions could not be checked for lost children. The log names the cause.".to_owned());
+    }
     Ok(page)
 }
 

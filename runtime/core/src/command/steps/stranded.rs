@@ -18,7 +18,7 @@ use crate::view::View;
 
 const LOST: &str = "the store lost this child in a failover or a restore";
 
-/// What a child's partition can still tell the parent about one spawn.
+/// The state of one spawn in the child's partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChildStatus {
     /// The child will report its end.
@@ -35,7 +35,7 @@ impl ChildStatus {
         let Some(child) = child else { return Ok(Self::Missing) };
         Ok(match child.parent()?.filter(|link| link.id == parent && link.seq == seq) {
             Some(link) if !link.is_reported => Self::Open,
-            Some(_) if child.is_settled()? && !child.is_erased() && !child.is_being_removed() => Self::Reported,
+            Some(_) if child.is_settled()? && !child.is_being_removed() => Self::Reported,
             _ => Self::Missing,
         })
     }

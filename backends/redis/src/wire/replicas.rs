@@ -1,0 +1,116 @@
+//! Tracks how far each replica of a Cluster's primary has got, and for how long it has been behind.
+
+use super::link::Link;
+use crate::values::{field, text};
+use leasehold_backend::{Replication, StoreResult, SystemClock};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// The lag from which nobody waits for a replica, until it has caught up.
+pub(super) const LAG_MAX: Duration = Duration::from_secs(60);
+
+/// The interval at which such a replica is polled, and the time limit of each poll.
+const RECHECK_EVERY: Duration = Duration::from_secs(5);
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A position in a replication stream.
+pub(super) struct Position {
+    pub stream: String,
+    pub offset: u64,
+}
+
+impl Position {
+    pub fn parse(info: &str) -> Option<Self> {
+        let offset = field(info, "slave_repl_offset").or_else(|| field(info, "master_repl_offset"))?;
+        Some(Self { stream: field(info, "master_replid")?.to_owned(), offset: offset.parse().ok()? })
+    }
+}
+
+pub(super) struct Replica {
+    link: Link,
+    /// The offset that it has failed to reach, and since when.
+    behind: Option<(u64, Duration)>,
+    polled_at: Duration,
+}
+
+pub(super) enum Progress {
+    CaughtUp,
+    Behind,
+    /// It has been behind for [`LAG_MAX`].
+    Overdue,
+}
+
+impl Replica {
+    pub const fn new(link: Link) -> Self {
+        Self { link, behind: None, polled_at: Duration::ZERO }
+    }
+
+    pub async fn progress(&mut self, wanted: &Position, now: Duration) -> Progress {
+        let (missed, since) = *self.behind.get_or_insert((wanted.offset, now));
+        let is_overdue = now >= since + LAG_MAX;
+        if is_overdue && now < self.polled_at + RECHECK_EVERY {
+            return Progress::Overdue;
+        }
+
+        self.polled_at = now;
+        let timeout = if is_overdue { RECHECK_TIMEOUT } else { LAG_MAX };
+        // An unreachable replica is behind, because the Cluster may still promote it.
+        let position = tokio::time::timeout(timeout, self.position()).await.ok().flatten();
+        let reached = position.filter(|position| position.stream == wanted.stream).map(|position| position.offset);
+
+        if reached >= Some(wanted.offset) {
+            self.behind = None;
+            Progress::CaughtUp
+        } else if is_overdue && reached < Some(missed) {
+            // It has caught up once it is less than one poll behind.
+            self.behind = Some((wanted.offset, since));
+            Progress::Overdue
+        } else {
+            self.behind.take_if(|_| is_overdue);
+            Progress::Behind
+        }
+    }
+
+    async fn position(&self) -> Option<Position> {
+        let values = self.link.send(redis::pipe().cmd("INFO").arg("replication")).await.ok()?;
+        Position::parse(&text(values.first()?)?)
+    }
+}
+
+pub(super) type Replicas = BTreeMap<(String, u16), Replica>;
+
+/// The result of a round, and the slots for which it holds.
+pub(super) type Round = StoreResult<(Replication, Vec<RangeInclusive<u16>>)>;
+
+#[derive(Default)]
+pub(super) struct State {
+    pub replicas: Replicas,
+    /// The last finished round, with its number.
+    pub last: Option<(u64, Round)>,
+}
+
+/// Follows the replicas of one primary.
+pub(super) struct ReplicaWatch {
+    pub link: Link,
+    pub clock: SystemClock,
+    /// The number of the next round that starts.
+    pub next_round: AtomicU64,
+    pub state: Mutex<State>,
+}
+
+impl ReplicaWatch {
+    pub fn new(link: Link) -> Self {
+        Self { link, clock: SystemClock::default(), next_round: AtomicU64::new(0), state: Mutex::default() }
+    }
+
+    /// Closes its connections. A running round fails at its next poll.
+    pub fn close(&self) {
+        self.link.close_now();
+        if let Ok(mut state) = self.state.try_lock() {
+            state.replicas.clear();
+        }
+    }
+}
