@@ -1,6 +1,7 @@
 //! Stops and resumes a fleet's claims around a task that [may crash its process](crate::suspects).
 
 use crate::pool::Pool;
+use crate::suspects::Pause;
 
 impl Pool {
     /// Waits until the polls that were open when a suspect arrived have ended.
@@ -17,12 +18,20 @@ impl Pool {
         }
     }
 
-    /// Claims again once no suspect keeps others out.
+    /// Claims again if the pause around a suspect is over, and otherwise schedules its end.
     pub(crate) fn end_isolation(&self) {
         let mut state = self.lock();
-        if state.isolates && !self.suspects.has_one(self.host.steady_now()) {
-            state.isolates = false;
-            state.offer();
+        if !state.isolates {
+            return;
+        }
+        match self.suspects.pause(self.host.steady_now()) {
+            Some(Pause::UntilStart) => {}
+            Some(Pause::Until(end)) => self.check_limits_at(&mut state, Some(end)),
+            None => {
+                state.isolates = false;
+                let returned = std::mem::take(&mut state.returned_suspects);
+                state.offer_beyond(if self.suspects.has_one() { returned } else { 0 });
+            }
         }
     }
 }

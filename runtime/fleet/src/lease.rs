@@ -2,6 +2,7 @@
 
 use crate::Host;
 use crate::pausing::Pausing;
+use crate::reclaims::Suspect;
 use crate::timing::{Limits, Stage, Timing};
 use leasehold_contract::{ActorTask, Assignment, TaskSteps, TaskTerms};
 use leasehold_core::command::ClaimedExecution;
@@ -16,15 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Renewals that may fail in a row before a lease counts as unhealthy.
 const FAILURES_BORNE: u32 = 3;
-
-/// The most reclaims of a task whose server names none.
-const RECLAIMS_DEFAULT: u32 = 10;
-
-/// Returns true if a task has used half its reclaims. The fleet closes the intake that delivers such a task.
-pub fn is_suspect(assignment: &Assignment) -> bool {
-    let most = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
-    assignment.lease_reclaim_count >= most.div_ceil(2).max(1)
-}
 
 /// The moment at which a handler has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +75,8 @@ pub(crate) struct Lease {
     pub(crate) started_at: OnceLock<Duration>,
     /// The steady time at which the task reached the fleet.
     pub(crate) arrived_at: TimestampMs,
-    /// It has used half its reclaims.
-    pub(crate) is_suspect: bool,
+    /// Set if it has used half its reclaims.
+    pub(crate) suspect: Option<Suspect>,
     /// An outage has outlasted it, and a call of the handler has failed for that.
     pub(crate) is_cut_off: AtomicBool,
     /// The execution was cancelled or has expired.
@@ -129,7 +121,7 @@ impl Lease {
             trace: assignment.trace.take(),
             steps: assignment.steps.take(),
             arrived_at: host.steady_now(),
-            is_suspect: is_suspect(assignment),
+            suspect: Suspect::of(assignment),
             terms: assignment.terms.take(),
             actor: assignment.actor.take(),
             is_fair: assignment.fair,

@@ -73,6 +73,7 @@ mod places;
 mod pool;
 mod prefetch;
 mod presence;
+mod reclaims;
 mod registry;
 mod renew;
 mod renewals;
@@ -94,7 +95,7 @@ pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutc
 pub use pausing::{Asking, Pause, Pausing, SuspendError};
 pub use places::FleetHealth;
 pub use pool::FleetStatus;
-pub use suspects::is_suspect;
+pub use reclaims::is_suspect;
 pub use trace::{TraceBridge, set_trace_bridge};
 #[doc(hidden)]
 pub use trace::{current_trace, step_span};

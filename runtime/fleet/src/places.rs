@@ -59,8 +59,10 @@ pub(crate) struct State {
     pub fair_until: Option<TimestampMs>,
     /// A task that must not wait has arrived since the last turns.
     pub has_limited: bool,
-    /// The fleet holds a suspect, and claims nothing.
+    /// A suspect has just arrived or started, so the fleet claims nothing.
     pub isolates: bool,
+    /// The suspects that have gone back since claims last resumed. They are at the front of their queue again.
+    pub returned_suspects: u32,
     /// Number of handlers that have a slot.
     pub handlers: u32,
     pub waiting: Prefetched,
@@ -173,8 +175,13 @@ impl State {
         self.unstarted_max.map_or(free, |most| free.min(most.saturating_sub(unstarted)))
     }
 
+    /// Counts the places for which the fleet may claim now.
+    pub fn claimable(&self) -> u32 {
+        if self.isolates { 0 } else { self.free() }
+    }
+
     const fn places(&self) -> u32 {
-        if self.isolates { 0 } else { self.slots + self.prefetch }
+        self.slots + self.prefetch
     }
 
     fn taken(&self) -> u32 {
@@ -192,11 +199,18 @@ impl State {
 
     /// Gives the intake a credit for every place that is free.
     pub fn offer(&mut self) {
-        let room = self.free().saturating_sub(self.offered);
+        self.offer_beyond(0);
+    }
+
+    /// Does the same, with extra credits for so many tasks at the front of the queue that will go back.
+    pub fn offer_beyond(&mut self, returning: u32) {
+        let room = self.claimable().saturating_sub(self.offered);
+        let extra = if room > 0 { returning } else { 0 };
+        let room = room + extra;
         let Some(intake) = &self.intake else { return };
         self.offered += room;
         if self.earned.is_some() {
-            let count = (self.taken() + self.offered).saturating_sub(self.slots);
+            let count = (self.taken() + self.offered).saturating_sub(self.slots + extra);
             // The mean shows large payloads only after their end.
             let is_wanted = self.prefetch > 0 && self.waiting.bytes() < PREFETCH_BYTES_MAX;
             let ahead = Ahead { count, is_wanted };

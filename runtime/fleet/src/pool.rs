@@ -108,6 +108,7 @@ impl Pool {
             fair_until: None,
             has_limited: false,
             isolates: false,
+            returned_suspects: 0,
             handlers: 0,
             waiting: Prefetched::default(),
             scheduled: 0,
@@ -193,7 +194,7 @@ impl Pool {
         // The first credits are all for slots.
         state.forfeit();
         state.ahead = Ahead::default();
-        state.offered = state.free();
+        state.offered = state.claimable();
         // A test kit skips from one timer of the engine to the next, so the timeout must stay such a timer.
         let enforcing = self.options.enforcing_timeouts().filter(|_| !self.host.clock().skips());
         let intake = self.host.open(enforcing.as_ref().unwrap_or(&self.options), state.offered, sink);
@@ -232,19 +233,24 @@ impl Pool {
             self.fit_credits(&mut state);
         }
         state.has_limited |= state.ahead.count > 0 && tasks.iter().any(|held| !held.lease.may_be_prefetched);
-        let mut surplus = tasks.split_off(tasks.len().min(wanted));
-        for held in surplus.iter().filter(|held| held.lease.is_suspect) {
+
+        // Suspects that go back must not take the room of the tasks behind them.
+        let suspects = tasks.iter().filter(|held| held.lease.suspect.is_some()).count();
+        let extra = if state.isolates { suspects + state.returned_suspects as usize } else { 0 };
+        let mut surplus = tasks.split_off(tasks.len().min(wanted.saturating_add(extra)));
+        for held in surplus.iter().filter(|held| held.lease.suspect.is_some()) {
             self.suspects.set_aside(&held.lease);
         }
         for held in tasks {
-            if held.lease.is_suspect {
+            if held.lease.suspect.is_some() {
                 state.isolates = true;
                 self.open_anew(&mut state);
             }
-            if !held.lease.is_suspect || self.suspects.admit(&held.lease) {
+            if self.suspects.admit(&held.lease) {
                 self.check_limits_at(&mut state, late_at(&held.lease));
                 state.waiting.push(held);
             } else {
+                state.returned_suspects += 1;
                 surplus.push(held);
             }
         }
@@ -327,7 +333,7 @@ impl Pool {
     }
 
     pub(crate) fn fit_credits(&self, state: &mut State) {
-        if state.offered > state.free() {
+        if state.offered > state.claimable() {
             // Credits cannot be taken back one by one.
             self.open_anew(state);
         } else {

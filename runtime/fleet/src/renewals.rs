@@ -35,6 +35,5 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         }
         run::give_back(&pool, starts::withdraw_late(&pool));
         long_polls::warn_of_blocked(&pool);
-        pool.end_isolation();
     }
 }

@@ -29,10 +29,12 @@ pub(crate) enum Turn {
 
 /// Waits for the turn of a scheduled task.
 pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> Turn {
-    if lease.is_suspect {
+    if lease.suspect.is_some() {
         // An open poll may still claim another suspect, which must go back before this one can crash the process.
         pool.until_polls_end().await;
         pool.suspects.alone().await;
+        pool.suspects.start(lease, pool.host.steady_now());
+        pool.end_isolation();
     }
 
     // It may have been cancelled or replaced while it waited.

@@ -46,6 +46,8 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         for lease in take_overdue(&pool) {
             renewals.push(renew(&pool, lease, pool.options.lease_ttl_ms()));
         }
+        // This comes last, because `take_overdue` replaces the time of the next check.
+        pool.end_isolation();
     }
 }
 

@@ -68,7 +68,7 @@ def crash_with(client, runs, times):
 def test_a_suspect_gets_work_done_by_its_own_worker_while_another_suspect_waits(leasehold):
     client = Client()
     events = []
-    worker = Worker()
+    worker = Worker(slots=2)
     worker.on("other")(lambda: "done")
 
     @worker.on("t")

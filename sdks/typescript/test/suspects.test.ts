@@ -26,7 +26,7 @@ async function watched() {
     await client.call("poll_tasks", { ...dead, lanes: ["default"], credits: 1, lease_ttl_ms: 600_000 });
     return { run, reclaim: () => client.call("revoke_lease", { execution_id: run.id }) };
   };
-  return { client, seen, abandoned, w: worker({ url: counted }).actor(Counter, { read: () => 7 }) };
+  return { client, seen, abandoned, w: worker({ url: counted, slots: 2 }).actor(Counter, { read: () => 7 }) };
 }
 
 test("after the start of a suspect near its limit, no poll is open and a second suspect is not claimed", async () => {

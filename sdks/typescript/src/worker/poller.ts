@@ -69,6 +69,7 @@ export class Poller {
     const { stopping, plan } = host;
     let isBusy = false;
     let roomMin = 1;
+    let extra = 0;
     // A poll without handlers would claim what it cannot run. It may still get a handler.
     while (waits && host.offer().lanes.length === 0 && !stopping.aborted)
       await pause(plan.handlers.size > 0 ? 1000 : 100, stopping);
@@ -87,11 +88,12 @@ export class Poller {
         await pause(HELD_PAUSE_MS, stopping);
         continue;
       }
-      const answer: Begun | undefined = await host.suspects.track(this.#claimAndBegin(waits, isBusy));
+      const answer: Begun | undefined = await host.suspects.track(this.#claimAndBegin(waits, isBusy, extra));
       if (!answer) return;
       const { tasks, hasBacklog } = answer;
       const rest = host.suspects.restAfterPoll(tasks);
       if (rest) await rest;
+      extra = host.suspects.extraCredits(tasks);
 
       isBusy = hasBacklog && (waits || slots.keepsSecondPoll);
       roomMin = 1;
@@ -106,9 +108,9 @@ export class Poller {
     }
   }
 
-  async #claimAndBegin(waits: boolean, isBusy: boolean): Promise<Begun | undefined> {
+  async #claimAndBegin(waits: boolean, isBusy: boolean, extra: number): Promise<Begun | undefined> {
     const { host, slots } = this;
-    const answer = await this.#claim(waits, isBusy);
+    const answer = await this.#claim(waits, isBusy, extra);
     if (!answer) return undefined;
 
     const { tasks, ask, sentAt, unreadMs } = answer;
@@ -118,7 +120,7 @@ export class Poller {
   }
 
   /** Repeats one poll until it is answered. Returns none once the worker stops. */
-  async #claim(waits: boolean, isBusy: boolean): Promise<Polled | undefined> {
+  async #claim(waits: boolean, isBusy: boolean, extra: number): Promise<Polled | undefined> {
     const { host, slots } = this;
     const { stopping, outbox, logger, pollIds } = host;
     let ask = slots.ask(NO_ASK, isBusy);
@@ -135,7 +137,7 @@ export class Poller {
       poll.prefetch = ask.prefetch;
       return JSON.stringify({
         ...host.offer(),
-        credits: ask.credits,
+        credits: Math.min(ask.credits + extra, CREDITS_MAX),
         lease_ttl_ms: host.plan.leaseMs,
         max_wait_ms: isBusy || host.suspects.isIsolating ? 0 : POLL_WAIT_MS,
         payload_json: false,

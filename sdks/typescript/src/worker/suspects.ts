@@ -73,6 +73,12 @@ export class Suspects {
     return this.isIsolating && tasks.length === 0 ? this.#rest(IDLE_PAUSE_MS) : undefined;
   }
 
+  /** Returns the extra credits that the next poll needs to reach the tasks behind the suspects of this one. */
+  extraCredits(tasks: Task[]): number {
+    const current = this.#current?.task;
+    return current ? tasks.filter((task) => task !== current && isSuspect(task)).length : 0;
+  }
+
   async #rest(ms: number): Promise<void> {
     const rest = deferred<void>();
     this.#rests.add(rest);

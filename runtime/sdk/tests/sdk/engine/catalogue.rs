@@ -62,12 +62,12 @@ async fn tasks_with_half_their_reclaims_start_apart_and_keep_their_count() {
     }
     let mut dying = FleetOptions::new(WorkerId::new("w"), WorkerInstanceId::new("w-1"), vec![LaneId::new("default")]);
     dying.lease_ttl = Duration::from_secs(1);
-    for _ in 0..15 {
+    for _ in 0..21 {
         assert_eq!(rig.until(rig.engine.poll_tasks(dying.poll(1, Duration::from_secs(20)))).await.unwrap().len(), 1);
     }
     rig.pass(Duration::from_secs(5)).await;
     let handler = |task: TaskInfo, cancel, stage: Data<Stage>| {
-        assert_eq!(task.lease_reclaim_count, 5);
+        assert_eq!(task.lease_reclaim_count, 7);
         // The first one hangs. The second lets all end.
         stage.gate.add_permits(3 * stage.running.load(std::sync::atomic::Ordering::SeqCst) as usize);
         held(task, cancel, stage)
@@ -78,24 +78,49 @@ async fn tasks_with_half_their_reclaims_start_apart_and_keep_their_count() {
         rig.until(signals.began.recv()).await;
         starts.push(rig.clock_ms());
     }
-    assert!((60_000..71_000).contains(&(starts[1] - starts[0])) && starts[2] - starts[1] < 1000, "{starts:?}");
+    assert!((64_000..66_000).contains(&(starts[1] - starts[0])) && starts[2] - starts[1] < 1000, "{starts:?}");
 }
 
 #[tokio::test]
-async fn a_worker_claims_nothing_while_a_task_that_may_crash_it_runs() {
+async fn a_worker_pauses_its_claims_after_the_start_of_a_task_near_its_reclaim_limit() {
     let rig = Rig::start().await;
     let (stage, mut signals) = stage();
     rig.submit("held", &plain()).await;
     let mut dying = FleetOptions::new(WorkerId::new("w"), WorkerInstanceId::new("w-1"), vec![LaneId::new("default")]);
     dying.lease_ttl = Duration::from_secs(1);
-    for _ in 0..5 {
+    for _ in 0..9 {
         assert_eq!(rig.until(rig.engine.poll_tasks(dying.poll(1, Duration::from_secs(20)))).await.unwrap().len(), 1);
     }
     rig.worker().data(stage).on("held", held).on("other", || async {}).start().await.unwrap();
     rig.until(signals.began.recv()).await;
 
     let other = rig.submit("other", &plain()).await;
-    rig.pass(Duration::from_secs(50)).await;
+    rig.pass(Duration::from_secs(14)).await;
     assert_eq!(rig.engine.read_execution_state(other).await.unwrap(), Some(PublicState::Waiting));
     assert!(rig.outcome(other).await.is_success());
+}
+
+#[tokio::test]
+async fn suspected_poison_tasks_hold_back_no_other_task_and_at_first_not_even_each_other() {
+    for (crashes, slots, suspects_running) in [(5, 3, 2), (8, 2, 1)] {
+        let rig = Rig::start().await;
+        let (stage, mut signals) = stage();
+        rig.submit("held", &plain()).await;
+        rig.submit("held", &plain()).await;
+        let lanes = vec![LaneId::new("default")];
+        let mut dying = FleetOptions::new(WorkerId::new("w"), WorkerInstanceId::new("w-1"), lanes);
+        dying.lease_ttl = Duration::from_secs(1);
+        for _ in 0..2 * crashes {
+            let poll = dying.poll(1, Duration::from_secs(20));
+            assert_eq!(rig.until(rig.engine.poll_tasks(poll)).await.unwrap().len(), 1);
+        }
+        rig.pass(Duration::from_secs(5)).await;
+        rig.worker().slots(slots).data(stage).on("held", held).on("other", || async {}).start().await.unwrap();
+        rig.until(signals.began.recv()).await;
+
+        let other = rig.submit("other", &plain()).await;
+        rig.pass(Duration::from_secs(3)).await;
+        assert_eq!(rig.engine.read_execution_state(other).await.unwrap(), Some(PublicState::Completed));
+        assert_eq!(1 + signals.began.len(), suspects_running, "after {crashes} crashes");
+    }
 }

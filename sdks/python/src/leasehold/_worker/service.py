@@ -214,6 +214,7 @@ class Service:
         """Sends one poll after another. The loop that does not wait for work rests without a backlog."""
         room_min, is_busy, is_full, joins = 1, False, False, False
         throttle = self._throttles[slots]
+        extra = 0
         while self._claims:
             if not waits and (throttle.is_on or not is_busy):
                 slots.backlog.clear()
@@ -232,8 +233,8 @@ class Service:
                 continue
             credits = Credits()
             with self._suspects.open_poll():
-                leases = await self._claim(slots, credits, waits=waits, is_busy=is_busy, joins=is_busy or joins)
-            await self._suspects.rest_after_poll(leases)
+                leases = await self._claim(slots, credits, extra, waits=waits, is_busy=is_busy, joins=is_busy or joins)
+            extra = await self._suspects.rest_after_poll(leases)
             count = len(leases)
             is_busy = credits.show_backlog(count)
             is_full = count == credits.total
@@ -244,7 +245,9 @@ class Service:
             followed = [lease for lease in leases if lease.mailbox.get("has_next")] if waits and not is_busy else []
             joins = bool(followed) and await slots.wait_for_ends(followed, FINISH_WAIT)
 
-    async def _claim(self, slots: Slots, credits: Credits, *, waits: bool, is_busy: bool, joins: bool) -> list[Lease]:
+    async def _claim(
+        self, slots: Slots, credits: Credits, extra: int, *, waits: bool, is_busy: bool, joins: bool
+    ) -> list[Lease]:
         """Repeats one poll until it is answered, and begins its tasks. If it `joins`, it travels with the reports."""
         lease_ms, batcher = self._worker._lease_ms, self._batcher
         fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
@@ -264,7 +267,8 @@ class Service:
             slots.ask(credits, is_busy=is_busy, at_most=min(at_most, self._throttles[slots].credits))
             # A poll with a prefetch must not wait, because the next task may be one that it cannot take.
             wait_ms = POLL_WAIT * 1000 if waits and not credits.prefetch and not self._suspects.is_isolating else 0
-            asked = {"max_wait_ms": wait_ms, "credits": credits.total, "prefetch": credits.prefetch or None}
+            total = min(credits.total + extra, CREDITS_MAX)
+            asked = {"max_wait_ms": wait_ms, "credits": total, "prefetch": credits.prefetch or None}
             return present(**fixed, **asked, request_id=id)
 
         while self._claims:

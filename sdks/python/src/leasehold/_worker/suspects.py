@@ -90,15 +90,21 @@ class Suspects:
         """True while polls must not wait. A blocked worker could not give back a suspect that arrives later."""
         return self._admitted is not None and time.monotonic() < self._started_at + _time_apart(self._admitted)
 
-    async def rest_after_poll(self, leases: list[Lease]) -> None:
-        """Delays a poll that would bring the same suspects again, or nothing, while the admitted suspect runs."""
+    async def rest_after_poll(self, leases: list[Lease]) -> int:
+        """Delays a poll that would bring the same suspects again, or nothing, while the admitted suspect runs.
+
+        Returns the extra credits that the next poll needs to reach the tasks behind those suspects.
+        """
         admitted = self._admitted
         if not admitted:
-            return
-        if any(map(_is_suspect, leases)):
+            return 0
+
+        suspects = list(filter(_is_suspect, leases))
+        if suspects:
             await self._wait_until(lambda: self._admitted is not admitted, _random_pause())
         elif self.is_isolating and not leases:
             await asyncio.sleep(IDLE_PAUSE)
+        return sum(lease is not admitted for lease in suspects) if self._admitted is admitted else 0
 
     @contextmanager
     def open_poll(self) -> Iterator[None]:

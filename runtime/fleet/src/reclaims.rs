@@ -1,0 +1,33 @@
+//! Judges from the reclaims that a task has used whether it may be crashing its workers (ADR 0044).
+
+use leasehold_contract::Assignment;
+
+/// The most reclaims of a task whose server names none.
+const RECLAIMS_DEFAULT: u32 = 10;
+
+/// The least time for which a suspect with at most one reclaim left runs without another.
+const LAST_APART_MIN_MS: u64 = 60_000;
+
+/// Returns true if a task has used half its reclaims. The fleet closes the intake that delivers such a task.
+pub fn is_suspect(assignment: &Assignment) -> bool {
+    Suspect::of(assignment).is_some()
+}
+
+/// How strictly a task is kept apart.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Suspect {
+    /// The time between its start and that of another suspect. It grows with each crash.
+    pub apart_ms: u64,
+    pub is_near_limit: bool,
+}
+
+impl Suspect {
+    pub fn of(assignment: &Assignment) -> Option<Self> {
+        let limit = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
+        let crashes = assignment.lease_reclaim_count.checked_sub(limit.div_ceil(2).max(1))?;
+
+        let is_near_limit = limit.saturating_sub(assignment.lease_reclaim_count) <= 1;
+        let least_ms = if is_near_limit { LAST_APART_MIN_MS } else { 0 };
+        Some(Self { apart_ms: least_ms.max(1000 * 8_u64.pow(crashes.min(5))), is_near_limit })
+    }
+}
