@@ -4,10 +4,7 @@
 //! that the grammar of tags excludes.
 
 use crate::error::EngineError;
-use crate::mailbox::OnFailure;
 use crate::policy::Members;
-use crate::record::Execution;
-use crate::steps::ChildRole;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -158,30 +155,14 @@ impl TraceContext {
         Self { traceparent: self.traceparent.clone(), tracestate: Some(state) }
     }
 
+    pub(crate) fn is_from_actor(&self) -> bool {
+        self.tracestate().is_some_and(|state| state.starts_with(FROM_ACTOR))
+    }
+
     /// Returns `tracestate` without our own entry.
     fn vendor_state(&self) -> Option<&str> {
         let state = self.tracestate()?;
         state.strip_prefix(FROM_ACTOR).map_or(Some(state), |rest| rest.strip_prefix(','))
-    }
-}
-
-impl Execution {
-    /// Returns true if a run belongs to the trace of the submit.
-    ///
-    /// Detached work and restarted workflows can go on for ever, so each of their runs starts a new trace.
-    #[doc(hidden)]
-    pub fn continues_trace(&self) -> Result<bool, EngineError> {
-        let Some(trace) = self.extras.get().and_then(|extras| extras.trace_context.as_ref()) else { return Ok(false) };
-        if self.journal()?.is_some_and(|journal| journal.restarted_at > 0) {
-            return Ok(false);
-        }
-        if let Some(parent) = self.parent()? {
-            return Ok(parent.role != ChildRole::Detached);
-        }
-
-        let is_tell = self.message()?.is_some_and(|message| message.is_actor && message.on_failure == OnFailure::Pause);
-        let is_from_actor = trace.tracestate().is_some_and(|state| state.starts_with(FROM_ACTOR));
-        Ok(!is_tell && !is_from_actor)
     }
 }
 

@@ -114,7 +114,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     })
 }
 
-/// What this node remembers about a job between its turns.
+/// The state that this node keeps for a job between its turns.
 #[derive(Default)]
 struct JobState {
     turn: u64,

@@ -9,6 +9,7 @@ mod items;
 mod marks;
 mod posted;
 mod stored;
+mod trace;
 mod value;
 
 pub use calls::{

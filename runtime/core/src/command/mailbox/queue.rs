@@ -3,7 +3,7 @@
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::mailbox::{FOLLOWERS_MAX, Mailbox, MailboxPage};
-use crate::record::{Extensions, Kinded, Named};
+use crate::record::{Execution, Extensions, Kinded, Named};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -84,4 +84,23 @@ impl Mailbox {
         };
         Ok(())
     }
+}
+
+/// Returns true if the finished steps of a message are valid only while no other message changes the actor's state.
+pub(super) fn must_run_first(poison: &Execution) -> bool {
+    matches!(poison.message(), Ok(Some(message)) if message.version.is_some())
+}
+
+/// Counts the messages at the front that a bulk job has replayed, and that run before the poison.
+pub(super) fn replayed_ahead(view: &mut View<'_>, mailbox: &Mailbox, poison: &Execution) -> usize {
+    if must_run_first(poison) {
+        return 0;
+    }
+
+    let is_ahead = |message: &Execution| {
+        let is_from_job = message.extras.get().is_some_and(|extras| extras.bulk_id.is_some());
+        is_from_job && message.replay_count > 0 && message.arrived_before(poison)
+    };
+    // A record that is not loaded yet does not end the count, so that one load fetches them all.
+    mailbox.first.iter().take_while(|id| view.find_execution(**id).is_none_or(|message| is_ahead(&message))).count()
 }

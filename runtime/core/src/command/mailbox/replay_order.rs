@@ -5,34 +5,15 @@
 
 use super::finish::move_up;
 use super::open;
+use super::queue::{must_run_first, replayed_ahead};
 use crate::decision::Context;
 use crate::error::EngineError;
-use crate::mailbox::Mailbox;
 use crate::record::Execution;
 use crate::record::bulk::BulkJob;
 use crate::view::View;
 
 /// The most messages that are moved ahead of a poison. The mailbox's own record lists them all.
 const AHEAD_MAX: usize = 256;
-
-/// Returns true if the finished steps of a message are valid only while no other message changes the actor's state.
-fn must_run_first(poison: &Execution) -> bool {
-    matches!(poison.message(), Ok(Some(message)) if message.version.is_some())
-}
-
-/// Counts the messages at the front that a bulk job has replayed, and that run before the poison.
-pub(super) fn replayed_ahead(view: &mut View<'_>, mailbox: &Mailbox, poison: &Execution) -> usize {
-    if must_run_first(poison) {
-        return 0;
-    }
-
-    let is_ahead = |message: &Execution| {
-        let is_from_job = message.extras.get().is_some_and(|extras| extras.bulk_id.is_some());
-        is_from_job && message.replay_count > 0 && message.arrived_before(poison)
-    };
-    // A record that is not loaded yet does not end the count, so that one load fetches them all.
-    mailbox.first.iter().take_while(|id| view.find_execution(**id).is_none_or(|message| is_ahead(&message))).count()
-}
 
 /// Moves a message that a job has just replayed to the front, if the job will also replay a newer poison.
 pub(in crate::command) fn keep_ahead_of_poison(

@@ -1,7 +1,7 @@
 //! Lets messages join and leave, frees each front in its turn, and notices one that is stuck.
 
 use super::kept::keeps_result;
-use super::replay_order::replayed_ahead;
+use super::queue::replayed_ahead;
 use crate::command::{losses, standing};
 use crate::error::EngineError;
 use crate::format::Format;

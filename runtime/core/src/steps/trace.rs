@@ -1,0 +1,25 @@
+//! Decides which runs belong to the trace of their submit.
+
+use super::head::ChildRole;
+use crate::error::EngineError;
+use crate::mailbox::OnFailure;
+use crate::record::Execution;
+
+impl Execution {
+    /// Returns true if a run belongs to the trace of the submit.
+    ///
+    /// Detached work and restarted workflows can go on for ever, so each of their runs starts a new trace.
+    #[doc(hidden)]
+    pub fn continues_trace(&self) -> Result<bool, EngineError> {
+        let Some(trace) = self.extras.get().and_then(|extras| extras.trace_context.as_ref()) else { return Ok(false) };
+        if self.journal()?.is_some_and(|journal| journal.restarted_at > 0) {
+            return Ok(false);
+        }
+        if let Some(parent) = self.parent()? {
+            return Ok(parent.role != ChildRole::Detached);
+        }
+
+        let is_tell = self.message()?.is_some_and(|message| message.is_actor && message.on_failure == OnFailure::Pause);
+        Ok(!is_tell && !trace.is_from_actor())
+    }
+}
