@@ -12,6 +12,7 @@ use leasehold_core::backoff::FailureClass;
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use mailbox::Ended;
 use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
+use std::any::TypeId;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,8 +35,9 @@ pub struct ActorTask {
 /// Sends tasks to your own ractor actor, and waits for its replies.
 ///
 /// An actor that crashes or stops is treated like a lost worker: its unanswered tasks run again and use no retry.
-/// A task that keeps crashing it fails with `actor_died` after its `max_reclaim_count`. The fleet is unhealthy and
-/// claims nothing until [`Self::resolving`] finds a running actor again.
+/// A task that keeps crashing it fails with `actor_died` after its `max_reclaim_count`, or at its first panic if the
+/// actor's message type is [`ActorTask`] itself. The fleet is unhealthy and claims nothing until [`Self::resolving`]
+/// finds a running actor again.
 ///
 /// ```
 /// # use leasehold_sdk::{ActorHandler, ActorTask};
@@ -95,10 +97,12 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
             match ended {
                 Ended::Replied(outcome) => return outcome,
                 Ended::Dropped => return died(),
-                Ended::Suspected if reclaims >= reclaims_max => return died(),
+                // An actor that takes only tasks has no other message that could have caused the panic.
+                Ended::Panicked if TypeId::of::<M>() == TypeId::of::<ActorTask>() => return died(),
+                Ended::Suspected | Ended::Panicked if reclaims >= reclaims_max => return died(),
                 // It must never run twice, and the actor may have dropped a batch of tasks that it had received.
                 Ended::Behind if reclaims_max == 0 => return died(),
-                Ended::Suspected => count_reclaim(&context).await,
+                Ended::Suspected | Ended::Panicked => count_reclaim(&context).await,
                 Ended::Behind | Ended::Undelivered => return_unstarted(&context).await,
             }
             match context.requeue_until(restarted(resolve).boxed()).await {}

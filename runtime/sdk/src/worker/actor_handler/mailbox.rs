@@ -33,6 +33,8 @@ pub(super) enum Ended {
     Dropped,
     /// The actor has died, possibly because of this task.
     Suspected,
+    /// The actor has panicked, and has dropped this task first.
+    Panicked,
     /// The actor has died, and has dropped an earlier task first.
     Behind,
     /// No actor has accepted the task.
@@ -68,6 +70,7 @@ impl Mailbox {
             // The mailbox is gone by then, so the task was in the actor's state.
             None if self.actor.get_status() == ActorStatus::Stopped => Ended::Suspected,
             None if blamed.get_or_insert((number, Instant::now())).0 < number => Ended::Behind,
+            None if std::thread::panicking() => Ended::Panicked,
             None => Ended::Suspected,
         }
     }
@@ -149,7 +152,7 @@ pub(super) async fn deliver(actor: ActorCell, cast: Cast<'_>) -> Ended {
     };
 
     match ended {
-        Some(Ended::Suspected | Ended::Behind) if !is_dying(&actor).await => Ended::Dropped,
+        Some(Ended::Suspected | Ended::Panicked | Ended::Behind) if !is_dying(&actor).await => Ended::Dropped,
         ended => ended.unwrap_or(Ended::Suspected),
     }
 }

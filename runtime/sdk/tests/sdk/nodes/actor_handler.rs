@@ -187,3 +187,30 @@ async fn tasks_that_keep_ending_the_actor_fail_alone_after_their_reclaims() {
         assert!(restarts.load(Ordering::SeqCst) <= 22, "{poison}: {restarts:?}");
     }
 }
+
+struct OnlyTasks;
+
+impl Actor for OnlyTasks {
+    type Msg = ActorTask;
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, _: ActorRef<ActorTask>, (): ()) -> Result<(), ActorProcessingErr> {
+        Ok(())
+    }
+
+    async fn handle(&self, _: ActorRef<ActorTask>, _task: ActorTask, (): &mut ()) -> Result<(), ActorProcessingErr> {
+        panic!("asked to");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_fails_at_its_first_panic_if_the_actor_takes_no_other_messages() {
+    let rig = Rig::start(1).await;
+    let client = &rig.nodes[0].client;
+    let (actor, _) = Actor::spawn(None, OnlyTasks, ()).await.unwrap();
+    WorkerRuntime::builder(rig.nodes[0].engine.clone()).on("work", ActorHandler::new(actor)).start().await.unwrap();
+
+    let id = client.submit("work", "").await.unwrap().execution_id;
+    assert!(!client.wait(id, PATIENCE).await.unwrap().is_success());
+}
