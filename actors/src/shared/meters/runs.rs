@@ -22,29 +22,47 @@ pub(crate) struct OpenRun {
     pub execution_id: ExecutionId,
     pub kind: KindKey,
     pub lane_id: LaneId,
-    /// The time since its claim, or since it last reported progress.
+    /// The time since its claim, or since its last step or progress report.
     pub silent_ms: u64,
 }
 
 /// The leased executions of a partition that have no timeout. Nothing ends them if their handlers hang.
 #[derive(Default)]
-pub(crate) struct OpenRuns(BTreeMap<ExecutionId, Arc<Execution>>);
+pub(crate) struct OpenRuns(BTreeMap<ExecutionId, Running>);
+
+struct Running {
+    execution: Arc<Execution>,
+    /// The last time at which its journal grew. The record does not keep it.
+    stepped_at: Option<TimestampMs>,
+}
+
+/// An unreadable journal counts as none here. The execution's own commands report that error.
+fn journal_length(execution: &Execution) -> u64 {
+    execution.journal().ok().flatten().map_or(0, |journal| journal.length)
+}
 
 impl OpenRuns {
     /// Stores the latest version of an execution, or forgets the execution if that version is not running.
     pub(super) fn update(&mut self, id: ExecutionId, version: Option<&Arc<Execution>>) {
         let running = version.filter(|execution| execution.vector().ownership_state() == OwnershipState::Leased);
-        match running.filter(|execution| execution.attempt_timeout.is_none()) {
-            Some(execution) => self.0.insert(id, execution.clone()),
-            None => self.0.remove(&id),
+        let Some(execution) = running.filter(|execution| execution.attempt_timeout.is_none()) else {
+            self.0.remove(&id);
+            return;
         };
+
+        let stepped_at = match self.0.get(&id) {
+            Some(known) if journal_length(&known.execution) == journal_length(execution) => known.stepped_at,
+            _ => (journal_length(execution) > 0).then_some(execution.last_mutation_at),
+        };
+        self.0.insert(id, Running { execution: execution.clone(), stepped_at });
     }
 
     /// Returns the runs that have been silent for at least `least_ms`.
     pub fn silent_for(&self, least_ms: u64, now: TimestampMs) -> impl Iterator<Item = OpenRun> {
-        self.0.values().filter_map(move |execution| {
+        self.0.values().filter_map(move |Running { execution, stepped_at }| {
             let claimed_at = execution.lease.as_ref()?.acquired_at;
-            let silent_ms = now.since(execution.progress.updated_at.map_or(claimed_at, |at| at.max(claimed_at)));
+            let progressed_at = execution.progress.updated_at.max(*stepped_at);
+            let silent_ms = now.since(progressed_at.map_or(claimed_at, |at| at.max(claimed_at)));
             (silent_ms >= least_ms).then(|| OpenRun {
                 execution_id: execution.id,
                 kind: (execution.spec.namespace.clone(), execution.spec.kind.to_string()),

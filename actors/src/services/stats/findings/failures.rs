@@ -55,13 +55,18 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let groups: Vec<_> = errors.items.iter().filter(|group| !group.is_misuse() || group.failed > 0).collect();
     let failing = kinds.items.iter().filter(|row| fails_often(row, &groups));
     let failing: BTreeSet<_> = failing.map(|row| (&row.namespace, &row.kind, &row.lane_id)).collect();
+    let ending = kinds.items.iter().filter(|row| row.counts.ended > 0);
+    let ending: BTreeSet<_> = ending.map(|row| (&row.namespace, &row.kind, &row.lane_id)).collect();
 
     for &group in &groups {
         let is_surge = |part: &&LaneErrors| {
             let attempts = ended.get(&(&group.namespace, &part.lane_id)).copied().unwrap_or(0) + part.retried;
             let failures = part.failed + part.retried;
-            (failures >= SURGE_MIN && failures * SURGE_ONE_IN > attempts)
-                || failing.contains(&(&group.namespace, &group.kind, &part.lane_id))
+            let kind = (&group.namespace, &group.kind, &part.lane_id);
+
+            // Successful steps are not counted, so a few retries in long, healthy workflows would look like a surge.
+            let recovers = part.failed == 0 && ending.contains(&kind);
+            (!recovers && failures >= SURGE_MIN && failures * SURGE_ONE_IN > attempts) || failing.contains(&kind)
         };
         let (kind, surge) = (&group.kind, group.lanes.iter().find(is_surge));
         let times = |count| counted(count, "time", "times");

@@ -74,3 +74,36 @@ async fn a_restart_that_would_fail_the_execution_is_refused() {
         last.complete("1").await;
     }
 }
+
+async fn has_finding(site: &Site, code: &str) -> bool {
+    let engine: &dyn leasehold_contract::Engine = &site.engine;
+    let page = engine.list_findings(leasehold_contract::ListFindings::default()).await.unwrap();
+    page.items.iter().any(|found| found.code == code)
+}
+
+#[tokio::test]
+async fn a_few_retries_are_a_finding_only_until_the_kind_recovers() {
+    let site = Site::new().await;
+    let mut run = Run::new(&site, "order").await;
+    for _ in 0..3 {
+        run.write(json!([{"kind": "error", "name": "pay", "reason": "busy", "sleep_ms": 1}])).await;
+    }
+    assert!(has_finding(&site, "kind_failing").await);
+
+    run.complete("1").await;
+    assert!(!has_finding(&site, "kind_failing").await);
+}
+
+#[tokio::test]
+async fn a_long_run_that_stores_steps_is_not_overdue() {
+    let site = Site::new().await;
+    for _ in 0..5 {
+        Run::new(&site, "order").await.complete("1").await;
+    }
+    let mut run = Run::new(&site, "order").await;
+    site.advance(std::time::Duration::from_mins(6));
+    assert!(has_finding(&site, "run_overdue").await);
+
+    run.write(json!([{"kind": "result", "name": "pay"}])).await;
+    assert!(!has_finding(&site, "run_overdue").await);
+}
