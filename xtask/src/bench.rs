@@ -50,6 +50,9 @@ const OF_CLUSTERS: [&str; 7] = ["moves", "rolling", "forward", "elsewhere", "sca
 /// The bench of one node process on SQLite. It is no part of `bench all`.
 const FLOOD: &str = "flood";
 
+/// The bench of `leasehold migrate --to`. It uses all stores, and is no part of `bench all`.
+const MIGRATE: &str = "migrate";
+
 /// The comparison with other systems. It installs them, and is no part of `bench all`.
 const PEERS: &str = "peers";
 
@@ -71,10 +74,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     }
     let (profile, args) = profile(args, "dist");
     let Some((name, rest)) = args.split_first() else {
-        let names = [&NAMES[..], &OF_CLUSTERS, &[FLOOD, PEERS, STEADY, SHARDS]].concat().join(", ");
+        let names = [&NAMES[..], &OF_CLUSTERS, &[FLOOD, MIGRATE, PEERS, STEADY, SHARDS]].concat().join(", ");
         return Err(Failure::usage(&format!("bench NAME|all [args...]; names: {names}")));
     };
-    if name == FLOOD || OF_CLUSTERS.contains(&name.as_str()) {
+    if name == FLOOD || name == MIGRATE || OF_CLUSTERS.contains(&name.as_str()) {
         return with_processes(workspace, profile, &args);
     }
     let backend = backend(rest);

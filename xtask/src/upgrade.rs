@@ -29,6 +29,14 @@ pub fn add_older_program(workspace: &Workspace, proof: &str, profile: &str, args
     Ok(())
 }
 
+/// Runs all tests of `leasehold migrate --to`. Some of them start the last release on the stores of a move.
+pub fn test_moves(workspace: &Workspace, args: &[String]) -> Outcome {
+    let text = fs::read_to_string(workspace.root().join(COMMIT_FILE)).during(COMMIT_FILE)?;
+    let older = build_older(workspace, commit(&text)?, false)?;
+    let mut test = workspace.cargo(&["test", "--workspace"]);
+    execute(test.args(args).env("LEASEHOLD_TEST_FULL_SIZE", "1").env("LEASEHOLD_TEST_OLDER_PROGRAM", older))
+}
+
 fn build_older(workspace: &Workspace, commit: &str, is_debug: bool) -> Outcome<PathBuf> {
     let folder = workspace.target().join("older").join(commit);
     let (sources, target) = (folder.join("sources"), folder.join("target"));

@@ -23,6 +23,7 @@ mod keys;
 mod lanes;
 mod latency;
 mod machine;
+mod migrate;
 mod options;
 mod peers;
 mod policies;
@@ -103,6 +104,7 @@ async fn run(options: Options) -> BenchResult<()> {
         Command::Idle(args) => idle::run(args).await,
         Command::Timers(args) => timers::run(args).await,
         Command::History(args) => history::run(args).await,
+        Command::Migrate(args) => Box::pin(migrate::run(args)).await,
         Command::Retention(args) => retention::run(args).await,
         Command::Steady(args) => Box::pin(steady::run(args)).await,
         Command::Reads(args) => Box::pin(reads::run(args)).await,

@@ -37,6 +37,8 @@ pub(super) enum Command {
     Timers(Timers),
     /// A drain beside a million ended and many delayed executions.
     History(History),
+    /// Moves a small and a large store through SQLite, PostgreSQL and Valkey.
+    Migrate(super::migrate::Args),
     /// Searches and a drain beside few and beside many ended executions.
     Search(Search),
     /// The size of a store under steady load, and a drain beside removal.

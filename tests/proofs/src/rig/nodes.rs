@@ -68,9 +68,7 @@ impl Seat {
 
     /// Returns the most memory that its process has had resident, in MiB.
     pub fn peak_mib(&self) -> Fallible<f64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.running()?.pid()))?;
-        let kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);
-        Ok(kib.ok_or("the status of a process has no peak")?.parse::<f64>()? / 1024.0)
+        peak_mib(self.running()?.pid())
     }
 
     /// Returns an engine that knows only this address.
@@ -229,6 +227,13 @@ impl Nodes {
     pub fn explain<T>(&self, result: Fallible<T>) -> Fallible<T> {
         explain(&self.seats, result)
     }
+}
+
+/// Returns the most memory that a running process has had resident, in MiB.
+pub fn peak_mib(pid: u32) -> Fallible<f64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);
+    Ok(kib.ok_or("the status of a process has no peak")?.parse::<f64>()? / 1024.0)
 }
 
 fn variable((key, value): (&str, String)) -> (String, String) {

@@ -6,6 +6,7 @@ mod cluster;
 mod deep;
 mod fixtures;
 mod impostor;
+mod moves;
 mod postgres;
 mod redis;
 mod restart;
