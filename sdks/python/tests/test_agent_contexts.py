@@ -275,6 +275,47 @@ def test_a_stored_value_replaces_a_different_initial_one_unless_its_object_is_sh
     assert start(leasehold, handler).result() == {"due": 200, "statistics": {"calls": 22}}
 
 
+def test_a_resume_does_not_overwrite_the_change_of_another_executions_running_tool():
+    first = Watch(before_restart := {"calls": 0}, "ann")
+    with first.body():
+        before_restart["calls"] += 1
+        changes = first.changes()
+
+    resumed = Watch(statistics := {"calls": 0}, "ann")
+    with Watch(statistics, "bob").body():
+        statistics["calls"] += 10
+        resumed.repeat(changes, "tool")
+        resumed.overwrite()
+    assert statistics == {"calls": 10}
+
+
+def test_a_retry_does_not_drop_a_value_that_a_parallel_tool_has_set_too(leasehold, agent):
+    errors = [ConnectionError()]
+
+    async def handler(steps):
+        context = {"sent": False}
+        has_set = asyncio.Event()
+
+        async def mail() -> str:
+            if errors:
+                context["sent"] = True
+                has_set.set()
+                while not any("/text/" in name for name in steps._run.journal.records):
+                    await asyncio.sleep(0)
+                raise errors.pop()
+            return "skipped"
+
+        async def text() -> str:
+            await has_set.wait()
+            context["sent"] = True
+            return "sent"
+
+        await agent(mail, text, context=context)([calls("mail", "text")])
+
+    with pytest.raises(ExecutionFailed, match="may have undone a parallel tool's change"):
+        start(leasehold, handler).result()
+
+
 def test_a_stored_change_to_a_missing_object_fails_the_agent(leasehold, agent):
     orders = [None, {"cents": 0}]
 

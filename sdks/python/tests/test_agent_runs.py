@@ -1,20 +1,25 @@
 """Parallel runs with one prompt find their own steps. `test_parallel_agents.py` has the long version."""
 
 import asyncio
+from contextlib import nullcontext
 from itertools import count
 
 import pytest
 from conftest import start
-from pydantic_ai import Agent, RunContext
+from pydantic_ai import Agent
 from pydantic_ai.models.test import TestModel as Model
 
-from leasehold import ExecutionFailed, Step
+from leasehold import Step, Worker
 from leasehold.agents.pydantic_ai import Durable
 
 
 async def ask(customer, deps=None, model="m", prompt="Summarise my account", **settings):
     agent = Agent(Model(custom_output_text=customer, model_name=model), name="a", capabilities=[Durable()], **settings)
     return (await agent.run(prompt, deps=deps)).output
+
+
+async def look_up() -> str:
+    return "found"
 
 
 @pytest.mark.parametrize("differs", ["deps", "model", "instructions", "system_prompt", "description"])
@@ -86,11 +91,11 @@ def test_conversations_keep_their_second_answers_in_any_order(leasehold):
     assert resumed(leasehold, lambda run: in_turn("ab", "ab" if run == 1 else "ba", chat)) == ["a", "b"]
 
 
-def test_branches_that_repeat_an_equal_input_in_another_order_fail(leasehold):
+def test_branches_that_repeat_an_equal_input_in_another_order_park(leasehold):
     async def twice(name):
-        return [await ask(name), await ask(name)]
+        return [await ask(name, tools=[look_up]) for _ in range(2)]
 
-    with pytest.raises(ExecutionFailed, match="may belong to a parallel run with equal input"):
+    with pytest.raises(AssertionError, match="may belong to a parallel run with equal input"):
         resumed(leasehold, lambda run: in_turn("ab", "ab" if run == 1 else "ba", twice))
 
 
@@ -98,7 +103,7 @@ def test_branches_that_repeat_an_equal_input_in_another_order_fail(leasehold):
 def test_as_completed_does_not_shuffle_answers(leasehold, collection, has_argument):
     def branch(name, run):
         async def pair(argument):
-            return name, await ask(f"{name}{run}")
+            return name, await ask(f"{name}{run}", tools=[look_up])
 
         return pair(has_argument and name)
 
@@ -108,7 +113,7 @@ def test_as_completed_does_not_shuffle_answers(leasehold, collection, has_argume
     if collection is list or has_argument:
         assert resumed(leasehold, work) == {name: f"{name}1" for name in "abcdefgh"}
     else:
-        with pytest.raises(ExecutionFailed, match="may belong to a parallel run with equal input"):
+        with pytest.raises(AssertionError, match="may belong to a parallel run with equal input"):
             resumed(leasehold, work)
 
 
@@ -123,25 +128,71 @@ def test_branches_that_have_moved_are_recognised_by_their_arguments(leasehold, n
     assert resumed(leasehold, work) == [name + ("2" if name == "d" else "1") for name in names]
 
 
-def test_the_tools_of_inner_agents_keep_their_keys_in_any_order(leasehold, caplog):
-    responses = {}
+@pytest.mark.parametrize("tools", [[], [look_up]])
+def test_a_new_run_takes_only_a_sample_from_a_blocked_branch(leasehold, tools):
+    answers = []
 
-    async def account(ctx: RunContext[str]) -> str:
-        return responses.setdefault(Step.current().key(), ctx.deps)
+    def work(run):
+        has_answer = asyncio.Event()
 
-    agent = Agent(Model(), name="inner", tools=[account], capabilities=[Durable()])
+        def branch(name):
+            async def without_arguments():
+                if (name, run) == ("b", 2):
+                    await has_answer.wait()
+                if (name, run) != ("a", 1):
+                    answers.append(await ask(f"{name}{run}", tools=tools))
+                    has_answer.set()
 
-    async def both(step):
-        results = await in_turn("ab", "ba" if step.retry_count else "ab", lambda name: agent.run("Hi", deps=name))
-        if not step.retry_count:
+            return without_arguments()
+
+        return asyncio.gather(*map(branch, "ab"))
+
+    with pytest.raises(AssertionError, match="a branch that has not arrived") if tools else nullcontext():
+        resumed(leasehold, work)
+    assert answers == (["b1"] if tools else ["b1", "b1", "b2"])
+
+
+@pytest.mark.parametrize("changed", ["model", "prompt"])
+def test_a_deploy_that_changes_and_moves_a_run_does_not_repeat_it(leasehold, changed):
+    def work(run):
+        return in_turn("ab" if run == 1 else "ba", "ab", lambda name: ask(f"{name}{run}", name, **{changed: f"v{run}"}))
+
+    with pytest.raises(AssertionError, match="roll it back") if changed == "prompt" else nullcontext():
+        assert sorted(resumed(leasehold, work)) == ["a1", "b1"]
+
+
+@pytest.mark.parametrize("is_durable", [True, False])
+@pytest.mark.parametrize(("is_equal", "first"), [(False, "ab"), (True, "ab"), (False, "a"), (True, "a")])
+def test_the_tools_of_inner_agents_keep_their_keys_in_a_child(leasehold, caplog, is_durable, is_equal, first):
+    keys = set()
+
+    async def inner(name):
+        def account() -> None:
+            keys.add((name, Step.current().idempotency_key(), Step.current().key()))
+
+        agent = Agent(Model(), name="inner", tools=[account], capabilities=[Durable()] if is_durable else [])
+        await agent.run("Hi", deps=is_equal or name)
+
+    async def both() -> None:
+        if not Step.current().retry_count:
+            await in_turn(first, first, inner)
             raise ConnectionError
-        return [result.output for result in results]
+        await in_turn("ab", "ba", inner)
+
+    worker = Worker()
+
+    @worker.on("child")
+    async def child(steps):
+        await asyncio.gather(ask("done", tools=[both]), steps.sleep("later", 60))
 
     async def handler(steps):
-        return (await asyncio.gather(steps.run("both", both), steps.sleep("later", 60)))[0]
+        await steps.call("child", "child")
 
-    assert start(leasehold, handler).result() == ['{"account":"a"}', '{"account":"b"}']
-    assert len(responses) == 2
+    is_unsure = is_equal and first == "a"
+    with pytest.raises(AssertionError, match="another inner agent") if is_unsure else nullcontext():
+        start(leasehold, handler, worker=worker).result()
+    assert sorted(name for name, *_ in keys) == (["a"] if is_unsure else ["a", "b"])
+    assert len({key for _, *pair in keys for key in pair}) == 2 * len(keys)
     assert "passed over" not in caplog.text
 
 

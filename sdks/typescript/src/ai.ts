@@ -104,7 +104,7 @@ function hasOwnStream(agent: object): boolean {
 }
 
 function begin(call: Settings, options: AgentOptions): Calls | undefined {
-  return Calls.begin({ name: call.id, ...options }, call.toolsContext, () => ({
+  return Calls.begin(options, call.id, call.toolsContext, () => ({
     prompt: digest(JSON.stringify(call.prompt ?? call.messages ?? null)),
     settings: digest(dataOf([call.instructions ?? call.system, call.options])),
     context: call.toolsContext === undefined ? undefined : digest(dataOf(call.toolsContext)),

@@ -105,6 +105,42 @@ test("a retry undoes its entry in a map that a parallel tool stored", async () =
   expect(result).toBe(1);
 });
 
+test("a retry does not drop a value that a parallel tool has set too", async () => {
+  const result = await play(async (run) => {
+    const context = { isSent: false };
+    const mail = async () => {
+      if (run > 1) return;
+      await turn().then(turn);
+      context.isSent = true;
+      for (let turns = 0; turns < 8; turns++) await turn();
+      throw new Transient("busy");
+    };
+    const text = async () => {
+      while (!context.isSent) await turn();
+      context.isSent = true;
+    };
+    await callAll(context, { mail, text });
+    return context;
+  });
+  expect(result).toEqual(refused("may have undone a parallel tool's change (isSent)"));
+});
+
+test("a resume does not overwrite what another execution has written to a shared object", async () => {
+  const server = await engine();
+  const shared = { calls: 0, names: [] as unknown[] };
+  const seen = new Set<unknown>();
+  const own = worker().on("t", async (name, steps) => {
+    const context = { shared, seen, cents: 0 };
+    await callAll(context, { add: () => [shared.calls++, shared.names.push(name), seen.add(name), context.cents++] });
+    if (name === "ann") await steps.call("other", "t", "bob");
+    return context.cents;
+  });
+
+  await server.start(own);
+  expect(await (await server.client.submit("t", "ann")).result()).toBe(1);
+  expect([shared, seen.size]).toEqual([{ calls: 2, names: ["ann", "bob"] }, 2]);
+});
+
 test("a stored value replaces a different initial value", async () => {
   const result = await play(async (run) => {
     const context = { time: run * 1000 };

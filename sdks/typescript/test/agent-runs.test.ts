@@ -1,11 +1,11 @@
 // Parallel runs with one prompt find their own steps. Python's test_parallel_agents.py has the long version.
-import { APICallError, generateText, simulateReadableStream, smoothStream, ToolLoopAgent } from "ai";
+import { APICallError, generateText, simulateReadableStream, smoothStream, streamText, ToolLoopAgent } from "ai";
 import { MockLanguageModelV4 } from "ai/test";
 import { currentStep, type Steps, Transient } from "leasehold";
 import { durable } from "leasehold/ai";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { engine, worker } from "./rig.js";
+import { engine, signal, worker } from "./rig.js";
 
 const CUSTOMERS = ["ann", "bob", "cy"];
 const prompt = "Summarise my account";
@@ -83,7 +83,7 @@ test("a deploy in the middle of a loop keeps the order of its answers", async ()
   expect(result).toEqual(["monday", "tuesday"]);
 });
 
-test("a run whose calls went to another run fails the handler", async () => {
+test("a run whose calls went to another run parks", async () => {
   const played = play(async (run, steps) => {
     if (run > 1) await ask("ann", { options: "ann" });
     await ask("bob", { options: "bob" });
@@ -116,18 +116,48 @@ test.for([false, true])("branches with equal input keep their answers, with gene
   expect(answers).toEqual(["ann1", "bob1", "cy1"]);
 });
 
-test("branches that repeat an equal input in another order fail", async () => {
-  const twice = async (name: string) => [await ask(name, {}), await ask(name, {})];
+test("branches that repeat an equal input in another order park", async () => {
+  const twice = async (name: string) => [await callTool(() => name), await callTool(() => name)];
   await expect(resumed((run, steps) => reversing(run, steps, twice))).rejects.toThrow("parallel run with equal input");
 });
 
-test("equal runs whose branches are unknown cause a warning", async () => {
-  const { result, log } = await play(async () => {
-    const first = ask("ann", {});
-    const second = await ask("bob", {});
-    return [await first, second];
+/** Returns `text` from `streamText`, whose branch is unknown. */
+async function streamed(text: string, hasTool: boolean, before?: () => Promise<unknown>): Promise<unknown> {
+  const call = { type: "tool-call", toolCallId: "c", toolName: "tool", input: "{}" };
+  const chunks = [...(hasTool ? [call] : []), { type: "finish", ...finish }] as never[];
+  const doStream = async () => (await before?.(), { stream: simulateReadableStream({ chunks }) });
+  const tools = { tool: { inputSchema: z.object({}), execute: () => text } };
+  const result = durable(streamText)({ model: new MockLanguageModelV4({ doStream }), prompt, tools });
+  return (await result.toolResults)[0]?.output ?? "sample";
+}
+
+test.for(["in one turn", "in a row", "after a step", "after a run", "after I/O", "after I/O without tools"])(
+  "equal runs whose branches are unknown start %s",
+  async (when) => {
+    const hasTool = !when.endsWith("without tools");
+    const answers = resumed(async (run, steps) => {
+      const hasStarted = signal();
+      const first = streamed(`ann${run}`, hasTool, when === "in a row" ? undefined : () => hasStarted);
+      if (when === "in a row") await first;
+      if (when === "after a step") await steps.run("load", () => 1);
+      if (when === "after a run") await streamed("cy", hasTool);
+      if (when.includes("I/O")) await steps.busy(new Promise(setImmediate));
+      hasStarted.resolve();
+      return Promise.all([first, streamed(`bob${run}`, hasTool)]);
+    });
+
+    if (when === "after I/O") await expect(answers).rejects.toThrow(/Misuse.*parallel run with equal input/);
+    else expect(await answers).toEqual(hasTool ? ["ann1", "bob1"] : ["sample", "sample"]);
+  },
+);
+
+test.for([undefined, "own"])("a deploy that changes and moves a run named %s does not repeat it", async (name) => {
+  const answers = resumed((run) => {
+    const added = run === 1 ? [] : [Promise.resolve("new")];
+    return Promise.all([...added, callTool(() => run, `v${run}`, name)]);
   });
-  expect([result, log.includes("equal input")]).toEqual([["ann", "bob"], true]);
+  if (name) expect(await answers).toEqual(["new", 1]);
+  else await expect(answers).rejects.toThrow(/Misuse.*restore its position/);
 });
 
 test("a deploy that moves a branch keeps its answer", async () => {
@@ -138,27 +168,28 @@ test("a deploy that moves a branch keeps its answer", async () => {
   expect(answers).toEqual(["new", "ann1"]);
 });
 
-test("a new run does not take the answer of a branch that waits for it", async () => {
-  const answers = await resumed(async (run) => {
-    let unlock: () => void;
-    const lock = new Promise<void>((resolve) => (unlock = resolve));
-    const ann = async () => {
-      const answer = run > 1 && (await ask(`ann${run}`, { options: "ann" }));
-      unlock();
-      return answer;
+test.for([false, true])("a new run does not take the answer of a blocked branch, equal input: %s", async (isEqual) => {
+  const answers: unknown[] = [];
+  const played = resumed(async (run) => {
+    const lock = signal();
+    const branch = async (name: string) => {
+      if (name === "bob") await lock;
+      if (name === "bob" || run > 1) answers.push(await callTool(() => name, isEqual ? undefined : name));
+      lock.resolve();
     };
-    return Promise.all([ann(), lock.then(() => ask(`bob${run}`, { options: "bob" }))]);
+    await Promise.all(["ann", "bob"].map(branch));
   });
-  expect(answers).toEqual(["ann2", "bob1"]);
+  await expect(played).rejects.toThrow(/Misuse.*is late or has moved/);
+  expect(answers).toEqual(["bob"]);
 });
 
 /** Runs an agent that calls `execute` once, and returns the result of that tool. */
-async function callTool(execute: () => unknown, context?: string): Promise<unknown> {
+async function callTool(execute: () => unknown, context?: string, name?: string): Promise<unknown> {
   const content = [{ type: "tool-call", toolCallId: "c", toolName: "tool", input: "{}" }];
   const model = new MockLanguageModelV4({ doGenerate: { ...finish, content } as never });
   const tools = { tool: { inputSchema: z.object({}), execute } };
   const settings = { model, prompt, tools, toolsContext: { tool: context } as never };
-  return (await durable(generateText, { stream: false })(settings)).toolResults[0]!.output;
+  return (await durable(generateText, { stream: false, name })(settings)).toolResults[0]!.output;
 }
 
 test.for([
@@ -192,6 +223,34 @@ test("the tools of inner agents keep their keys in any order", async () => {
   );
   expect(new Set(keys).size).toBe(2);
   expect(keys.slice(2)).toEqual([keys[1], keys[0]]);
+});
+
+test.for(["equal", "new", "new and named"])("%s inner agents of a child never swap their keys", async (kind) => {
+  const keys = new Map<string, string[]>();
+  const inner = (name: string) => {
+    const tool = () => {
+      const pair = [currentStep()!.idempotencyKey(), currentStep()!.key()];
+      keys.set(name + pair.join(), pair);
+    };
+    return callTool(tool, kind === "equal" ? undefined : name, kind.endsWith("named") ? name : undefined);
+  };
+  const both = async ({ retryCount }: { retryCount: number }) => {
+    const lock = signal();
+    const branch = async (name: string, at: number) => {
+      if (at !== retryCount) await lock;
+      if (kind === "equal" || at <= retryCount) await inner(name);
+      lock.resolve();
+    };
+    await Promise.all(["ann", "bob"].map(branch));
+    if (retryCount === 0) throw new Transient("busy");
+  };
+
+  const server = await engine();
+  const own = worker().on("child", (_, steps) => steps.run("both", both));
+  await server.start(own.on("t", (_, steps) => steps.call("child", "child", null)));
+  const result = (await server.client.submit("t", null)).result();
+  await (kind === "new" ? expect(result).rejects.toThrow(/Misuse.*another inner agent/) : result);
+  expect([keys.size, new Set([...keys.values()].flat()).size]).toEqual(kind === "new" ? [1, 2] : [2, 4]);
 });
 
 test.for([undefined, true])("smoothStream warns unless stream is set: %s", async (stream) => {

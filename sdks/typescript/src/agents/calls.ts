@@ -77,39 +77,45 @@ export class Calls {
   private constructor(
     readonly handler: Current,
     readonly options: AgentOptions,
+    id: string | undefined,
     private readonly input: Input,
     contexts: unknown,
   ) {
     this.#state = handler.lease.parking as State;
-    this.#name = labelOf(options.name ?? "agent");
+    this.#name = labelOf({ name: id, ...options }.name ?? "agent");
     this.#steps = currentSteps();
     if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Map(), asking: Promise.resolve() });
     const { runs } = shared.get(handler.ctx)!;
     this.#runs = runs.get(this.#name) ?? new Runs(this.#state, this.#name, (message) => this.warnOnce(message));
     runs.set(this.#name, this.#runs);
 
-    if (!this.#steps) {
-      this.#inner = new Inner(this.#state, currentStep()!, this.#name, input, contexts);
-      return;
-    }
+    if (!this.#steps) this.#inner = new Inner(this.#state, currentStep()!, this.#name, input, contexts);
 
     const found = deferred();
     this.located = currentBranch().then((branch) => {
       input.branch = branch;
       found.resolve();
     });
-    this.claimed = found.promise.then(async () => (this.#name = await this.#runs.claim(input)));
+    this.claimed = found.promise.then(async () => {
+      if (this.#inner) this.#inner.locate(input.branch, options.name);
+      else this.#name = await this.#runs.claim(input, options.name !== undefined);
+    });
     // The first model call awaits it, which may be several turns later.
     void Promise.allSettled([this.claimed]);
   }
 
   /** Returns none outside a handler. Refuses a handler that cannot store the calls. */
-  static begin(options: AgentOptions, contexts: unknown, input: () => Input): Calls | undefined {
+  static begin(
+    options: AgentOptions,
+    id: string | undefined,
+    contexts: unknown,
+    input: () => Input,
+  ): Calls | undefined {
     const handler = current();
     if (handler && !handler.steps) {
       throw new Permanent("a durable agent needs a handler with the parameter steps", { category: "step_refused" });
     }
-    return handler && new Calls(handler, options, input(), contexts);
+    return handler && new Calls(handler, options, id, input(), contexts);
   }
 
   warnOnce(message: string): void {
@@ -129,10 +135,10 @@ export class Calls {
 
   async run<T>(label: string, body: () => Promise<T>, options?: RunOptions<unknown>): Promise<T> {
     const name = this.#names.take(label);
-    if (this.#inner) return this.#inner.run(name, body);
     await this.claimed;
+    if (this.#inner) return this.#inner.run(name, body);
     const step = () => this.#steps!.run<unknown>([this.#name, name], body, options);
-    return (await this.#runs.during(this.input, step)) as T;
+    return (await this.#runs.starts.during(this.input, step)) as T;
   }
 
   /** Begins to watch the context of one call of a tool. */
@@ -217,6 +223,6 @@ export class Calls {
     const turn = shared.get(this.handler.ctx)!;
     const resumed = turn.asking.then(() => steps.wait(name, { ...approval, rules: { subject, ...approval.rules } }));
     turn.asking = Promise.allSettled([resumed]);
-    return (await resumed).isApproved;
+    return (await this.#runs.starts.during(this.input, () => resumed)).isApproved;
   }
 }

@@ -1,6 +1,7 @@
 // Finds the changes that a tool makes to its context, so that a later run can make them without the tool.
 import { isWatched } from "../actors/defaults.js";
 import { messageOf } from "../core/errors.js";
+import { digest } from "./names.js";
 import { isPlain, pack, type Packed, typed, unpack } from "./values.js";
 
 /** A member's new value. Without one it was deleted, and `lost` says why it cannot be stored. */
@@ -8,6 +9,8 @@ export interface Change {
   path: string[];
   value?: Packed;
   lost?: string;
+  /** The digest of the old value, if there was one. 0.4.0 stored none. */
+  before?: string;
   /** Only a relative change has these. It is made on top of what other tools have changed since. */
   id?: string;
   /** The number that `value` has replaced. */
@@ -68,17 +71,27 @@ export function snapshot(value: unknown, seen = new Set<object>()): Snapshot {
 }
 
 /** Returns a text that differs for values with different data. */
-export function dataOf(value: unknown): string {
-  const describe = ({ value, members, content }: Snapshot): unknown => {
-    if (members) return Array.from(members, ([key, member]) => [key, describe(member)]);
-    return content ?? (Object(value) === value ? null : String(value));
-  };
-  return JSON.stringify(describe(snapshot(value)));
+export const dataOf = (value: unknown): string => JSON.stringify(describe(snapshot(value)));
+
+function describe({ value, members, content }: Snapshot): unknown {
+  if (members) return Array.from(members, ([key, member]) => [key, describe(member)]);
+  return content ?? (Object(value) === value ? null : String(value));
+}
+
+const digestOf = (state?: Snapshot) =>
+  state?.value === undefined ? undefined : digest(JSON.stringify(describe(state)));
+
+/** Returns true if a member has the value that the tool found there. */
+export function fits(context: unknown, { path, before }: Change): boolean {
+  return digestOf(snapshot(path.reduce(fieldOf, context))) === before;
 }
 
 /** The changes of an inner `agent` are relative, and their ids begin with the id of that agent. */
 export function changesSince(before: Snapshot, agent?: string): Change[] {
-  const changes = [...differences(before, [], !!agent)];
+  const changes = Array.from(differences(before, [], !!agent), (change) => {
+    const old = change.path.reduce<Snapshot | undefined>((holder, key) => holder?.members?.get(key), before);
+    return { ...change, before: digestOf(old) };
+  });
   return agent ? changes.map((change) => ({ ...change, id: agent + crypto.randomUUID() })) : changes;
 }
 

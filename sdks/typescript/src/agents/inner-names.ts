@@ -1,14 +1,30 @@
 // Names the tool calls of the agents in the body of a step. Their idempotency keys derive from those names.
 //
 // Equal calls are numbered. Two agents may make them in another order in the next try, and a service would then give
-// each the other's response. So once a try has several agents, the journal records which agent has which number.
+// each the other's response. So if a try may have several agents, the journal records which agent has which number.
 import { INNER } from "../steps/journal.js";
 import type { State } from "../steps/state.js";
 import { digest, labelOf, numbered } from "./names.js";
+import { mark, Starts } from "./starts.js";
 
-/** The calls in one try of a step. An agent is identified by a digest of its input. */
+/** One run of an agent. */
+export interface Agent {
+  /** The digest of its input. */
+  input: string;
+  branch?: string;
+  name?: string;
+  /** The number of earlier runs with the same input and branch. */
+  count: number;
+}
+
+const isTwin = (a: Agent, b: Agent) => a.input === b.input && a.branch === b.branch;
+
+const isSame = (a: Agent, b: Agent) => isTwin(a, b) && a.count === b.count;
+
+/** The calls in one try of a step. */
 export class InnerNames {
-  readonly agents = new Set<string>();
+  readonly starts = new Starts<Agent>();
+  readonly #agents: Agent[] = [];
   readonly #taken = new Set<string>();
   readonly #unrecorded: { name: string; value: string }[] = [];
 
@@ -17,8 +33,17 @@ export class InnerNames {
     private readonly outerKey: string,
   ) {}
 
-  take(label: string, agent: string): string {
+  add(agent: Agent): void {
+    agent.count = this.#agents.filter((other) => isTwin(other, agent)).length;
+    this.#agents.push(agent);
+    if (this.starts.add(agent).some((other) => isTwin(other, agent))) mark(this.state, this.#unordered(agent));
+  }
+
+  /** Returns none if the name may be another agent's. */
+  take(label: string, agent: Agent): string | undefined {
     const name = this.#choose(labelOf(label), agent);
+    if (!name) return undefined;
+
     this.#taken.add(name);
     if (!this.#owner(name)) this.#unrecorded.push({ name: this.#entry(name), value: JSON.stringify(agent) });
     return name;
@@ -26,28 +51,51 @@ export class InnerNames {
 
   /** Queues the owners of the names for the journal. Returns the name of the last entry. */
   record(): string | undefined {
-    const entries = this.agents.size > 1 ? this.#unrecorded.splice(0) : [];
+    const maySwap = this.#agents.length > 1 || this.#agents.some(({ branch, name }) => branch ?? name);
+    const entries = maySwap ? this.#unrecorded.splice(0) : [];
     for (const entry of entries) this.state.push({ kind: "result", ...entry });
     return entries.at(-1)?.name;
   }
 
-  /** Prefers the agent's own name, and then that of an absent agent, whose input may only have changed. */
-  #choose(label: string, agent: string): string {
-    let inherited: string | undefined;
-    for (let count = 1; ; count++) {
+  #choose(label: string, agent: Agent): string | undefined {
+    const owned: { name: string; owner: Agent }[] = [];
+    let free: string | undefined;
+    for (let count = 1; !free; count++) {
       const name = numbered(label, count);
       if (this.#taken.has(name)) continue;
 
       const owner = this.#owner(name);
-      if (!owner) return inherited ?? name;
-      if (owner === agent) return name;
-      if (!this.agents.has(owner)) inherited ??= name;
+      if (!owner) free = name;
+      else if (this.state.journal.steps.has(this.#unordered(owner))) return undefined;
+      else owned.push({ name, owner });
     }
+
+    const own = owned.find(({ owner }) => isSame(owner, agent));
+    if (own) return own.name;
+
+    const absent = owned.filter(({ owner }) => !this.#isOther(owner, agent));
+    const hasArrived = (owner: Agent) => this.#agents.some(({ branch }) => branch === owner.branch);
+    const moved = absent.find(({ owner }) => owner.input === agent.input);
+    if (moved) return hasArrived(moved.owner) ? moved.name : undefined;
+
+    const changed = absent.find(({ owner }) => owner.branch === agent.branch);
+    return changed?.name ?? (absent.every(({ owner }) => hasArrived(owner)) ? free : undefined);
   }
 
-  #owner(name: string): string | undefined {
+  /** Returns true if the owner of a name is certainly not this agent. */
+  #isOther(owner: Agent, agent: Agent): boolean {
+    if (owner.name && agent.name && owner.name !== agent.name) return true;
+    return this.#agents.some((one) => isSame(one, owner) || (one.input === owner.input && one.input !== agent.input));
+  }
+
+  /** Names the entry that says that this agent and an equal one started in no fixed order. */
+  #unordered({ input }: Agent): string {
+    return this.#entry(input);
+  }
+
+  #owner(name: string): Agent | undefined {
     const step = this.state.journal.steps.get(this.#entry(name));
-    return step?.kind === "result" ? (JSON.parse(step.value as string) as string) : undefined;
+    return step?.kind === "result" ? (JSON.parse(step.value as string) as Agent) : undefined;
   }
 
   #entry(name: string): string {

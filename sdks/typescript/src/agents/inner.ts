@@ -8,7 +8,7 @@ import { stepKey } from "../steps/keys.js";
 import type { Step } from "../steps/run.js";
 import type { State } from "../steps/state.js";
 import { asStep, currentStep } from "../worker/current.js";
-import { InnerNames } from "./inner-names.js";
+import { type Agent, InnerNames } from "./inner-names.js";
 import { digest, labelOf, numbered } from "./names.js";
 import type { Input } from "./runs.js";
 import { hasChangesOf, initialDataOf } from "./tries.js";
@@ -51,7 +51,7 @@ export class Inner {
   /** Is the same in each try for the runs with this name, prompt and settings. */
   readonly id: string;
   readonly #used: Used;
-  readonly #agent: string;
+  readonly #agent: Agent;
   /** None if the calls of this run are not stored. */
   readonly #run?: string;
   /** The stored calls that have been asked for in this turn. */
@@ -75,8 +75,7 @@ export class Inner {
     const variant = digest(JSON.stringify([model, options]));
     const initial = context && digest(initialDataOf(state, contexts));
     this.id = digest(outer.name + identity);
-    this.#agent = digest(JSON.stringify([identity, variant, initial]));
-    this.#used.names.agents.add(this.#agent);
+    this.#agent = { input: digest(JSON.stringify([identity, variant, initial])), count: 0 };
     if (!tools.has(outer)) return;
 
     const { runs, ambiguous } = this.#used;
@@ -90,6 +89,11 @@ export class Inner {
       const remedy = "give each run its own name and the same context in each try";
       throw new Permanent(`${fault}; ${remedy}`, { category: "step_refused" });
     }
+  }
+
+  /** Takes the run's branch within the step, and the name that the application has given it. */
+  locate(branch?: string, name?: string): void {
+    this.#used.names.add(Object.assign(this.#agent, { branch, name }));
   }
 
   /** A tool may start equal runs in any order, so they all start over in each try. */
@@ -151,17 +155,29 @@ export class Inner {
   /** Gives a tool a key of its own. It depends on the arguments, because a model that is asked again may differ. */
   async keyed<T>(tool: string, argumentsText: string, work: () => Promise<T>): Promise<T> {
     const { outer } = this;
-    const name = `${outer.name}/${this.#used.names.take(`${tool}/${digest(argumentsText)}`, this.#agent)}`;
+    const own = this.#used.names.take(`${tool}/${digest(argumentsText)}`, this.#agent);
+    const name = `${outer.name}/${own ?? tool}`;
     const entry = this.#used.names.record();
     if (entry) await this.#written(entry);
 
-    const key = () => stepKey(outer.key(), 0, 0, name);
-    const idempotencyKey = () => stepKey(outer.idempotencyKey(), 0, 0, name);
+    const key = () => (own ? stepKey(outer.key(), 0, 0, name) : this.#refuseKey(name));
+    const idempotencyKey = () => (own ? stepKey(outer.idempotencyKey(), 0, 0, name) : this.#refuseKey(name));
     return asStep({ name, key, idempotencyKey, retryCount: outer.retryCount, signal: outer.signal }, work);
   }
 
+  #refuseKey(name: string): never {
+    const fault = `the idempotency key of "${name}" may belong to another inner agent of an earlier try`;
+    const reason = `${fault}; start the agents in the same branches as before, or rename the tool to get new keys`;
+    this.state.end({ type: "misuse", reason });
+    throw new Permanent(reason, { category: "step_refused" });
+  }
+
+  run<T>(label: string, body: () => Promise<T>): Promise<T> {
+    return this.#used.names.starts.during(this.#agent, () => this.#storing(label, body));
+  }
+
   /** Stores the result of a call in the journal, where the next try of the outer tool finds it. */
-  async run<T>(label: string, body: () => Promise<T>): Promise<T> {
+  async #storing<T>(label: string, body: () => Promise<T>): Promise<T> {
     const { state, outer } = this;
     if (this.#used.restart) throw this.#used.restart;
     if (!this.#run) return body();
@@ -175,7 +191,7 @@ export class Inner {
     const result = await body();
     const value = JSON.stringify(result ?? null);
     // A call that was asked to stop may have returned early.
-    if (!outer.signal.aborted && state.lease.codec.size(sizeOf(value)) <= VALUE_BYTES_MAX) {
+    if (!outer.signal.aborted && !state.isMisused && state.lease.codec.size(sizeOf(value)) <= VALUE_BYTES_MAX) {
       state.push({ kind: "result", name, value });
       // The next call may end the lease, as a budget that suspends does.
       await this.#written(name);

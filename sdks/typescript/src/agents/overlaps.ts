@@ -150,7 +150,20 @@ export function refuseRepeatedEdits(own: Overlap, earlier: StoredEdit[]): void {
   if (twice.size === 0) return;
 
   const fault = `the tool call "${own.step}" may have changed its context twice (${[...twice].join(", ")})`;
-  const cause = "an earlier try ran in parallel with another tool and could not be undone";
+  throw refusal(fault, "an earlier try ran in parallel with another tool and could not be undone");
+}
+
+/** A parallel tool that sets the same value leaves no trace, so a retry must set each undone member again. */
+export function refuseLostEdits(step: string, undone: OwnEdit[], edits: OwnEdit[]): void {
+  const isSet = ({ path }: StoredEdit) => edits.some(({ stored }) => stored.path.every((key, at) => key === path[at]));
+  const lost = undone.find(({ holder, stored }) => !Array.isArray(holder) && !isSet(stored));
+  if (!lost) return;
+
+  const fault = `the tool call "${step}" may have undone a parallel tool's change (${lost.stored.path[0]})`;
+  throw refusal(fault, "only its earlier try set that value, and the other tool may have set it too");
+}
+
+function refusal(fault: string, cause: string): Permanent {
   const remedy = "change the context after the tool's last await, or run these tools one at a time";
-  throw new Permanent(`${fault}: ${cause}; ${remedy}`, { category: "step_refused" });
+  return new Permanent(`${fault}: ${cause}; ${remedy}`, { category: "step_refused" });
 }

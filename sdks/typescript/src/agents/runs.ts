@@ -2,21 +2,23 @@
 //
 // Runs are numbered in the order in which they first started. A run takes the stored run with the same input. If there
 // is none, it is either new or its input has changed, so it first lets the other branches claim their runs.
-// Among runs with equal input, the branch decides.
-import { Permanent } from "../core/errors.js";
+// Among runs with equal input, the branch decides. If that leaves a doubt, the execution parks, unless those runs have
+// called no tool and so are interchangeable.
 import { deferred, type Deferred, within } from "../core/time.js";
 import { INNER, type Step } from "../steps/journal.js";
 import { PATIENCE_MS } from "../steps/order.js";
 import type { State } from "../steps/state.js";
 import { detailOf } from "./failures.js";
-import { numbered } from "./names.js";
+import { digest, numbered } from "./names.js";
+import type { Response } from "./responses.js";
+import { mark, Starts } from "./starts.js";
 
 /** How long a run with a known prompt waits for other branches, unless one of them is in `steps.busy`. */
 const SHORT_WAIT_MS = 1000;
 
 const TAKEN = "went to a run with different input that started earlier";
-const AMBIGUOUS =
-  "may belong to a parallel run with equal input, because the runs start in a different order than before";
+const AMBIGUOUS = "may belong to a parallel run with equal input, because the runs do not start in a fixed order";
+const MOVED = "belong to a branch that is late or has moved; if a deploy moved it, restore its position";
 
 const DIGESTS = ["prompt", "settings", "context", "model", "options"] as const;
 
@@ -30,8 +32,8 @@ export interface Input extends Partial<Record<(typeof DIGESTS)[number], string>>
 
 interface Claim {
   input: Input;
+  isNamed: boolean;
   resolve(name: string): void;
-  reject(error: Error): void;
 }
 
 function inputOf(step: Step | undefined): Input | undefined {
@@ -63,8 +65,9 @@ export class Runs {
   readonly #assigned: { input: Input; owner?: string }[] = [];
   /** The inputs whose branches have started in a different order than before. */
   readonly #reordered: Input[] = [];
-  /** The runs in unknown branches that have a call in progress, by their input. */
-  readonly #active = new Map<string, Input>();
+  /** The inputs of the stored runs whose model has asked for a tool. */
+  readonly #withTools: Input[] = [];
+  readonly starts = new Starts<Input>();
   #previous?: { number: number; input: Input };
   #allAssigned?: Deferred<void>;
   #hasTimedOut = false;
@@ -89,16 +92,21 @@ export class Runs {
         this.#stored.set(same, { ...input, branch: this.#stored.get(same)?.branch });
       this.#stored.set(number, input);
     }
+
+    for (const [number, input] of this.#stored) {
+      if (this.#response(number)?.content.some(({ type }) => type === "tool-call")) this.#withTools.push(input);
+    }
   }
 
   /** Returns the name that the steps of a run with this input begin with. It may set `input.sameAs`. */
-  claim(input: Input): Promise<string> {
-    const isTaken = this.#reassigned.some(({ stored }) => matches(stored, input));
-    if (isTaken && this.#matching(input).length === 0) throw this.#refusal(TAKEN);
-    if (this.#isAmbiguous(input)) throw this.#refusal(AMBIGUOUS);
+  claim(input: Input, isNamed: boolean): Promise<string> {
+    return new Promise((resolve) => {
+      const isTaken = this.#reassigned.some(({ stored }) => matches(stored, input));
+      if (isTaken && this.#matching(input).length === 0) return this.#park(TAKEN);
+      if (this.#isAmbiguous(input) && this.#hasTools(input)) return this.#park(AMBIGUOUS);
 
-    return new Promise((resolve, reject) => {
-      this.#waiting.add({ input, resolve, reject });
+      this.#noteStart(input);
+      this.#waiting.add({ input, isNamed, resolve });
       this.#assignCertain();
       this.#isParallel ||= this.#waiting.size > 1;
       if (this.#hasTimedOut) this.#assignRest();
@@ -106,32 +114,41 @@ export class Runs {
     });
   }
 
-  /** Surrounds a call. Warns about parallel runs that only their starting order tells apart. */
-  async during<T>(input: Input, call: () => PromiseLike<T>): Promise<T> {
-    if (input.branch) return call();
+  /** Records that something other than a step has started this run beside an equal one. */
+  #noteStart(input: Input): void {
+    const hasTwin = this.starts.add(input).some((other) => matches(other, input) && !isElsewhere(other, input));
+    if (!hasTwin || this.state.order.isReacting || this.state.stop) return;
 
-    const key = JSON.stringify(input, [...DIGESTS]);
-    if ((this.#active.get(key) ?? input) !== input) {
-      const risk = "they swap answers if they start in a different order after a wait";
-      this.warn(`has parallel runs of the agent "${this.label}" with equal input, so ${risk}; give each its own name`);
-    }
-
-    this.#active.set(key, input);
-    try {
-      return await call();
-    } finally {
-      this.#active.delete(key);
-    }
+    const risk = "they cannot resume once one has called a tool";
+    this.warn(`has parallel runs of the agent "${this.label}" with equal input, so ${risk}; give each its own name`);
+    mark(this.state, this.#unorderedName(input));
   }
 
-  #refusal(fault: string): Permanent {
-    const reason = `the stored calls of the agent "${this.label}" ${fault}; give each run its own name`;
-    return new Permanent(reason, { category: "step_refused" });
+  #unorderedName(input: Input): string {
+    return `${INNER}${this.label}/unordered/${digest(JSON.stringify(input, [...DIGESTS]))}`;
+  }
+
+  /** No waiting claim resolves after this. The next run of the handler may find its branches in order. */
+  #park(fault: string): void {
+    const remedy = "To start these runs over, give each its own name";
+    this.state.end({ type: "misuse", reason: `the stored calls of the agent "${this.label}" ${fault}. ${remedy}` });
+    for (const claim of this.#waiting) this.#remove(claim);
+  }
+
+  #hasTools(input: Input): boolean {
+    return this.#withTools.some((stored) => matches(stored, input));
+  }
+
+  /** A name that only one run has identifies that run in any branch. */
+  #hasOwnName({ isNamed }: Claim): boolean {
+    return isNamed && this.#waiting.size === 1 && this.#stored.size === 1 && this.#claimed.size === 0;
   }
 
   /** Returns true if neither its branch nor its order tells which of the runs with this input is its own. */
   #isAmbiguous(input: Input): boolean {
+    if (this.state.journal.steps.has(this.#unorderedName(input))) return true;
     if (!input.branch) return false;
+
     const equal = this.#assigned.filter((one) => matches(one.input, input));
     const isTaken = equal.some((one) => one.owner === input.branch && isElsewhere(one.input, input));
     if (isTaken) return true;
@@ -204,24 +221,21 @@ export class Runs {
   #assignEqual(claim: Claim): void {
     const { input } = claim;
     const rivals = [...this.#waiting].filter((other) => matches(other.input, input));
-    if (!this.#isReordered(input) || rivals.every((rival) => this.#own(rival.input))) {
-      return this.#assign(claim, this.#own(input) ?? this.#matching(input)[0]!);
-    }
+    const isCertain = this.#hasOwnName(claim) || rivals.every((rival) => this.#own(rival.input));
+    if (!isCertain && this.#hasTools(input)) return this.#park(MOVED);
 
-    for (const rival of rivals) {
-      rival.reject(this.#refusal(AMBIGUOUS));
-      this.#remove(rival);
-    }
+    const next = rivals.find((rival) => this.#own(rival.input)) ?? claim;
+    this.#assign(next, this.#own(next.input) ?? this.#matching(input)[0]!);
   }
 
   #assignChanged(claim: Claim, number: number, score: number): void {
     const stored = this.#stored.get(number)!;
     const arrived = [...this.#assigned, ...this.#waiting];
     // Its own branch may still be on its way, for example behind a lock.
-    if (isElsewhere(stored, claim.input) && !arrived.some(({ input }) => input.branch === stored.branch)) {
-      const remedy = "if a deploy changed both its input and its position, its calls are repeated; give it a name";
-      this.warn(`starts the agent "${this.label}" beside a stored run of another branch; ${remedy}`);
-      return this.#assign(claim, this.#next(true));
+    const isAwaited = isElsewhere(stored, claim.input) && !arrived.some(({ input }) => input.branch === stored.branch);
+    if (isAwaited && !this.#hasOwnName(claim)) {
+      const mayRepeat = [...this.#stored.keys()].some((other) => this.#response(other));
+      return mayRepeat ? this.#park(MOVED) : this.#assign(claim, this.#next(true));
     }
 
     // A changed prompt has its own warning.
@@ -289,6 +303,12 @@ export class Runs {
 
   #startName(number: number): string {
     return `${INNER}${numbered(this.label, number)}/start`;
+  }
+
+  #response(number: number): Response | undefined {
+    const step = this.state.journal.steps.get(`${numbered(this.label, number)}/model`);
+    if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
+    return (Object(JSON.parse(step.value)) as { response?: Response }).response;
   }
 
   /** The response counts first, because a run with a different input may have taken over since the start. */

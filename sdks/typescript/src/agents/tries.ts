@@ -6,13 +6,14 @@
 import { nextTurn } from "../core/time.js";
 import type { Step } from "../steps/run.js";
 import type { State } from "../steps/state.js";
-import { type Change, changesSince, fieldOf, holderOf, restore, type Snapshot, snapshot } from "./context.js";
-import { type Copy, copyOf, editsSince, Patch, put } from "./copies.js";
+import { type Change, changesSince, fieldOf, fits, holderOf, restore, type Snapshot, snapshot } from "./context.js";
+import { type Copy, copyOf, editsSince, memberOf, membersOf, Patch, put } from "./copies.js";
 import {
   bounded,
   describe,
   type Overlap,
   type OwnEdit,
+  refuseLostEdits,
   refuseRepeatedEdits,
   type StoredEdit,
   undo,
@@ -55,6 +56,11 @@ const overlaps = new WeakMap<State, Overlap[]>();
 /** For each run, the members that each object had when a tool first got it. */
 const initials = new WeakMap<State, WeakMap<object, Map<unknown, unknown>>>();
 
+const SEVERAL = Symbol("several");
+
+/** For each object in a context, the execution whose tools have had it. */
+const users = new WeakMap<object, string | typeof SEVERAL>();
+
 /** Returns a text that differs for contexts with different data, apart from the changes of this run's tools. */
 export function initialDataOf(state: State, context: unknown): string {
   const copy = copyOf(context);
@@ -94,8 +100,12 @@ export class Tries {
       initials.set(state, new WeakMap());
     }
 
+    const { id } = state.lease.task;
     const known = initials.get(state)!;
-    for (const [holder, members] of copyOf(context)) if (!known.has(holder)) known.set(holder, members);
+    for (const [holder, members] of copyOf(context)) {
+      if (!known.has(holder)) known.set(holder, members);
+      users.set(holder, (users.get(holder) ?? id) === id ? id : SEVERAL);
+    }
   }
 
   /** Runs one try. Its `work` must call the tool before it awaits anything. */
@@ -134,6 +144,7 @@ export class Tries {
   repeat({ changes = [], includes = [], unfinished = [] }: Changed): Change[] {
     const known = made.get(this.state)!;
     const due = changes.filter((change) => {
+      if (this.#overwritesOthers(change)) return false;
       const found = known.get(change.id!);
       // The outer tool may give its agent a new context in each try.
       return !found || (found.holder && found.holder !== holderOf(this.context, change));
@@ -142,6 +153,13 @@ export class Tries {
     const results = this.exclusively(() => due.map((change) => ({ ...change, lost: restore(this.context, change) })));
     this.keep({ changes: due, includes, unfinished });
     return results.filter(({ lost }) => lost);
+  }
+
+  /** An object that executions share keeps its newer value. */
+  #overwritesOthers(change: Change): boolean {
+    const old = change.path.reduce(fieldOf, this.context);
+    const target = old instanceof Map || old instanceof Set ? old : holderOf(this.context, change);
+    return !change.lost && users.get(target!) === SEVERAL && !fits(this.context, change);
   }
 
   /** Notes that these changes are stored, so that no other tool takes them back. */
@@ -208,6 +226,8 @@ class Try {
   #openingEdits: OwnEdit[] = [];
   /** The edits of earlier tries that could not be undone. */
   #earlier: StoredEdit[] = [];
+  /** The members that undoing earlier tries has reset, and that the opening has left that way. */
+  #undone: OwnEdit[] = [];
   readonly #stored = new Set<OwnEdit>();
   readonly #id = crypto.randomUUID();
 
@@ -253,8 +273,11 @@ class Try {
 
     const running = call.exclusively(() => {
       if (!undo(call.context, left)) this.#earlier = left;
+      else if (left.length > 0) this.#undone = describe(editsSince(start.copy), start.copy, false);
+      if (this.#undone.length > 0) this.later.share();
       return this.later.start(work);
     });
+    this.#undone = this.#undone.filter(({ holder, key, after }) => Object.is(memberOf(membersOf(holder), key), after));
     this.opening = new Patch(start.copy);
     this.#openingEdits = describe(this.opening.edits, start.copy, true);
     return running;
@@ -285,6 +308,7 @@ class Try {
   succeed(): Changed {
     const { call } = this;
     refuseRepeatedEdits(this.#overlap(this.#edits), this.#earlier);
+    refuseLostEdits(this.step.name, this.#undone, this.later.edits);
 
     // The calls of an inner agent are repeated when its tool is tried again, so each stores only what no other has.
     const since = call.outer ? this.base : call.first!;

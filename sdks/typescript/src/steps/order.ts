@@ -26,6 +26,8 @@ const RESOLVED = Promise.resolve();
 export class Order {
   /** The earliest is last. */
   readonly pending: Delivery[] = [];
+  /** True while the handler reacts to an outcome. What it does then has the same order in every run. */
+  isReacting = false;
   /** The highest `seq` that was delivered. */
   #reached = 0;
   #isScheduled = false;
@@ -93,6 +95,7 @@ export class Order {
     const { state } = this;
     const next = this.pending.at(-1);
     this.#isScheduled = false;
+    this.isReacting = false;
     if (state.stop || state.isFrozen) return;
     if (!next) return state.startBodies();
     if (!next.isReady) return;
@@ -105,6 +108,7 @@ export class Order {
     this.#timer = undefined;
     this.#reached = Math.max(this.#reached, next.place.seq);
     this.pending.pop();
+    this.isReacting = true;
     next.deliver();
     this.#schedule();
   };

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ..steps.awaits import _chain, _module
+from ..steps.positions import Position
 from ..steps.run import Run
 from ._context import Watch
 from ._names import digest_of
@@ -59,13 +60,20 @@ class Branch:
 
     def differs_from(self, task: asyncio.Task[Any], stored: str) -> bool:
         """Returns true if that task still has its stored arguments, and this branch has different ones."""
-        return stored not in self.ancestry.values() and _arguments(task) == stored
+        return stored not in self.ancestry.values() and has_arguments(task, stored)
 
     def _id_of(self, task: asyncio.Task[Any]) -> str:
-        positions = list(self._run.branches.positions[task].line())
-        if any(position.number is None for position in positions):
-            return UNORDERED
-        return digest_of([(position.function, position.number) for position in positions])
+        return branch_id(list(self._run.branches.positions[task].line()))
+
+
+def branch_id(positions: list[Position]) -> str:
+    if any(position.number is None for position in positions):
+        return UNORDERED
+    return digest_of([(position.function, position.number) for position in positions])
+
+
+def has_arguments(task: asyncio.Task[Any], stored: str) -> bool:
+    return _arguments(task) == stored
 
 
 def _arguments(task: asyncio.Task[Any]) -> str:

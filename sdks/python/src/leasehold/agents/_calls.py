@@ -22,11 +22,11 @@ from ..wait import Wait
 from ._branches import Branch
 from ._context import Watch, is_stored
 from ._errors import is_of_engine, judged, note_class, restored, tokens_of
-from ._inner import InnerNames
+from ._inner import Agent, InnerNames, UnkeyedStep
 from ._loans import Loans
 from ._names import Names, digest_of
 from ._overlaps import Overlaps
-from ._runs import Runs, qualified
+from ._runs import Runs, run_name
 from ._streams import Doubtful, streams
 from ._typed import UNSTORABLE, loaded, lossless
 from ._usage import Meter, measuring
@@ -92,11 +92,18 @@ class Shared:
     loans: Loans = field(default_factory=Loans)
 
     def names_in(self, outer: Step) -> InnerNames:
-        return self.inner_names.setdefault((outer.name, outer.retry_count), InnerNames(self.run, Step.key(outer)))
+        return self.inner_names.setdefault((outer.name, outer.retry_count), InnerNames(self.run, outer))
 
-    def inner_step(self, outer: Step, tool: str, arguments: object, agent: str | None = None) -> Step:
+    def inner_agent(self, outer: Step, input: object) -> Agent:
+        return self.names_in(outer).add(digest_of([run_name(), input]), run_name())
+
+    def inner_step(self, outer: Step, tool: str, arguments: object, agent: Agent) -> Step:
         """Returns a step with a key of its own. Another try may ask the model again, so the call's id has no part."""
         name = self.names_in(outer).take(f"{tool}/{digest_of(arguments)}", agent)
+        if not name or isinstance(outer, UnkeyedStep):
+            name = f"{outer.name}/{tool}"
+            return UnkeyedStep(name, outer.retry_count, outer._execution_id, outer._created_at, 0, self.run)
+
         return Step(
             f"{outer.name}/{name}",
             outer.retry_count,
@@ -144,7 +151,7 @@ class Calls:
         self._budget = budget(deps) if callable(budget) else budget
         self._watch = shared.watches.setdefault(id(deps), Watch(deps, shared.id))
         self._digests: Json = {}
-        self._inner_id: str | None = None
+        self._inner: Agent | None = None
         self.holds_text = False
         """Set it while the agent has a check of its output. Only `publish` then shows text."""
         self._is_held = False
@@ -180,8 +187,7 @@ class Calls:
             calls._name = await shared.finder.claim(steps, name, calls._digests, branch)
             calls._steps = steps.scope(calls._name)
         elif step := Step.current():
-            calls._inner_id = digest_of([qualified(name), prompt, calls._watch.digest(), settings, texts])
-            shared.names_in(step).agents.add(calls._inner_id)
+            calls._inner = shared.inner_agent(step, [name, prompt, calls._watch.digest(), settings, texts])
         return calls
 
     @property
@@ -224,9 +230,10 @@ class Calls:
     async def tool(self, label: str, name: str, arguments: object, body: Body, meter: Meter | None = None) -> Any:
         """Runs the application's code, which may have effects and may change the context."""
         if step := Step.current():
-            outer = _current.step.set(self._shared.inner_step(step, name, arguments, self._inner_id))
+            agent = self._inner or Agent(self._name, "", None, 0)
+            outer = _current.step.set(self._shared.inner_step(step, name, arguments, agent))
             try:
-                await self._shared.names_in(step).record()
+                await self._shared.names_in(step).recorded()
                 return await body()
             finally:
                 _current.step.reset(outer)

@@ -236,7 +236,8 @@ class Watch:
             return False
 
         holder, key = self._place(change)
-        if writers.has_other(holder, self._owner) or self._has(change):
+        in_use = (part for other in list(_busy) if other._owner is not self._owner for part in _parts(other._kept))
+        if any(part is holder for part in in_use) or writers.has_other(holder, self._owner) or self._has(change):
             return False
 
         _apply(holder, min(key, len(holder)) if isinstance(holder, list) else key, change)

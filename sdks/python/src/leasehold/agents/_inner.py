@@ -1,64 +1,147 @@
 """Names the tool calls of the agents in the body of a step. Their idempotency keys derive from those names.
 
 Equal calls are numbered. Two agents may make them in another order in the next try, and a service would then give each
-the other's response. So once a try has several agents, the journal records which agent has which number.
+the other's response. So if a try may have several agents, the journal records which agent has which number.
 """
 
 from __future__ import annotations
 
+import asyncio
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
 from itertools import count
+from typing import NamedTuple, NoReturn
 
 from .._values import decode, encode
-from ..steps.entries import INNER, Entry, Need
+from ..errors import Permanent
+from ..steps.entries import INNER, Entry, Misuse, Need
+from ..steps.positions import Position
 from ..steps.run import Run
+from ..steps.tries import Step
+from ._branches import UNORDERED, branch_id
 from ._names import clean, digest_of, numbered
+
+_LIBRARIES = ("pydantic_ai.", "pydantic_graph.", "agents.run", "leasehold.")
+"""Their tasks are no branches of the application."""
+
+
+class Agent(NamedTuple):
+    """One run of an agent."""
+
+    input: str
+    """The digest of its input."""
+    branch: str
+    name: str | None
+    repeat: int
+    """The number of earlier runs with the same input and branch."""
+
+
+@dataclass(frozen=True)
+class UnkeyedStep(Step):
+    """A call whose key is in doubt. The execution parks only if the tool asks for that key."""
+
+    _run: Run = field(repr=False, compare=False)
+
+    def key(self) -> NoReturn:
+        fault = f"the idempotency key of {self.name!r} may belong to another inner agent of an earlier try"
+        reason = f"{fault}; start the agents in the same branches as before, or rename the tool to get new keys"
+        _on_loop(self._run, partial(self._run.end, Misuse(reason)))
+        raise Permanent(reason, category="step_refused")
 
 
 class InnerNames:
-    """The calls in one try of a step. An agent is identified by a digest of its input."""
+    """The calls in one try of a step. The tools of an agent that is not durable may call it from threads."""
 
-    def __init__(self, run: Run, outer_key: str) -> None:
-        self.agents: set[str] = set()
+    def __init__(self, run: Run, outer: Step) -> None:
         self._run = run
-        self._outer_key = outer_key
+        self._outer_key = Step.key(outer)
+        self._tasks = run.branches.in_bodies[outer.name, outer.retry_count]
+        self._agents: list[Agent] = []
         self._taken: set[str] = set()
-        self._unrecorded: dict[str, str] = {}
+        self._unrecorded: dict[str, Agent] = {}
+        self._queued: set[str] = set()
+        self._lock = threading.Lock()
 
-    def take(self, label: str, agent: str | None) -> str:
-        name = self._choose(clean(label), agent)
-        self._taken.add(name)
-        if agent and not self._owner(name):
-            self._unrecorded[self._entry(name)] = agent
+    def add(self, input: str, name: str | None) -> Agent:
+        """Notes a run in the caller's branch."""
+        branch = _branch(self._tasks.current())
+        with self._lock:
+            agent = Agent(input, branch, name, sum((one.input, one.branch) == (input, branch) for one in self._agents))
+            self._agents.append(agent)
+            if agent.repeat and branch == UNORDERED:
+                # An owner under the input itself says that its runs have no fixed order.
+                self._record(input, agent)
+        return agent
+
+    def take(self, label: str, agent: Agent) -> str | None:
+        """Returns none if the name may be another agent's."""
+        with self._lock:
+            if name := self._choose(clean(label), agent):
+                self._taken.add(name)
+                self._record(name, agent)
         return name
 
-    async def record(self) -> None:
+    async def recorded(self) -> None:
         """Returns once the journal has the owners of the names."""
-        if len(self.agents) < 2:
-            return
-
         run = self._run
-        entries = self._unrecorded
-        self._unrecorded = {}
-        for name, agent in entries.items():
-            run.write(Entry({"kind": "result", "name": name}, encode(agent)))
-        for name in entries:
+        for name in list(self._queued):
             while name not in run.journal.records and not run.is_over:
                 await run._block(Need("write", name))
 
-    def _choose(self, label: str, agent: str | None) -> str:
-        """Prefers the agent's own name, and then that of an absent agent, whose input may only have changed."""
+    def _record(self, name: str, agent: Agent) -> None:
+        if not self._owner(name) and self._entry(name) not in self._queued:
+            self._unrecorded[self._entry(name)] = agent
+        if len(self._agents) < 2 and not (agent.branch or agent.name):
+            return
+
+        for entry, owner in self._unrecorded.items():
+            _on_loop(self._run, partial(self._run.write, Entry({"kind": "result", "name": entry}, encode(list(owner)))))
+        self._queued.update(self._unrecorded)
+        self._unrecorded.clear()
+
+    def _choose(self, label: str, agent: Agent) -> str | None:
         names = (name for number in count(1) if (name := numbered(label, number)) not in self._taken)
-        inherited = None
+        absent = {}
         while owner := self._owner(free := next(names)):
+            if self._owner(owner.input):
+                return None
             if owner == agent:
                 return free
-            if owner not in self.agents:
-                inherited = inherited or free
-        return inherited or free
+            if not self._is_other(owner, agent):
+                absent[free] = owner
 
-    def _owner(self, name: str) -> object:
+        arrived = {one.branch for one in self._agents}
+        if moved := next((name for name, owner in absent.items() if owner.input == agent.input), None):
+            return moved if absent[moved].branch in arrived else None
+        if changed := next((name for name, owner in absent.items() if owner.branch == agent.branch), None):
+            return None if agent.branch == UNORDERED else changed
+
+        missing = {owner.branch for owner in absent.values()} - arrived
+        return None if missing and missing - set(map(_branch, list(self._tasks.open))) else free
+
+    def _is_other(self, owner: Agent, agent: Agent) -> bool:
+        """Returns true if the owner of a name is certainly not this agent."""
+        if owner.name and agent.name and owner.name != agent.name:
+            return True
+        return any(one == owner or owner.input == one.input != agent.input for one in self._agents)
+
+    def _owner(self, name: str) -> Agent | None:
         record = self._run.journal.records.get(self._entry(name))
-        return record and record.value and decode(record.value)
+        return Agent(*decode(record.value)) if record and record.value else None
 
     def _entry(self, name: str) -> str:
         return f"{INNER}key/{digest_of([self._outer_key, name])}"
+
+
+def _branch(position: Position) -> str:
+    own = [one for one in position.line() if not one.module.startswith(_LIBRARIES)]
+    return branch_id(own) if own else ""
+
+
+def _on_loop(run: Run, work: Callable[[], None]) -> None:
+    if asyncio._get_running_loop() is run.loop:
+        work()
+    else:
+        run.loop.call_soon_threadsafe(work)

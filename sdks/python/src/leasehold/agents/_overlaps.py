@@ -42,6 +42,8 @@ class _Try:
         self.step = step
         self.parts = watch.part_ids()
         self.edits: list[_Edit] = []
+        self.undone: list[_Edit] = []
+        """The edits with which it has undone earlier tries."""
         self.work: object = None
         self.seconds_left = COMPARING_SECONDS_MAX
 
@@ -72,6 +74,8 @@ class Overlaps:
                 if left:
                     with self._stretch(own):
                         left = [] if undo(watch, left) else left
+                    self._collect(self._neighbours(own))
+                    own.undone = list(own.edits)
 
                 own.work = work = _called(body)
                 result = await _InStretches(work, lambda: self._stretch(own))
@@ -79,6 +83,7 @@ class Overlaps:
                 self._collect(self._neighbours(own))
                 if twice := {edit.value["undo"]["name"] for edit in own.edits if repeats(edit.value, left)}:
                     raise _changed_twice(tool, twice)
+                _refuse_lost_edits(tool, own)
         except BaseException:
             self._failed.append(own)
             for failed in self._failed:
@@ -117,7 +122,7 @@ class Overlaps:
     @contextmanager
     def _stretch(self, own: _Try) -> Iterator[None]:
         tries = self._neighbours(own)
-        if len(tries) < 2 or own.seconds_left <= 0:
+        if (len(tries) < 2 and not own.undone) or own.seconds_left <= 0:
             yield
             return
 
@@ -191,6 +196,18 @@ async def _called(body: Callable[[], Awaitable[object]]) -> object:
 
 def _changed_twice(tool: str, members: set[str]) -> Permanent:
     fault = f"the tool {tool} may have changed its context twice ({', '.join(sorted(members))})"
-    cause = "an earlier try ran in parallel with another tool and could not be undone"
+    return _refusal(fault, "an earlier try ran in parallel with another tool and could not be undone")
+
+
+def _refuse_lost_edits(tool: str, own: _Try) -> None:
+    """A parallel tool that sets the same value leaves no trace, so a retry must set each undone member again."""
+    places = [edit.value["place"] for edit in own.edits[len(own.undone) :]]
+    for _, edit, _ in own.undone:
+        if edit["kind"] != "resize" and not any(edit["place"][: len(place)] == place for place in places):
+            fault = f"the tool {tool} may have undone a parallel tool's change ({edit['undo']['name']})"
+            raise _refusal(fault, "only its earlier try set that value, and the other tool may have set it too")
+
+
+def _refusal(fault: str, cause: str) -> Permanent:
     remedy = "make the tools async and change the context after their last await, or run them one at a time"
     return Permanent(f"{fault}: {cause}; {remedy}", category="step_refused")

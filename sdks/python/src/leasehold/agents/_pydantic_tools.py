@@ -15,6 +15,7 @@ from .. import _current
 from ..steps.tries import Step
 from ._calls import Shared, shared
 from ._context import Watch
+from ._inner import Agent, UnkeyedStep
 from ._pydantic_usage import UsageMeter
 
 
@@ -25,6 +26,7 @@ class _ToolStep(Step):
     _run_id: str | None = field(repr=False)
     _shared: Shared = field(repr=False, compare=False)
     _inner: dict[object, Step] = field(repr=False, compare=False, default_factory=dict)
+    _agents: dict[object, Agent] = field(repr=False, compare=False, default_factory=dict)
 
     def idempotency_key(self) -> str:
         return inner.idempotency_key() if (inner := self._inner_step()) else super().idempotency_key()
@@ -36,8 +38,10 @@ class _ToolStep(Step):
         ctx = get_current_run_context()
         if not ctx or ctx.run_id == self._run_id or not ctx.tool_name:
             return None
+        if ctx.run_id not in self._agents:
+            self._agents[ctx.run_id] = self._shared.inner_agent(self, [ctx.prompt, Watch(ctx.deps).digest()])
         if (call := (ctx.run_id, ctx.run_step, ctx.tool_call_id)) not in self._inner:
-            self._inner[call] = self._shared.inner_step(self, ctx.tool_name, _arguments(ctx))
+            self._inner[call] = self._shared.inner_step(self, ctx.tool_name, _arguments(ctx), self._agents[ctx.run_id])
         return self._inner[call]
 
 
@@ -48,7 +52,7 @@ def _arguments(ctx: RunContext[Any]) -> object:
 
 
 async def with_inner_keys(shared: Shared, ctx: RunContext[Any], body: Callable[[], Awaitable[object]]) -> object:
-    if not (step := Step.current()):
+    if not (step := Step.current()) or isinstance(step, UnkeyedStep):
         return await body()
     members = {member.name: getattr(step, member.name) for member in fields(Step)}
     outer = _current.step.set(_ToolStep(**members, _run_id=ctx.run_id, _shared=shared))

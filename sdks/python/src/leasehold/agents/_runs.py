@@ -2,6 +2,7 @@
 
 Runs are numbered in the order of their first starts: `support`, `support#2`. Parallel branches may start in another
 order next time, so a run looks for the stored one with its input. Among equal inputs, the branch decides.
+If that leaves a doubt, the execution parks, unless those runs have called no tool and so are interchangeable.
 """
 
 from __future__ import annotations
@@ -17,11 +18,11 @@ from itertools import count
 from typing import Any
 
 from .._values import Json, decode
-from ..errors import Permanent
 from ..steps.api import Steps
+from ..steps.entries import Misuse
 from ..steps.order import START
 from ..steps.run import Run
-from ._branches import UNORDERED, Ancestry, Branch, awaits_step, line, open_branches
+from ._branches import UNORDERED, Ancestry, Branch, awaits_step, has_arguments, line, open_branches
 from ._names import clean, numbered
 
 FIRST = "start"
@@ -33,6 +34,9 @@ SAME_AS = "same_as"
 _INPUT = ("prompt", "data", "settings")
 
 _AMBIGUOUS = "may belong to a parallel run with equal input, because the runs start in a different order than before"
+_LATE = "may belong to this run or to a branch that has not arrived; if a deploy changed the run, roll it back"
+
+_TEXT_PARTS = ("text", "thinking", "message", "reasoning")
 
 _name: ContextVar[str | None] = ContextVar("name", default=None)
 
@@ -45,6 +49,10 @@ def named(name: object) -> Iterator[None]:
         yield
     finally:
         _name.reset(outer)
+
+
+def run_name() -> str | None:
+    return _name.get()
 
 
 def qualified(agent: str) -> str:
@@ -64,6 +72,8 @@ class _Stored:
     """Replaces `context`, in which 0.4.0 identifies a history by an id that depends on the order of the runs."""
     branch: str | None = None
     ancestry: Ancestry = field(default_factory=dict)
+    has_response: bool = False
+    has_tools: bool = False
 
     @property
     def arguments(self) -> list[str]:
@@ -92,14 +102,16 @@ class _Claim:
     name: str
     digests: Json
     branch: Branch
+    has_tools: bool
+    """True if a stored run with this input has asked for a tool."""
 
     @property
     def input(self) -> tuple[str, ...]:
         return self.name, *(self.digests[key] for key in _INPUT)
 
-    def refusal(self, fault: str) -> Permanent:
-        reason = f"the stored calls of agent {self.name!r} {fault}; start each run in its own `with named(...)`"
-        return Permanent(reason, category="step_refused")
+    def refusal(self, fault: str) -> Misuse:
+        remedy = "To start these runs over, put each in its own `with named(...)`"
+        return Misuse(f"the stored calls of agent {self.name!r} {fault}. {remedy}")
 
 
 class _Equals:
@@ -119,7 +131,7 @@ class _Equals:
         is_recognised = stored.arguments == branch.arguments and all(
             one.arguments != branch.arguments for one in self.branches
         )
-        if self._is_reordered and (is_repeat or (is_guess and not is_recognised)):
+        if claim.has_tools and self._is_reordered and (is_repeat or (is_guess and not is_recognised)):
             raise claim.refusal(_AMBIGUOUS)
 
         if is_guess:
@@ -127,7 +139,7 @@ class _Equals:
             self._guessed.append(stored)
 
     def refuse_if_taken(self, claim: _Claim) -> None:
-        if any(one.ancestry == claim.branch.ancestry for one in self._guessed):
+        if claim.has_tools and any(one.ancestry == claim.branch.ancestry for one in self._guessed):
             raise claim.refusal(_AMBIGUOUS)
 
 
@@ -136,6 +148,7 @@ class Runs:
 
     def __init__(self) -> None:
         self._unclaimed: dict[str, dict[int, _Stored]] = {}
+        self._with_tools: dict[str, list[_Stored]] = {}
         self._claimed: dict[str, set[int]] = defaultdict(set)
         self._waiting: dict[asyncio.Task[Any] | None, bool | None] = {}
         self._reassigned: dict[str, list[_Stored]] = defaultdict(list)
@@ -152,14 +165,18 @@ class Runs:
         name = qualified(agent)
         if name not in self._unclaimed:
             self._unclaimed[name] = _stored_runs(run, name)
+            self._with_tools[name] = [one for one in self._unclaimed[name].values() if one.has_tools]
         stored = self._unclaimed[name]
 
-        claim = _Claim(run, name, digests, branch)
+        claim = _Claim(run, name, digests, branch, any(one.matches(digests) for one in self._with_tools[name]))
         self._arrived[name].update(branch.ancestry)
-        if branch.has_sibling or any(one.was_beside for one in stored.values()):
-            number = await self._exact(claim) or await self._changed(claim)
-        else:
-            number = await self._exact(claim) or self._in_order(claim)
+        try:
+            if branch.has_sibling or any(one.was_beside for one in stored.values()):
+                number = await self._exact(claim) or await self._changed(claim)
+            else:
+                number = await self._exact(claim) or self._in_order(claim)
+        except Misuse as misuse:
+            await run.halt(misuse)
 
         found = stored.pop(number, None)
         self._record(claim, number, found)
@@ -226,7 +243,7 @@ class Runs:
         branch = claim.branch
         same_arguments = [number for number in matching if stored[number].arguments == branch.arguments]
         is_told_apart = len(same_arguments) == 1 and len(matching) > 1
-        if branch.id == UNORDERED and len(same_arguments) > 1:
+        if claim.has_tools and branch.id == UNORDERED and len(same_arguments) > 1:
             raise claim.refusal(_AMBIGUOUS)
 
         for number in sorted(same_arguments or matching, key=lambda number: stored[number].branch != branch.id):
@@ -251,11 +268,19 @@ class Runs:
         if _name.get() is not None:
             return False
 
-        others = claim.branch.others()
-        owners = (stored.ancestry.keys() & others.keys()) - self._arrived[claim.name]
-        if not stored.matches(claim.digests):
-            return bool(owners)
-        return any(claim.branch.differs_from(others[id], stored.ancestry[id]) for id in owners)
+        branch = claim.branch
+        owners = {id: task for id, task in branch.others().items() if id in stored.ancestry}
+        absent = owners.keys() - self._arrived[claim.name]
+        is_equal = stored.matches(claim.digests)
+        if any(branch.differs_from(owners[id], stored.ancestry[id]) for id in (absent if is_equal else owners)):
+            return True
+
+        is_replaced = not any(has_arguments(task, stored.ancestry[id]) for id, task in owners.items())
+        if is_replaced and stored.arguments == branch.arguments:
+            return False  # This branch has moved.
+        if (owners and claim.has_tools) if is_equal else (absent and stored.has_response):
+            raise claim.refusal(_LATE)
+        return bool(absent) and not is_equal
 
     async def _changed(self, claim: _Claim) -> int:
         """Finds the number of a run that is either new or has a changed input."""
@@ -286,6 +311,13 @@ class Runs:
         stored = self._unclaimed[name]
         may_others_come = _name.get() is None and stored and await self._may_others_come(run)
         if may_others_come and any(one.prompt for one in stored.values()):
+            # Starting over would repeat the calls of a run whose prompt has only changed.
+            for number, one in list(stored.items()):
+                if one.has_response and one.branch is not None and not _has_other_owner(claim, one):
+                    await _let_branches_reach(claim, one)
+                    if number in stored:
+                        raise claim.refusal(_LATE)
+
             remedy = "if its prompt has only changed, its calls are repeated; start it in `with named(...)`"
             run.lease.warn_once(name, f"%s starts agent %r beside a stored run of another prompt; {remedy}", name)
             return self._new(name)
@@ -316,6 +348,21 @@ class Runs:
             del self._waiting[task]
 
 
+def _has_other_owner(claim: _Claim, stored: _Stored) -> bool:
+    """Returns true if the task that stored a run is open, and is not the claim's own at another position."""
+    owners = {id: task for id, task in claim.branch.others().items() if id in stored.ancestry}
+    if stored.arguments != claim.branch.arguments:
+        return bool(owners) or stored.branch == UNORDERED
+    return any(has_arguments(task, stored.ancestry[id]) for id, task in owners.items())
+
+
+def _asks_for_tools(response: Json) -> bool:
+    """Reads a stored response of either library. Pydantic AI wraps a streamed one."""
+    response = response.get("response", response)
+    parts = response.get("parts") or response.get("output") or ()
+    return any(part.get("part_kind", part.get("type")) not in _TEXT_PARTS for part in parts)
+
+
 async def _let_branches_reach(claim: _Claim, stored: _Stored) -> None:
     """Waits until branches with a closer input have had time to claim this run. Later outcomes keep their order."""
     distance = 4 * sum(stored.differences(claim.digests))
@@ -340,6 +387,8 @@ def _stored_runs(run: Run, name: str) -> dict[int, _Stored]:
             data=digests.get("data"),
             branch=digests.get("branch"),
             ancestry=digests.get("ancestry", {}),
+            has_response="response" in digests,
+            has_tools=isinstance(response := digests.get("response"), dict) and _asks_for_tools(response),
         )
         for earlier in stored.keys() & digests.get(SAME_AS, ()):
             stored[earlier] = replace(stored[earlier], **{key: digests[key] for key in _INPUT})

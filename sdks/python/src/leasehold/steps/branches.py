@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar, copy_context
 from typing import Any, TypeVar
 
+from .. import _current
 from .._worker.threads import guest
 from .awaits import timers_of
-from .positions import Position
+from .positions import BodyTasks, Position, body_task
 
 T = TypeVar("T")
 
@@ -32,8 +34,14 @@ class _Factory:
 
     def __call__(self, loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> asyncio.Task[Any]:
         context = copy_context() if options.get("context") is None else options["context"]
+        branches = context.get(_owner)
+        step: Any = context.get(_current.step)
+        if branches and step and options.get("context") is None:
+            context.run(body_task.set, branches.in_bodies[step.name, step.retry_count].add(work))
+            options["context"] = context
+
         task = self._earlier(loop, work, **options) if self._earlier else asyncio.Task(work, loop=loop, **options)
-        if (branches := context.get(_owner)) and not context.get(current_body) and not context.get(guest):
+        if branches and not context.get(current_body) and not context.get(guest):
             branches.add(task)
         return task
 
@@ -44,6 +52,8 @@ class Branches:
         self.tasks: dict[asyncio.Task[Any], asyncio.Task[Any] | None] = {}
         """The open tasks, each with its creator. The first is the handler's own."""
         self.positions: dict[asyncio.Task[Any] | None, Position] = {}
+        self.in_bodies: dict[tuple[str, int], BodyTasks] = defaultdict(BodyTasks)
+        """The tasks that bodies create, by the name and the try of their step."""
         self.threads = 0
         """The threads that run the handler's code, and may still call a step."""
         self.holds = 0

@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterator, Mapping, Sequence
+from contextvars import ContextVar
+from typing import NamedTuple
+from weakref import WeakSet
+
+_FACTORY = "leasehold.steps.branches"
 
 
 class Position:
@@ -14,6 +19,8 @@ class Position:
         self.function = function
         self.number = number
         """None if the task and its siblings were created in a random order."""
+        self.module = ""
+        """The module that created the task, if it is in the body of a step."""
         self._counts: dict[str, int] = {}
         self._reserved: dict[object, Position] = {}
 
@@ -38,6 +45,39 @@ class Position:
         function = _function(coroutine)
         self._counts[function] = self._counts.get(function, 0) + 1
         return Position(self, function, self._counts[function])
+
+
+class BodyTasks:
+    """The positions of the tasks in one try of a step. Inner agents are told apart by them."""
+
+    def __init__(self) -> None:
+        self._root = Position()
+        self.open: WeakSet[Position] = WeakSet()
+
+    def current(self) -> Position:
+        own = body_task.get()
+        return own.position if own and own.body is self else self._root
+
+    def add(self, coroutine: object) -> BodyTask:
+        position = self.current().child(coroutine)
+        position.module = _creating_module()
+        self.open.add(position)
+        return BodyTask(self, position)
+
+
+class BodyTask(NamedTuple):
+    body: BodyTasks
+    position: Position
+
+
+body_task: ContextVar[BodyTask | None] = ContextVar("body_task", default=None)
+
+
+def _creating_module() -> str:
+    frame = inspect.currentframe()
+    while frame and frame.f_globals.get("__name__", "").startswith(("asyncio.", "anyio.", __name__, _FACTORY)):
+        frame = frame.f_back
+    return str(frame.f_globals.get("__name__", "")) if frame else ""
 
 
 def _function(coroutine: object) -> str:
