@@ -2,6 +2,7 @@
 import { setImmediate } from "node:timers/promises";
 import { Client, Codec, folderStore, type Store } from "leasehold";
 import { expect, test } from "vitest";
+import { type S3Calls, s3Store } from "../src/codec/stores.js";
 import { hedged, inParallel } from "../src/codec/transfers.js";
 import { engine, folder, signal, worker } from "./rig.js";
 
@@ -38,6 +39,20 @@ test.for(["succeeds", "fails", "hangs"])("a stalled transfer finishes if its sec
   const [winner] = await hedged({ ...silent(() => {}), get }, undefined, skipTime).get("a");
   expect([winner, sentAt]).toEqual(second === "succeeds" ? [2, [0, 60]] : [1, [0, 60, 300]]);
   expect(signals.every(({ aborted }) => aborted)).toBe(true);
+});
+
+test.for(["custom", "s3"])("a losing upload is aborted only if that cannot truncate its object: %s", async (kind) => {
+  const signals: AbortSignal[] = [];
+  const write = (abort?: AbortSignal) => (signals.push(abort!) === 1 ? new Promise<void>(() => {}) : Promise.resolve());
+  const custom: Store = { ...silent(() => {}), put: (_name, _data, options) => write(options?.signal) };
+  const putObject: S3Calls["putObject"] = (_, options) => write(options?.abortSignal);
+  const store = kind === "s3" ? s3Store({ putObject } as S3Calls, "bucket") : custom;
+  const skipTime = (_: number, outcome: Promise<unknown>) =>
+    Promise.race([outcome.then(() => true), setImmediate(false)]);
+
+  await hedged(store, undefined, skipTime).put("a", Uint8Array.of(1));
+  await setImmediate();
+  expect(signals[0]!.aborted).toBe(kind === "s3");
 });
 
 test("unanswered transfers do not time out their tasks", async () => {

@@ -8,7 +8,7 @@ export const isName = (name: string): boolean => name.match(NAME)?.[0] === name;
 
 /**
  * Objects by name. A name has up to 128 lower-case letters, digits, dashes and dots.
- * `signal` aborts when the codec stops waiting for a call.
+ * `signal` aborts when the codec stops waiting for a `get`. An unfinished `put` first gets another hour.
  */
 export interface Store {
   /** Resolves once the whole object is durable. It renews the time of one that exists. */
@@ -72,14 +72,20 @@ export interface S3Calls {
   }): Promise<{ Contents?: { Key?: string; LastModified?: Date }[]; NextContinuationToken?: string }>;
 }
 
+/** The `put` functions that leave no partial object when they are aborted. */
+export const atomicPuts = new WeakSet<Store["put"]>();
+
 /** The objects below a prefix of a bucket. */
 export function s3Store(client: S3Calls, bucket: string, prefix = ""): Store {
   if (!client.putObject) throw new TypeError("s3Store takes a new S3(...) of @aws-sdk/client-s3, not an S3Client");
   const at = (name: string) => ({ Bucket: bucket, Key: prefix + name });
   // An unanswered request would keep one of the client's connections for ever.
   const abortable = (options?: { signal: AbortSignal }) => ({ abortSignal: options?.signal });
+  const put: Store["put"] = async (name, Body, options) =>
+    void (await client.putObject({ ...at(name), Body }, abortable(options)));
+  atomicPuts.add(put);
   return {
-    put: async (name, Body, options) => void (await client.putObject({ ...at(name), Body }, abortable(options))),
+    put,
     get: async (name, options) => (await client.getObject(at(name), abortable(options))).Body!.transformToByteArray(),
     async *list() {
       let ContinuationToken: string | undefined;

@@ -2,7 +2,8 @@
 // A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins.
 import { messageOf } from "../core/errors.js";
 import { deferred, within } from "../core/time.js";
-import type { Store } from "./stores.js";
+import { clearTimeout, setTimeout } from "../core/timers.js";
+import { atomicPuts, type Store } from "./stores.js";
 
 /** The wait before the second request. */
 const PATIENCE_MS = 60_000;
@@ -20,6 +21,9 @@ const UPLOAD_BYTES_MAX = 32 << 20;
 
 const CHECK_MS = 250;
 
+/** The time for which the other requests of a finished upload may continue. */
+const LEFTOVER_MS = 3_600_000;
+
 /** A task that waits for a transfer. */
 export interface Waiter {
   /** Returns how long it can afford to wait for a response. */
@@ -35,9 +39,14 @@ type Request<T> = (signal: AbortSignal) => Promise<T>;
 
 export function hedged(store: Store, waiter?: Waiter, wait = within): Pick<Store, "put" | "get"> {
   /** Returns the result of the first request, unless a later one succeeds before it. */
-  async function race<T>(request: Request<T>, patienceMs: number): Promise<T> {
+  async function race<T>(request: Request<T>, patienceMs: number, mayAbort: boolean): Promise<T> {
     const controller = new AbortController();
-    const send = async () => request(controller.signal);
+    const requests: Promise<T>[] = [];
+    const send = () => {
+      const sent = new Promise<T>((resolve) => resolve(request(controller.signal)));
+      requests.push(sent);
+      return sent;
+    };
     const outcome = deferred<T>();
     send().then(outcome.resolve, outcome.reject);
 
@@ -58,23 +67,34 @@ export function hedged(store: Store, waiter?: Waiter, wait = within): Pick<Store
         waitedMs = 0;
       }
     } finally {
-      controller.abort();
+      if (mayAbort) controller.abort();
+      else abortLater(controller, requests);
     }
 
     if (stalls > 0) await waiter?.report();
     return outcome.promise;
   }
 
-  function transfer<T>(request: Request<T>, uploadBytes = 0): Promise<T> {
+  function transfer<T>(request: Request<T>, uploadBytes = 0, mayAbort = true): Promise<T> {
     const patienceMs = PATIENCE_MS + 1000 * Math.floor(uploadBytes / BYTES_PER_SECOND);
-    if (!waiter) return race(request, patienceMs);
-    return waiter.waiting(race(request, Math.min(patienceMs, waiter.patienceMs())));
+    if (!waiter) return race(request, patienceMs, mayAbort);
+    return waiter.waiting(race(request, Math.min(patienceMs, waiter.patienceMs()), mayAbort));
   }
 
   return {
-    put: (name, data) => transfer((signal) => store.put(name, data, { signal }), data.length),
+    // Aborting a write halfway could truncate the object, in a store that writes in place.
+    put: (name, data) =>
+      // eslint-disable-next-line @typescript-eslint/unbound-method -- The function is only compared.
+      transfer((signal) => store.put(name, data, { signal }), data.length, atomicPuts.has(store.put)),
     get: (name) => transfer((signal) => store.get(name, { signal })),
   };
+}
+
+function abortLater(controller: AbortController, requests: Promise<unknown>[]): void {
+  const timer = setTimeout(() => controller.abort(), LEFTOVER_MS);
+  // Outside Node, a timer may be a number.
+  timer.unref?.();
+  void Promise.allSettled(requests).then(() => clearTimeout(timer));
 }
 
 /** Does the work for each item. After a failure, no further work starts. */
