@@ -8,7 +8,7 @@ use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::RwLock;
+use tokio::sync::{RwLock, RwLockReadGuard, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The interval at which a task looks for a tenure, or for the return of the node's lease.
@@ -55,8 +55,12 @@ impl Tenure {
 pub(crate) struct Departure {
     /// A supervisor shares this lock while it runs a message or a hook.
     pub turns: Arc<RwLock<()>>,
-    /// A supervisor shares this lock from its first turn until it has obeyed `stop`.
-    pub actors: RwLock<()>,
+    /// Replaces `turns` for an actor whose reply a move is waiting for.
+    pub urgent_turns: Arc<RwLock<()>>,
+    /// The kind and key of each urgent ask.
+    urgent_asks: watch::Sender<Vec<(String, String)>>,
+    /// A supervisor subscribes from its first turn until it has obeyed `stop`.
+    pub actors: watch::Sender<()>,
     pub stop: CancellationToken,
     times: Mutex<DepartureTimes>,
 }
@@ -68,6 +72,29 @@ pub(crate) struct DepartureTimes {
 }
 
 impl Departure {
+    /// Waits until an actor may run a message or a hook.
+    pub async fn turn(&self, kind: &str, key: &str) -> RwLockReadGuard<'_, ()> {
+        let urgent = async {
+            let mut asks = self.urgent_asks.subscribe();
+            asks.wait_for(|asks| asks.iter().any(|ask| ask.0 == kind && ask.1 == key))
+                .await
+                .expect("self is the sender");
+            self.urgent_turns.read().await
+        };
+        tokio::select! {
+            biased;
+            turn = self.turns.read() => turn,
+            turn = urgent => turn,
+        }
+    }
+
+    /// Lets an actor work through its mailbox during a pause, until the result is dropped.
+    pub fn urgent_ask(self: &Arc<Self>, kind: &str, key: &str) -> UrgentAsk {
+        let name = (kind.to_owned(), key.to_owned());
+        self.urgent_asks.send_modify(|asks| asks.push(name.clone()));
+        UrgentAsk { departure: self.clone(), name }
+    }
+
     pub fn times(&self) -> MutexGuard<'_, DepartureTimes> {
         self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -75,6 +102,22 @@ impl Departure {
     /// Keeps the partition here for a moment. The previous owner has checked only that this node can read its messages.
     pub fn note_forwarding(&self, now: Duration) {
         self.times().forwarding_until = now + FORWARDING_GAP;
+    }
+}
+
+/// An ask that a stop hook needs, and that a move therefore waits for.
+pub(crate) struct UrgentAsk {
+    departure: Arc<Departure>,
+    name: (String, String),
+}
+
+impl Drop for UrgentAsk {
+    fn drop(&mut self) {
+        self.departure.urgent_asks.send_modify(|asks| {
+            if let Some(index) = asks.iter().position(|name| *name == self.name) {
+                asks.swap_remove(index);
+            }
+        });
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A node before 0.5.0 starts the next actor without waiting, so a partition goes there only after its actors have
 //! stopped. Their mailboxes stay open meanwhile, and are forwarded after the move.
+//! An actor that a stop hook asks starts again, runs its messages up to that ask, and stops before the move too.
 
 use super::handover::{OVERLAP_MAX, STOP_HOOK_MAX};
 use super::shutdown::within;
@@ -13,7 +14,7 @@ use tokio::sync::OwnedRwLockWriteGuard;
 
 /// The wait for running messages. It is short, because no other message of the partition starts meanwhile.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// The wait for the stop hooks. It leaves some time for a hook that is itself waiting for a paused actor.
+/// The wait for the stop hooks. It leaves some time for a hook that waits for a paused actor through another node or task.
 const HOOKS_MAX: Duration = STOP_HOOK_MAX.saturating_sub(OVERLAP_MAX);
 /// The longest delay of a move that an operator has asked for.
 const POSTPONE_MAX: Duration = Duration::from_secs(30);
@@ -22,6 +23,7 @@ const POSTPONE_MAX: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(crate) struct Ready {
     _paused: Option<OwnedRwLockWriteGuard<()>>,
+    _urgent_paused: Option<OwnedRwLockWriteGuard<()>>,
 }
 
 /// Returns `None` if the move should be tried again later. One that only balances can wait indefinitely.
@@ -51,8 +53,14 @@ pub(crate) async fn prepare_move(
     let paused = within(engine, PAUSE_MAX, departure.turns.clone().write_owned()).await?;
     departure.stop.cancel();
     let limit = leave_by.map_or(HOOKS_MAX, |deadline| deadline.saturating_sub(now).min(HOOKS_MAX));
-    within(engine, limit, departure.actors.write()).await;
-    Some(Ready { _paused: Some(paused) })
+    let stopped = async {
+        departure.actors.closed().await;
+        let urgent_paused = departure.urgent_turns.clone().write_owned().await;
+        // A hook in another partition may have just started an actor here.
+        departure.actors.closed().await;
+        urgent_paused
+    };
+    Some(Ready { _paused: Some(paused), _urgent_paused: within(engine, limit, stopped).await })
 }
 
 /// Lets actors postpone the moves of a leaving node for half of its grace period. The rest is for the moves.

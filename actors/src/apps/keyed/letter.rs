@@ -19,6 +19,8 @@ pub(super) enum Delivery {
 pub(super) struct Letter {
     pub message: Parcel,
     pub span: Span,
+    /// True for an ask that a move is waiting for.
+    pub is_urgent: bool,
     pub receipt: Receipt,
 }
 

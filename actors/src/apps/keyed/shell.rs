@@ -13,17 +13,27 @@ use tokio::task::JoinHandle;
 use tracing::{Instrument, Span};
 
 tokio::task_local! {
-    static INSIDE_ACTOR: ();
+    /// Set only while the application's code runs.
+    static DELAYS_MOVE: bool;
 }
 
 /// Returns true in the handler and the hooks of a keyed actor.
 pub(super) fn is_inside_actor() -> bool {
-    INSIDE_ACTOR.try_with(|()| ()).is_ok()
+    DELAYS_MOVE.try_with(|_| ()).is_ok()
+}
+
+/// Returns true in a handler or hook that a move is waiting for.
+pub(super) fn delays_move() -> bool {
+    DELAYS_MOVE.try_with(|delays| *delays).unwrap_or(false)
+}
+
+fn is_departing(context: &ActorContext) -> bool {
+    context.tenure.departure.stop.is_cancelled()
 }
 
 /// Runs the application's code. Returns `None` if it panics.
-async fn guarded<T>(span: Span, work: impl Future<Output = T>) -> Option<T> {
-    AssertUnwindSafe(INSIDE_ACTOR.scope((), work)).catch_unwind().instrument(span).await.ok()
+async fn guarded<T>(span: Span, delays_move: bool, work: impl Future<Output = T>) -> Option<T> {
+    AssertUnwindSafe(DELAYS_MOVE.scope(delays_move, work)).catch_unwind().instrument(span).await.ok()
 }
 
 /// A [`KeyedActor`] without its type, so that ractor is compiled only once for all kinds.
@@ -78,7 +88,7 @@ impl Running {
             let (actor, task) = Actor::spawn(None, Shell(context.clone()), value).await?;
             Ok(Self { actor, task })
         };
-        guarded(span, start).await
+        guarded(span, is_departing(context), start).await
     }
 
     /// Runs the first message of the mailbox. Dropping the future cancels the message, and keeps the actor.
@@ -113,8 +123,8 @@ struct Shell(ActorContext);
 impl Shell {
     async fn turn(&self, head: Head, value: &mut dyn AnyActor) -> Turned {
         let letter = head.lock().take_if(|_| self.0.is_current());
-        let Some(Letter { message, span, receipt }) = letter else { return Turned::Unstarted };
-        match guarded(span, async { value.receive(message).await }).await {
+        let Some(Letter { message, span, is_urgent, receipt }) = letter else { return Turned::Unstarted };
+        match guarded(span, is_urgent || is_departing(&self.0), async { value.receive(message).await }).await {
             Some(reply) => Turned::Replied(receipt, reply),
             None => Turned::Panicked(Some(receipt)),
         }
@@ -142,7 +152,9 @@ impl Actor for Shell {
                 turned = self.turn(head, &mut **value) => drop(port.send(turned)),
                 () = port.closed() => {}
             },
-            Order::StopHook(span, port) => drop(port.send(guarded(span, async { value.stop().await }).await)),
+            Order::StopHook(span, port) => {
+                drop(port.send(guarded(span, is_departing(&self.0), async { value.stop().await }).await));
+            }
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use super::handover::{self, Until};
 use super::kind::{Kind, full};
 use super::letter::{Delivery, Letter, Receipt};
 use super::parcel::{Encoded, Parcel};
-use super::shell::is_inside_actor;
+use super::shell::{delays_move, is_inside_actor};
 use super::{ActorContext, check_name};
 use crate::apps::tenure::LOOK_EVERY;
 use crate::cluster::Peer;
@@ -107,7 +107,7 @@ impl Target {
         async move {
             let mut lost = tells.len();
             let mut failure = None;
-            for Letter { message, span, receipt } in tells {
+            for Letter { message, span, receipt, .. } in tells {
                 // The next epoch may be on this node, and takes a permit of its own.
                 drop(receipt.permit);
                 let sent = self.send(engine, message, Mode::Forward(epoch), TIMEOUT_MAX);
@@ -265,6 +265,8 @@ async fn post(
     let take = |unsent: &mut Option<Parcel>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
     *unsent = Some(kind.convert(take(unsent)?)?);
     let permit = kind.admit()?;
+    let is_urgent = mode == Mode::Ask && delays_move();
+    let _urgent = is_urgent.then(|| context.tenure.departure.urgent_ask(&kind.name, &context.key));
 
     let letters =
         kind.mailbox(context, |context, seat, queue| supervisor::start(engine, kind, context, seat, queue))?;
@@ -280,7 +282,7 @@ async fn post(
 
     let (port, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
     let receipt = Receipt { port, permit, accepted: engine.node.kinds.activity.accept() };
-    drop(room.send(Letter { message: take(unsent)?, span, receipt }));
+    drop(room.send(Letter { message: take(unsent)?, span, is_urgent, receipt }));
     match reply {
         Some(reply) => reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?,
         None => Ok(Delivery::Done(None)),

@@ -197,7 +197,7 @@ impl Supervisor {
         let mut failing_since = None;
         let mut alive = None;
         loop {
-            let next_turn = async { (self.next_message().await, departure.turns.read().await) };
+            let next_turn = async { (self.next_message().await, departure.turn(kind, key).await) };
             let next = tokio::select! {
                 biased;
                 next = self.while_open(next_turn) => next,
@@ -209,7 +209,7 @@ impl Supervisor {
             };
             let Some((has_message, _turn)) = next else { break };
             if alive.is_none() {
-                alive = Some(departure.actors.read().await);
+                alive = Some(departure.actors.subscribe());
             }
 
             if has_message {

@@ -1,9 +1,9 @@
 //! Keys that move to a node with older code.
 
-use crate::nodes::lifecycle::Message::{Push, Relay};
+use crate::nodes::lifecycle::Message::{self, Push, Relay};
 use crate::nodes::lifecycle::{Database, SECOND, list, push, shut_down, up_to};
 use crate::nodes::rig::{PATIENCE, Rig, pass, until};
-use leasehold_sdk::{ActorContext, ActorMessage, Actors, KeyedActor};
+use leasehold_sdk::{ActorAddress, ActorContext, ActorMessage, Actors, HookError, KeyedActor};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -120,4 +120,49 @@ async fn a_message_that_outlasts_the_wait_overlaps_an_older_node_for_five_second
     let (cancelled, moved, report) = tokio::join!(cancelled, moved, stopped);
     assert_eq!(report.dropped_messages, 1);
     assert!((4 * SECOND..=5 * SECOND).contains(&(cancelled - moved)), "{:?}", cancelled - moved);
+}
+
+/// Passes its messages on to a list when it stops.
+struct Buffer {
+    list: ActorAddress<Message>,
+    messages: Vec<Message>,
+}
+
+impl KeyedActor for Buffer {
+    type Message = Message;
+
+    async fn handle(&mut self, message: Message) -> Vec<u32> {
+        self.messages.push(message);
+        Vec::new()
+    }
+
+    async fn on_stop(&mut self) -> Result<(), HookError> {
+        for message in self.messages.drain(..) {
+            self.list.tell(message).await?;
+        }
+        self.list.ask(Message::Read, 10 * SECOND).await?;
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_hook_can_ask_an_actor_of_its_partition_before_a_move_to_an_older_node() {
+    let rig = mixed_cluster().await;
+    let database = Database::serve(&rig.nodes);
+    let node = &rig.nodes[1];
+    let key = node.key();
+    let client = node.client.clone();
+    let buffer =
+        move |context: ActorContext| Buffer { list: client.actor("list", context.key()), messages: Vec::new() };
+    Actors::new(node.engine.clone()).on("buffer", buffer).unwrap();
+    list(node, &key).ask(Push(0), PATIENCE).await.unwrap();
+    node.client.actor("buffer", &key).ask(Push(1), PATIENCE).await.unwrap();
+
+    let began = Instant::now();
+    let moved = async {
+        until("the key moves", || rig.nodes[0].owns(&key)).await;
+        assert_eq!(database.row(&key), up_to(2));
+        assert!(began.elapsed() < 10 * SECOND);
+    };
+    tokio::join!(moved, rig.leave(1));
 }
