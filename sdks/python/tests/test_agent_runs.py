@@ -128,8 +128,8 @@ def test_branches_that_have_moved_are_recognised_by_their_arguments(leasehold, n
     assert resumed(leasehold, work) == [name + ("2" if name == "d" else "1") for name in names]
 
 
-@pytest.mark.parametrize("tools", [[], [look_up]])
-def test_a_new_run_takes_only_a_sample_from_a_blocked_branch(leasehold, tools):
+@pytest.mark.parametrize("hidden", [{}, {"tools": [look_up]}, {"instructions": look_up}])
+def test_a_new_run_takes_only_a_sample_from_a_blocked_branch(leasehold, hidden):
     answers = []
 
     def work(run):
@@ -140,16 +140,16 @@ def test_a_new_run_takes_only_a_sample_from_a_blocked_branch(leasehold, tools):
                 if (name, run) == ("b", 2):
                     await has_answer.wait()
                 if (name, run) != ("a", 1):
-                    answers.append(await ask(f"{name}{run}", tools=tools))
+                    answers.append(await ask(f"{name}{run}", **hidden))
                     has_answer.set()
 
             return without_arguments()
 
         return asyncio.gather(*map(branch, "ab"))
 
-    with pytest.raises(AssertionError, match="a branch that has not arrived") if tools else nullcontext():
+    with pytest.raises(AssertionError, match="a branch that has not arrived") if hidden else nullcontext():
         resumed(leasehold, work)
-    assert answers == (["b1"] if tools else ["b1", "b1", "b2"])
+    assert answers == (["b1"] if hidden else ["b1", "b1", "b2"])
 
 
 @pytest.mark.parametrize("changed", ["model", "prompt"])

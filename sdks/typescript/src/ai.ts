@@ -70,7 +70,7 @@ export function durable<T extends { readonly settings: object } | ((settings: ne
 function durableAgent(agent: Agent, options: AgentOptions): Agent {
   const settings = agent.settings!;
   const prepareCall = async ({ [CALL]: own, ...call }: Call) => {
-    const calls = begin(call, options);
+    const calls = begin({ ...call, prepareCall: settings.prepareCall }, options);
     await calls?.located;
     const prepared = (await settings.prepareCall?.(call)) ?? call;
     return calls ? hooked(calls, { ...prepared, ...own }, hasOwnStream(agent)) : prepared;
@@ -110,6 +110,7 @@ function begin(call: Settings, options: AgentOptions): Calls | undefined {
     context: call.toolsContext === undefined ? undefined : digest(dataOf(call.toolsContext)),
     model: digest(typeof call.model === "object" ? `${call.model.provider}/${call.model.modelId}` : String(call.model)),
     options: digest(dataOf([call.options, call.runtimeContext, call.providerOptions, call.temperature, call.seed])),
+    isDynamic: (call.prepareStep ?? call.prepareCall) && true,
   }));
 }
 

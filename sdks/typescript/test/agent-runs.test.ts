@@ -121,6 +121,15 @@ test("branches that repeat an equal input in another order park", async () => {
   await expect(resumed((run, steps) => reversing(run, steps, twice))).rejects.toThrow("parallel run with equal input");
 });
 
+test("equal runs without tools park too if a hook may change their instructions", async () => {
+  const prepared = (text: string) => {
+    const model = new MockLanguageModelV4({ doGenerate: { ...finish, content: [{ type: "text", text }] } as never });
+    return durable(generateText, { stream: false })({ model, prompt, prepareStep: () => ({ instructions: text }) });
+  };
+  const twice = async (name: string) => [(await prepared(name)).text, (await prepared(name)).text];
+  await expect(resumed((run, steps) => reversing(run, steps, twice))).rejects.toThrow("parallel run with equal input");
+});
+
 /** Returns `text` from `streamText`, whose branch is unknown. */
 async function streamed(text: string, hasTool: boolean, before?: () => Promise<unknown>): Promise<unknown> {
   const call = { type: "tool-call", toolCallId: "c", toolName: "tool", input: "{}" };

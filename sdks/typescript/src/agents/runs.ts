@@ -3,7 +3,7 @@
 // Runs are numbered in the order in which they first started. A run takes the stored run with the same input. If there
 // is none, it is either new or its input has changed, so it first lets the other branches claim their runs.
 // Among runs with equal input, the branch decides. If that leaves a doubt, the execution parks, unless those runs have
-// called no tool and so are interchangeable.
+// fixed settings and have called no tool.
 import { deferred, type Deferred, within } from "../core/time.js";
 import { INNER, type Step } from "../steps/journal.js";
 import { PATIENCE_MS } from "../steps/order.js";
@@ -28,6 +28,8 @@ export interface Input extends Partial<Record<(typeof DIGESTS)[number], string>>
   sameAs?: number[];
   /** The position of the branch that started the run, if it is known. */
   branch?: string;
+  /** Set if a hook may add instructions that no digest covers. */
+  isDynamic?: true;
 }
 
 interface Claim {
@@ -40,7 +42,7 @@ function inputOf(step: Step | undefined): Input | undefined {
   if (step?.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
   if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
   const stored = Object(JSON.parse(step.value)) as Input;
-  const keys = [...DIGESTS, "sameAs", "branch"] as const;
+  const keys = [...DIGESTS, "sameAs", "branch", "isDynamic"] as const;
   return Object.fromEntries(keys.filter((key) => key in stored).map((key) => [key, stored[key]]));
 }
 
@@ -65,8 +67,8 @@ export class Runs {
   readonly #assigned: { input: Input; owner?: string }[] = [];
   /** The inputs whose branches have started in a different order than before. */
   readonly #reordered: Input[] = [];
-  /** The inputs of the stored runs whose model has asked for a tool. */
-  readonly #withTools: Input[] = [];
+  /** The inputs of the stored runs whose model has asked for a tool, or whose settings are dynamic. */
+  readonly #distinct: Input[] = [];
   readonly starts = new Starts<Input>();
   #previous?: { number: number; input: Input };
   #allAssigned?: Deferred<void>;
@@ -94,7 +96,8 @@ export class Runs {
     }
 
     for (const [number, input] of this.#stored) {
-      if (this.#response(number)?.content.some(({ type }) => type === "tool-call")) this.#withTools.push(input);
+      const hasTools = this.#response(number)?.content.some(({ type }) => type === "tool-call");
+      if (hasTools || input.isDynamic) this.#distinct.push(input);
     }
   }
 
@@ -103,7 +106,7 @@ export class Runs {
     return new Promise((resolve) => {
       const isTaken = this.#reassigned.some(({ stored }) => matches(stored, input));
       if (isTaken && this.#matching(input).length === 0) return this.#park(TAKEN);
-      if (this.#isAmbiguous(input) && this.#hasTools(input)) return this.#park(AMBIGUOUS);
+      if (this.#isAmbiguous(input) && this.#mayDiffer(input)) return this.#park(AMBIGUOUS);
 
       this.#noteStart(input);
       this.#waiting.add({ input, isNamed, resolve });
@@ -119,7 +122,7 @@ export class Runs {
     const hasTwin = this.starts.add(input).some((other) => matches(other, input) && !isElsewhere(other, input));
     if (!hasTwin || this.state.order.isReacting || this.state.stop) return;
 
-    const risk = "they cannot resume once one has called a tool";
+    const risk = "they may be unable to resume";
     this.warn(`has parallel runs of the agent "${this.label}" with equal input, so ${risk}; give each its own name`);
     mark(this.state, this.#unorderedName(input));
   }
@@ -135,8 +138,9 @@ export class Runs {
     for (const claim of this.#waiting) this.#remove(claim);
   }
 
-  #hasTools(input: Input): boolean {
-    return this.#withTools.some((stored) => matches(stored, input));
+  /** Returns true if the stored runs with this input are not interchangeable. */
+  #mayDiffer(input: Input): boolean {
+    return this.#distinct.some((stored) => matches(stored, input));
   }
 
   /** A name that only one run has identifies that run in any branch. */
@@ -222,7 +226,7 @@ export class Runs {
     const { input } = claim;
     const rivals = [...this.#waiting].filter((other) => matches(other.input, input));
     const isCertain = this.#hasOwnName(claim) || rivals.every((rival) => this.#own(rival.input));
-    if (!isCertain && this.#hasTools(input)) return this.#park(MOVED);
+    if (!isCertain && this.#mayDiffer(input)) return this.#park(MOVED);
 
     const next = rivals.find((rival) => this.#own(rival.input)) ?? claim;
     this.#assign(next, this.#own(next.input) ?? this.#matching(input)[0]!);

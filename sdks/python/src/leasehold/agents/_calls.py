@@ -168,6 +168,8 @@ class Calls:
         history: object,
         settings: object,
         texts: object = None,
+        *,
+        is_dynamic: bool,
     ) -> Self:
         """Finds the run's steps. `deps`, `settings` and the `texts` or else the id of a `history` tell runs apart."""
         calls = cls(shared, name, options, deps)
@@ -184,7 +186,7 @@ class Calls:
                 "data": digest_of([context, texts or history]),
                 "settings": digest_of(settings),
             }
-            calls._name = await shared.finder.claim(steps, name, calls._digests, branch)
+            calls._name = await shared.finder.claim(steps, name, calls._digests, branch, is_dynamic=is_dynamic)
             calls._steps = steps.scope(calls._name)
         elif step := Step.current():
             calls._inner = shared.inner_agent(step, [name, prompt, calls._watch.digest(), settings, texts])

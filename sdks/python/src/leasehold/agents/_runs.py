@@ -2,7 +2,7 @@
 
 Runs are numbered in the order of their first starts: `support`, `support#2`. Parallel branches may start in another
 order next time, so a run looks for the stored one with its input. Among equal inputs, the branch decides.
-If that leaves a doubt, the execution parks, unless those runs have called no tool and so are interchangeable.
+If that leaves a doubt, the execution parks, unless those runs have fixed instructions and have called no tool.
 """
 
 from __future__ import annotations
@@ -102,8 +102,8 @@ class _Claim:
     name: str
     digests: Json
     branch: Branch
-    has_tools: bool
-    """True if a stored run with this input has asked for a tool."""
+    may_differ: bool
+    """True if runs with this input are not interchangeable, because of a tool call or dynamic instructions."""
 
     @property
     def input(self) -> tuple[str, ...]:
@@ -131,7 +131,7 @@ class _Equals:
         is_recognised = stored.arguments == branch.arguments and all(
             one.arguments != branch.arguments for one in self.branches
         )
-        if claim.has_tools and self._is_reordered and (is_repeat or (is_guess and not is_recognised)):
+        if claim.may_differ and self._is_reordered and (is_repeat or (is_guess and not is_recognised)):
             raise claim.refusal(_AMBIGUOUS)
 
         if is_guess:
@@ -139,7 +139,7 @@ class _Equals:
             self._guessed.append(stored)
 
     def refuse_if_taken(self, claim: _Claim) -> None:
-        if claim.has_tools and any(one.ancestry == claim.branch.ancestry for one in self._guessed):
+        if claim.may_differ and any(one.ancestry == claim.branch.ancestry for one in self._guessed):
             raise claim.refusal(_AMBIGUOUS)
 
 
@@ -159,7 +159,7 @@ class Runs:
         self._arrived: dict[str, set[str]] = defaultdict(set)
         """For each name, the branches that have started a run, and their creators."""
 
-    async def claim(self, steps: Steps, agent: str, digests: Json, branch: Branch) -> str:
+    async def claim(self, steps: Steps, agent: str, digests: Json, branch: Branch, *, is_dynamic: bool) -> str:
         """Takes the digests of a run's input, and returns the name of its scope. It adds what else to store."""
         run = steps._run
         name = qualified(agent)
@@ -168,7 +168,8 @@ class Runs:
             self._with_tools[name] = [one for one in self._unclaimed[name].values() if one.has_tools]
         stored = self._unclaimed[name]
 
-        claim = _Claim(run, name, digests, branch, any(one.matches(digests) for one in self._with_tools[name]))
+        may_differ = is_dynamic or any(one.matches(digests) for one in self._with_tools[name])
+        claim = _Claim(run, name, digests, branch, may_differ)
         self._arrived[name].update(branch.ancestry)
         try:
             if branch.has_sibling or any(one.was_beside for one in stored.values()):
@@ -243,7 +244,7 @@ class Runs:
         branch = claim.branch
         same_arguments = [number for number in matching if stored[number].arguments == branch.arguments]
         is_told_apart = len(same_arguments) == 1 and len(matching) > 1
-        if claim.has_tools and branch.id == UNORDERED and len(same_arguments) > 1:
+        if claim.may_differ and branch.id == UNORDERED and len(same_arguments) > 1:
             raise claim.refusal(_AMBIGUOUS)
 
         for number in sorted(same_arguments or matching, key=lambda number: stored[number].branch != branch.id):
@@ -278,7 +279,7 @@ class Runs:
         is_replaced = not any(has_arguments(task, stored.ancestry[id]) for id, task in owners.items())
         if is_replaced and stored.arguments == branch.arguments:
             return False  # This branch has moved.
-        if (owners and claim.has_tools) if is_equal else (absent and stored.has_response):
+        if (owners and claim.may_differ) if is_equal else (absent and stored.has_response):
             raise claim.refusal(_LATE)
         return bool(absent) and not is_equal
 

@@ -77,7 +77,10 @@ class DurableRunner:
             context = context.context
         model = given["run_config"].model or getattr(agent, "model", None)  # A realtime agent has none.
         settings = [part for part in (getattr(model, "model", model), agent.instructions) if isinstance(part, str)]
-        calls = await Calls.start(state, agent.name, options, context, input, id_of(given.get("session")), settings)
+        sources = (agent.instructions, agent.prompt, given["run_config"].call_model_input_filter)
+        is_dynamic = any(source and not isinstance(source, str) for source in sources)
+        history = id_of(given.get("session"))
+        calls = await Calls.start(state, agent.name, options, context, input, history, settings, is_dynamic=is_dynamic)
         return Copies(Scope(calls))
 
 

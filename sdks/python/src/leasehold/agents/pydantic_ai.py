@@ -133,8 +133,11 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
             history = [len(ctx.messages), ctx.messages[-1].run_id if ctx.messages else None]
             parts = (part for message in ctx.messages for part in message.parts)
             texts = [part.content for part in parts if isinstance(part, UserPromptPart | TextPart)]
+            settings = _settings(ctx)
+            fixed = [part for part in settings if isinstance(part, str)]
+            is_dynamic = len(fixed) < len(settings)
             calls = await Calls.start(
-                state, self.name, self._options, ctx.deps, ctx.prompt, history, _settings(ctx), texts
+                state, self.name, self._options, ctx.deps, ctx.prompt, history, fixed, texts, is_dynamic=is_dynamic
             )
             state.runs[ctx.run_id] = _Run(calls, state, is_inner=get_current_run_context() is not None)
         return self
@@ -319,8 +322,8 @@ async def _compact(run: _Run, label: str, body: Callable[[], Awaitable[Any]]) ->
     return await run.calls.model(label, ask, model=None)
 
 
-def _settings(ctx: RunContext[Any]) -> list[str]:
-    """Returns the model's name and the agent's literal instructions, which the library does not expose publicly."""
+def _settings(ctx: RunContext[Any]) -> list[object]:
+    """Returns the model's name and the agent's instructions, which the library does not expose publicly."""
     instructions = [getattr(part, "instruction", part) for part in getattr(ctx.agent, "_instructions", ())]
-    parts = [ctx.model.model_name, *instructions, *getattr(ctx.agent, "_system_prompts", ())]
-    return [part for part in parts if isinstance(part, str)]
+    prompts = [*getattr(ctx.agent, "_system_prompts", ()), *getattr(ctx.agent, "_system_prompt_functions", ())]
+    return [ctx.model.model_name, *instructions, *prompts]
