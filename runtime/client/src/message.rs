@@ -74,7 +74,7 @@ pub struct Response {
     pub bytes: Bytes,
     /// The header with the final state of an execution.
     pub(crate) state: Option<HeaderValue>,
-    /// Whether a missing result was erased, if the server says so.
+    /// True if a missing result was erased. An older server does not say.
     pub(crate) is_erased: Option<bool>,
     pub(crate) retry_after_ms: Option<u64>,
 }

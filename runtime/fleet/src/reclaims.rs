@@ -13,7 +13,7 @@ pub fn is_suspect(assignment: &Assignment) -> bool {
     Suspect::of(assignment).is_some()
 }
 
-/// How strictly a task is kept apart.
+/// The terms on which a task is kept apart.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Suspect {
     /// The time between its start and that of another suspect. It grows with each crash.
