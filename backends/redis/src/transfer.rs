@@ -2,15 +2,15 @@
 //!
 //! The mark is a field of the store's description, where `register.lua` checks it.
 
-use crate::keys::{Kind, tag_of};
+use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::prepare::MARK;
 use crate::values::{self, Place};
-use crate::wire::{Call, How, Lane};
+use crate::wire::{Call, How, Lane, slot_of};
 use crate::{RedisBackend, nodes, prepare};
 use leasehold_backend::transfer::{Mark, NewStore, Transfer};
 use leasehold_backend::upgrade::Turn;
-use leasehold_backend::{Expected, StoreIdentity, StoreResult};
+use leasehold_backend::{Expected, Replication, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_macros::async_impl;
@@ -36,6 +36,13 @@ impl Transfer for RedisBackend {
             call.arg(mark.map(Mark::to_string).unwrap_or_default());
         }
         let swapped = nodes::system(self, true, call).await?;
+
+        // A failover must not bring the old mark back. But a broken replica must not keep anybody from moving away.
+        if self.is_cluster()
+            && let Replication::Unconfirmed(reason) = self.wire.wait_for_replicas(slot_of(SYSTEM_TAG)).await?
+        {
+            tracing::warn!("{reason}, so a failover could undo this step of the move");
+        }
         Ok(Place::new("meta", &self.options.prefix).int(&swapped)? == 1)
     }
 

@@ -169,11 +169,11 @@ fn print_result(from: &str, to: &str, moved: Option<Counts>, as_json: bool) {
 
 fn print_next_steps(source: StoreKind, target: StoreKind) {
     let settings = match target {
-        StoreKind::Postgres => "\"postgres\" and store.postgres.url",
-        StoreKind::Redis => "\"redis\" and store.redis.url",
-        StoreKind::Sqlite | StoreKind::Memory => "\"sqlite\" and store.path",
+        StoreKind::Postgres => "\"postgres\", point store.postgres.url",
+        StoreKind::Redis => "\"redis\", point store.redis.url",
+        StoreKind::Sqlite | StoreKind::Memory => "\"sqlite\", point store.path",
     };
-    output::note(&format!("next, set store.kind to {settings} to the new store, and start the server"));
+    output::note(&format!("next, set store.kind to {settings} at the new store, and start the server"));
     if source != StoreKind::Redis {
         output::note("your own tables stay in the old database: `transact` still works there, but `within` now fails");
     }

@@ -2,7 +2,8 @@
 
 use super::Move;
 use leasehold_backend::transfer::{Mark, Stage, Transfer};
-use leasehold_backend::{NodeRow, PAGE_MAX, StoreError, StoreResult};
+use leasehold_backend::{NodeRow, PAGE_MAX, Setting, StoreError, StoreResult};
+use leasehold_core::error::EngineError;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::record::{Execution, Holder};
 use leasehold_core::state::OwnershipState;
@@ -63,7 +64,24 @@ pub(super) async fn idle(source: &dyn Transfer, config: PartitionConfig) -> Stor
         )));
     }
 
+    no_stranded_work(source).await?;
     no_live_leases(source, config, now).await
+}
+
+/// Only a sharded store looks for stranded workflows, so they could hang unreported in the target.
+async fn no_stranded_work(source: &dyn Transfer) -> StoreResult<()> {
+    let Some(store) = source.membership() else { return Ok(()) };
+    let Some(bytes) = store.read_setting(Setting::Incidents).await? else { return Ok(()) };
+    let incidents: serde_json::Value = serde_json::from_slice(&bytes)
+        .map_err(|error| EngineError::corruption("settings", "incidents", &error.to_string()))?;
+
+    if incidents["stranded"].as_array().is_none_or(Vec::is_empty) {
+        return Ok(());
+    }
+    Err(StoreError::refused(
+        "A failover has left workflows stranded in the source. Start the server, and follow `leasehold doctor` until \
+         the finding work_stranded is gone.",
+    ))
 }
 
 pub(super) fn in_use(node: &NodeRow, now: TimestampMs) -> StoreError {

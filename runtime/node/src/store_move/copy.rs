@@ -31,13 +31,22 @@ pub(super) async fn run(job: &Move<'_>, node: NodeId, source: &[Taken], report: 
     writer.commit(parts).await?;
 
     if let (Some(source), Some(target)) = (job.source.membership(), job.target.membership()) {
-        for setting in [Setting::Secret, Setting::Wishes] {
+        for setting in settings() {
             if let Some(value) = source.read_setting(setting).await? {
                 target.swap_setting(setting, target.read_setting(setting).await?.as_deref(), &value).await?;
             }
         }
     }
     job.target.bury_node(node, true).await.map(drop)
+}
+
+/// Returns the settings that move between two stores that can serve a cluster.
+fn settings() -> impl Iterator<Item = Setting> {
+    [Setting::Secret, Setting::Wishes, Setting::Incidents].into_iter().filter(|setting| match setting {
+        Setting::Secret | Setting::Wishes => true,
+        // These describe the source's servers. Stranded work stops the move before it begins.
+        Setting::Incidents => false,
+    })
 }
 
 struct Writer<'a> {

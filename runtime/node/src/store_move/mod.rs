@@ -24,7 +24,9 @@ mod verify;
 pub use scan::Counts;
 
 use leasehold_backend::transfer::{Mark, NewStore, Stage, Transfer};
-use leasehold_backend::{Entropy as _, StoreError, StoreResult, SystemClock, SystemEntropy, Taken, upgrade};
+use leasehold_backend::{
+    Entropy as _, StoreError, StoreIdentity, StoreResult, SystemClock, SystemEntropy, Taken, upgrade,
+};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::PartitionConfig;
 
@@ -77,15 +79,7 @@ impl Move<'_> {
         }
         checks::pair(self, old_source.as_ref(), old_target.as_ref())?;
         checks::clocks(self.source, self.target).await?;
-
-        // Preparing a SQLite file upgrades it. It is checked first, so that an older server can still use it after
-        // a rejection.
-        if !self.source.exclusive() {
-            self.source.prepare_for_move(&self.config, None).await?;
-        }
-        checks::idle(self.source, self.config).await?;
-        let identity = self.source.prepare_for_move(&self.config, None).await?;
-        upgrade::switch(self.source, &SystemClock::default()).await?;
+        let identity = self.upgrade_idle_source().await?;
         report(Progress::Checked);
 
         let entropy = SystemEntropy::default();
@@ -100,7 +94,8 @@ impl Move<'_> {
         report(Progress::Frozen);
 
         let begun = self.begin(old_target.as_ref(), NewStore { identity: &identity, mark: &target_mark }).await;
-        if begun.is_err() && old_source.is_none() {
+        // Once the target may exist, the source must stay frozen, or the next run could not continue with that target.
+        if begun.is_err() && old_source.is_none() && self.target.mark().await?.as_ref() != Some(&target_mark) {
             replace_mark(self.source, Some(&source_mark), None).await?;
         }
         let partitions = begun?;
@@ -124,6 +119,21 @@ impl Move<'_> {
         }
         let source = self.source.prepare_for_move(&self.config, None).await?;
         Ok(self.target.prepare(&self.config).await?.store_id == source.store_id)
+    }
+
+    /// Checks the source before upgrading it, so that an older server can still use it after a rejection.
+    async fn upgrade_idle_source(&self) -> StoreResult<StoreIdentity> {
+        // Preparing a SQLite file already upgrades it. The other stores must be prepared before they are read.
+        if self.source.exclusive() {
+            checks::idle(self.source, self.config).await?;
+        }
+        let identity = self.source.prepare_for_move(&self.config, None).await?;
+        if !self.source.exclusive() {
+            checks::idle(self.source, self.config).await?;
+        }
+
+        upgrade::switch(self.source, &SystemClock::default()).await?;
+        Ok(identity)
     }
 
     /// Fences the frozen source, and creates or takes over the target. Returns the source's partitions.

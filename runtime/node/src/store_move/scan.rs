@@ -11,8 +11,9 @@ use std::sync::Arc;
 /// The length of a page of executions, attempts, idempotency keys or lanes.
 const SMALL_ROWS: usize = 256;
 
-/// The length of a page of blobs or kept records. Each of them may have 1 MiB, so this bounds the memory.
+/// The longest page of blobs or kept records, and the size that it aims for. A single row may have 1 MiB.
 const LARGE_ROWS: usize = 32;
+const PAGE_BYTES: usize = 2 << 20;
 
 /// Counts what has been read from a store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,7 +49,7 @@ pub(super) async fn run(
     report: &mut dyn FnMut(Counts),
 ) -> StoreResult<Counts> {
     let lanes = lanes(store).await?;
-    let mut scan = Scan { store, sink, report, counts: Counts::default() };
+    let mut scan = Scan { store, sink, report, counts: Counts::default(), blob_rows: 1, kept_rows: 1 };
     for partition in config.all() {
         scan.executions(partition).await?;
         scan.load(partition, lanes.iter().cloned().map(RecordKey::Lane)).await?;
@@ -76,6 +77,9 @@ struct Scan<'a, S> {
     sink: &'a mut S,
     report: &'a mut dyn FnMut(Counts),
     counts: Counts,
+    /// The lengths of the next pages.
+    blob_rows: usize,
+    kept_rows: usize,
 }
 
 impl<S: Sink> Scan<'_, S> {
@@ -89,11 +93,21 @@ impl<S: Sink> Scan<'_, S> {
 
             self.emit(partition, Page::Records(page.iter().cloned().map(Record::Execution).collect(), 0)).await?;
             self.load(partition, page.iter().flat_map(attempt_keys)).await?;
-            for keys in page.iter().flat_map(blob_keys).collect::<Vec<_>>().chunks(LARGE_ROWS) {
-                let blobs = self.store.load(partition, &[], keys).await?.blobs;
-                let found = keys.iter().zip(blobs).filter_map(|(key, blob)| Some((*key, blob?)));
-                self.emit(partition, Page::Blobs(found.collect())).await?;
+            self.blobs(partition, page.iter().flat_map(blob_keys)).await?;
+        }
+    }
+
+    async fn blobs(&mut self, partition: Partition, mut keys: impl Iterator<Item = BlobKey>) -> StoreResult<()> {
+        loop {
+            let page: Vec<_> = keys.by_ref().take(self.blob_rows).collect();
+            if page.is_empty() {
+                return Ok(());
             }
+            let blobs = self.store.load(partition, &[], &page).await?.blobs;
+            self.blob_rows = next_length(self.blob_rows, blobs.iter().flatten().map(Blob::len));
+
+            let found = page.into_iter().zip(blobs).filter_map(|(key, blob)| Some((key, blob?)));
+            self.emit(partition, Page::Blobs(found.collect())).await?;
         }
     }
 
@@ -125,7 +139,9 @@ impl<S: Sink> Scan<'_, S> {
     async fn kept_records(&mut self, partition: Partition) -> StoreResult<()> {
         let mut cursor = None;
         loop {
-            let page = self.store.scan_all_kept(partition, cursor.as_deref(), LARGE_ROWS).await?;
+            let page = self.store.scan_all_kept(partition, cursor.as_deref(), self.kept_rows).await?;
+            self.kept_rows = next_length(self.kept_rows, page.rows.iter().map(|(_, bytes)| bytes.len()));
+
             let size = page.rows.iter().map(|(_, bytes)| bytes.len()).sum();
             let records = page.rows.into_iter().map(|(name, bytes)| decode_kept(partition, &name, &bytes));
             self.emit(partition, Page::Records(records.collect::<StoreResult<_>>()?, size)).await?;
@@ -173,6 +189,11 @@ impl<S: Sink> Scan<'_, S> {
             | Record::Named(_) => self.counts.records += 1,
         }
     }
+}
+
+/// Sizes are unknown before a read, so a page grows while its rows are small, and shrinks after a large one.
+fn next_length(length: usize, sizes: impl Iterator<Item = usize>) -> usize {
+    (PAGE_BYTES / sizes.fold(1, usize::max)).clamp(1, LARGE_ROWS.min(2 * length))
 }
 
 /// The latest attempt is part of the execution's own record.

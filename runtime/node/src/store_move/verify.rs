@@ -3,14 +3,26 @@
 use super::scan::{self, Counts, Page, Sink};
 use super::{Move, Progress, Report};
 use leasehold_backend::transfer::Transfer;
-use leasehold_backend::{StoreError, StoreResult};
+use leasehold_backend::{Replication, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use std::fmt::Debug;
 
 pub(super) async fn run(job: &Move<'_>, report: Report<'_>) -> StoreResult<Counts> {
+    wait_for_replicas(job).await?;
     scan::run(job.source, job.config, &mut Verifier(job.target), &mut |counts| report(Progress::Verifying(counts)))
         .await
+}
+
+/// A shard that failed over with a partial copy would lose records that no node has seen, so none would report it.
+async fn wait_for_replicas(job: &Move<'_>) -> StoreResult<()> {
+    let waits = job.config.all().map(|partition| job.target.wait_for_replicas(partition));
+    for replication in futures::future::try_join_all(waits).await? {
+        if let Replication::Unconfirmed(reason) = replication {
+            return Err(StoreError::refused(format!("{reason}, so a failover could lose the copy. Fix that first.")));
+        }
+    }
+    Ok(())
 }
 
 struct Verifier<'a>(&'a dyn Transfer);
