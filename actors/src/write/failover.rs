@@ -16,7 +16,7 @@ use leasehold_backend::{Replication, StoreError, StoreResult};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::Command;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::Intent;
+use leasehold_core::record::{Intent, Named};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +40,7 @@ pub(crate) async fn deliver(
     // The delivery stands still during a check. Otherwise the router could carry it across the failover.
     let mut delivery = pin!(deferred::deliver(router, sender, target, intents));
     loop {
-        check_sender(env, sender, epoch).await.map_err(failed)?;
+        check_sender(env, sender, epoch, intents).await.map_err(failed)?;
         tokio::select! {
             biased;
             () = env.clock.sleep(TRUSTED_FOR) => {}
@@ -61,8 +61,16 @@ pub(crate) fn needs_commit(env: &Env, command: &Command) -> bool {
 }
 
 /// Fails unless the store has just had the sender's last commit.
-async fn check_sender(env: &Env, sender: Partition, epoch: u64) -> StoreResult<()> {
+async fn check_sender(env: &Env, sender: Partition, epoch: u64, intents: &[Arc<Intent>]) -> StoreResult<()> {
+    let lost = || StoreError::busy(format!("the store has lost commits of partition {sender}"));
     let history = env.commit_history.of(sender);
+
+    // A new owner has no commit yet that would vouch for the intents that it has inherited.
+    if let (None, Some(last)) = (history.newest(epoch), intents.last()) {
+        let stored = env.backend.load(sender, &[last.key()], &[]).await?;
+        return if stored.records.iter().all(Option::is_some) { Ok(()) } else { Err(lost()) };
+    }
+
     let doubtful = || history.newest(epoch).filter(|(_, seen_at)| *seen_at + TRUSTED_FOR <= env.clock.monotonic());
     if doubtful().is_none() {
         return Ok(());
@@ -71,7 +79,7 @@ async fn check_sender(env: &Env, sender: Partition, epoch: u64) -> StoreResult<(
     let _confirming = history.confirming.lock().await;
     let Some((commit, _)) = doubtful() else { return Ok(()) };
     if env.backend.find_lost(&[commit]).await?.contains(&true) {
-        return Err(StoreError::busy(format!("the store has lost commits of partition {sender}")));
+        return Err(lost());
     }
     history.confirm(env.clock.monotonic());
     Ok(())

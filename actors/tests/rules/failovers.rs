@@ -233,3 +233,18 @@ async fn an_unreadable_child_does_not_hide_a_lost_one() {
     assert!(page.items.iter().any(|found| found.code == "work_stranded"), "{page:?}");
     assert!(page.unchecked.iter().any(|gap| gap.contains("lost children")), "{page:?}");
 }
+
+#[tokio::test]
+async fn a_new_owner_does_not_deliver_inherited_spawns_that_are_lost() {
+    let (mut node, parent) = sharded().await;
+    let fail_over = node.store.back_up_partition(HOME);
+    node.store.set_lagging(Some(HOME));
+    spawn_children(&node, &parent).await;
+    node.crash().await;
+    node.pass(1).await;
+
+    fail_over();
+    node.store.set_lagging(None);
+    node.pass(3).await;
+    assert_eq!(children(&node), 0);
+}
