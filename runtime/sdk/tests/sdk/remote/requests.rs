@@ -74,7 +74,8 @@ async fn a_result_comes_with_the_end_unless_the_server_is_older() {
     let rig = Rig::start().await;
     let worker = rig.worker().on("echo", |Payload(number): Payload<u32>| async move { number.to_string() });
     tokio::spawn(worker.on("nothing", || async {}).run(CancellationToken::new()));
-    for (answer, expected) in [(PASS, 2), (UNKNOWN, 5)] {
+    // An older server must also be asked whether the missing result was erased.
+    for (answer, expected) in [(PASS, 2), (UNKNOWN, 6)] {
         let (url, requests) = listen(&rig, "GET /v1/executions", answer);
         let client = RemoteClient::new(&url, None).unwrap();
         for kind in ["echo", "nothing"] {
