@@ -93,7 +93,10 @@ export class ResultErased extends LeaseholdError {
 
   override name = "ResultErased";
 
-  constructor(readonly id: string) {
+  constructor(
+    /** The id of the execution. */
+    readonly id: string,
+  ) {
     super(`The result of ${id} was erased.`);
   }
 }

@@ -2,6 +2,7 @@
 // A crash counts against every lease that a worker holds. So a suspect starts only once no poll is open and all other
 // suspects are back at the server. ADR 0044 explains the times.
 import { type Deferred, deferred, within } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import type { Lease } from "./lease.js";
 
 type Task = Lease["task"];
