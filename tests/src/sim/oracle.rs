@@ -182,7 +182,12 @@ impl Oracle {
             // A failure that finds the execution failed already, under the
             // same lease, is told that it has failed: by too many reclaims, or
             // by the deadline of a suspension nobody had heard of.
-            let failed_otherwise = |reason: &String| matches!(&**reason, "max_reclaims_exceeded" | "suspend");
+            // The failure of a task whose group is being cancelled gets the same response, and is stored as that cancel.
+            let execution = self.claimed.get(lease).and_then(|(id, _)| executions.get(id));
+            let has_group = execution.is_some_and(|one| matches!(one.group(), Ok(Some(_))));
+            let failed_otherwise = |reason: &String| {
+                matches!(&**reason, "max_reclaims_exceeded" | "suspend") || (has_group && reason == "cancelled")
+            };
             let fits = |reason: &String| reason == how || (*how == "failed_terminal" && failed_otherwise(reason));
             if !ended.get(lease).is_some_and(|reasons| reasons.iter().any(fits)) {
                 found.push(format!("lease {lease}: its end ({how}) was acknowledged and is not in the log"));
