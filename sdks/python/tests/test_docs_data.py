@@ -21,6 +21,7 @@ ON_ONE_PAGE = {
     "docs/tutorial.md": r"(python|ts) \w+\.\w+|(sh|console) (python|typescript)",
     "docs/proxies.md": "nginx|haproxy",
     "docs/extending.md": "rust,ignore",  # excerpts of the engine's source
+    "docs/traces.md": "rust,ignore",  # needs the OpenTelemetry crates, which the workspace does not build
 }
 
 BLOCK = re.compile(r"^([ >]*(?:```|~~~)[^\n]*)\n(.*?)^[ >]*(?:```|~~~)", re.DOTALL | re.MULTILINE)
