@@ -85,7 +85,7 @@ async fn wait_at(engine: &EngineHandle, tenure: &Tenure, peer: &Peer, request: &
         let sent_at = clock.monotonic();
         let response = peer.ask_once("await_actors", request).await;
 
-        // The old actor goes on through a short break of the connection, so a wait that had begun must too.
+        // The old actor keeps running if the connection drops briefly, so an interrupted wait is retried.
         let was_waiting =
             matches!(response, Err(EngineError::OutcomeUnknown { .. })) && clock.monotonic() > sent_at + LOOK_EVERY;
         if was_waiting && peer.awaits_actors {

@@ -1,6 +1,6 @@
 """Runs blocking calls that may never return.
 
-A hung call would take an executor's thread for good, and block the exit. So that thread passes the call to a daemon
+A hung call would occupy an executor's thread forever and block the exit. So that thread passes the call to a daemon
 thread, and only waits. The executor still limits how many calls run at once.
 """
 
