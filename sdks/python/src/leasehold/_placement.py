@@ -14,8 +14,12 @@ from ._transport import Transport
 from ._values import Json
 from .errors import LeaseholdError, Refused
 
-RUN = 16
-"""The consecutive creates that share a partition."""
+RUN_MIN = 16
+RUN_MAX = 256
+"""A run is a series of consecutive creates that share a partition."""
+
+RUN_SHARE = 1 / 16
+"""A longer run holds at most this share of the creates since the last lookup."""
 
 FRESH = 10
 """The seconds for which the server's partitions are used. In a cluster they move."""
@@ -34,7 +38,10 @@ class Placement:
         self._transport = transport
         self._partitions: list[int] = []
         self._fresh_until = 0.0
-        self._count = self._partition = 0
+        self._count = 0
+        """The creates since the last lookup."""
+        self._partition = 0
+        self._left_in_run = 0
         self._clock_lead_ms: float | None = None
         """The server's time less the monotonic time. None unless the server keeps ended executions."""
 
@@ -48,13 +55,14 @@ class Placement:
             else:
                 free.append(body)
         # A process that submits little sends no further request.
-        if self._count + len(free) >= RUN and time.monotonic() >= self._fresh_until:
+        if self._count + len(free) >= RUN_MIN and time.monotonic() >= self._fresh_until:
             await self._learn()
         now_ms, engine = self._now_ms(), self._transport.servers().urls[0]
         partitions = self._partitions  # The thread of another request may replace them.
-        for body in free:
-            if partitions and self._count % RUN == 0:
-                self._partition = secrets.choice(partitions)
+        for at, body in enumerate(free):
+            if partitions and self._left_in_run <= 0:
+                self._begin_run(partitions, len(free) - at)
+            self._left_in_run -= 1
             self._count += 1
             if not partitions:
                 _give_key(body)
@@ -86,6 +94,12 @@ class Placement:
             self._clock_lead_ms = None
         return bool(keeps_ended)
 
+    def _begin_run(self, partitions: list[int], left_in_request: int) -> None:
+        # Long runs make a large bulk cheaper to store. But a partition uses one core and one shard, so runs grow only
+        # as the bulk goes on, and a small batch of heavy workflows still spreads out.
+        self._partition = secrets.choice(partitions)
+        self._left_in_run = max(RUN_MIN, min(int(self._count * RUN_SHARE), left_in_request, RUN_MAX))
+
     def _now_ms(self) -> int | None:
         """Returns the server's time while creates may get ids."""
         now = time.monotonic()
@@ -102,7 +116,9 @@ class Placement:
         now = time.monotonic()
         self._partitions = answer["partitions"]
         self._clock_lead_ms = answer["now_ms"] - now * 1000 if answer.get("keeps_ended") else None
-        self._count, self._fresh_until = 0, now + FRESH
+        self._count = 0
+        self._left_in_run = 0
+        self._fresh_until = now + FRESH
 
 
 def _needs_key(body: Json) -> bool:

@@ -5,8 +5,12 @@ import { hasFault } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 import { orderedUuid } from "./ids.js";
 
-/** The consecutive creates that share a partition. */
-const RUN = 16;
+/** A run is a series of consecutive creates that share a partition. */
+const RUN_MIN = 16;
+const RUN_MAX = 256;
+
+/** A longer run holds at most this share of the creates since the last lookup. */
+const RUN_SHARE = 1 / 16;
 
 /** The time for which the server's partitions are used. In a cluster they move. */
 const FRESH_MS = 10_000;
@@ -36,7 +40,9 @@ interface Answer {
 export class Placement {
   #partitions: number[] = [];
   #partition?: number;
+  /** The creates since the last lookup. */
   #count = 0;
+  #leftInRun = 0;
   #freshUntil = 0;
   /** The server's time minus the monotonic clock. It is set only while the server keeps ended executions. */
   #offsetMs?: number;
@@ -49,14 +55,16 @@ export class Placement {
     const free = creates.filter(({ isFree }) => isFree);
     if (free.length === 0) return;
     // A process that submits little sends no further request.
-    if (this.#count + free.length >= RUN && performance.now() >= this.#freshUntil) {
+    if (this.#count + free.length >= RUN_MIN && performance.now() >= this.#freshUntil) {
       this.#learning ??= this.#learn(AbortSignal.timeout(LOOKUP_MS)).then(() => (this.#learning = undefined));
     }
     await this.#learning;
+
     const nowMs = this.#serverTime();
-    for (const create of free) {
-      if (this.#count++ % RUN === 0)
-        this.#partition = this.#partitions[Math.floor(Math.random() * this.#partitions.length)];
+    for (const [at, create] of free.entries()) {
+      if (this.#leftInRun === 0) this.#beginRun(free.length - at);
+      this.#leftInRun--;
+      this.#count++;
       create.isFree = false;
       create.partition = this.#partition;
       if (create.takesId && nowMs !== undefined && this.#partition !== undefined)
@@ -77,6 +85,15 @@ export class Placement {
     this.#freshUntil = 0;
   }
 
+  /**
+   * Long runs make a large bulk cheaper to store. But a partition uses one core and one shard, so runs grow only as
+   * the bulk goes on, and a small batch of heavy workflows still spreads out.
+   */
+  #beginRun(leftInRequest: number): void {
+    this.#partition = this.#partitions[Math.floor(Math.random() * this.#partitions.length)];
+    this.#leftInRun = Math.max(RUN_MIN, Math.min(Math.floor(this.#count * RUN_SHARE), leftInRequest, RUN_MAX));
+  }
+
   /** Returns none unless a fresh placement allows ids. It rounds up, so that an id follows the server's own so far. */
   #serverTime(): number | undefined {
     const now = performance.now();
@@ -90,6 +107,7 @@ export class Placement {
     this.#partitions = answer?.partitions ?? [];
     this.#offsetMs = answer?.keeps_ended && answer.now_ms !== undefined ? answer.now_ms - performance.now() : undefined;
     this.#count = 0;
+    this.#leftInRun = 0;
     this.#freshUntil = performance.now() + FRESH_MS;
   }
 }
