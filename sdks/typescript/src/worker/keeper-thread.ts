@@ -44,15 +44,7 @@ parentPort.on("message", ({ add = [], drop = [], helped, abandoned, finished, re
 
   tickedAt = performance.now();
   isReported = false;
-  for (const [key, id, kind, handle, states, index, limitMs, leftMs, hasQuota, reports, hold] of add) {
-    if (hold) hold.beginsAt = tickedAt + hold.inMs;
-    const limitAt = tickedAt + leftMs;
-    leases.set(key, {
-      key, id, kind, handle, states, index, limitMs, limitAt, hasQuota, reports, hold,
-      renewedAt: tickedAt, nextCallAt: 0,
-    });
-    running.set(key, leases.get(key));
-  }
+  add.forEach(addLeases);
   for (const key of drop) {
     leases.delete(key);
     running.delete(key);
@@ -62,6 +54,31 @@ parentPort.on("message", ({ add = [], drop = [], helped, abandoned, finished, re
   if (lease) lease.renewedAt = lease.helpedAt = Math.max(lease.renewedAt, helped.at);
   if (running.size > 0) watching ??= setTimeout(watch, 100);
 });
+
+// Reads the result of columnsOf.
+function addLeases({ firstKey, firstIndex, states, ids, handles, kinds, hasQuota, limits }) {
+  const handleList = handles.split("\\n");
+  ids.split("\\n").forEach((id, at) => {
+    const holdInMs = limits?.holdInMs[at];
+    const lease = {
+      key: firstKey + at,
+      index: firstIndex + at,
+      id,
+      states,
+      kind: kinds[at],
+      handle: handleList[at],
+      hasQuota: hasQuota[at],
+      limitMs: limits?.limitMs[at] ?? Infinity,
+      limitAt: tickedAt + (limits?.leftMs[at] ?? Infinity),
+      reports: limits?.reports,
+      hold: holdInMs === undefined ? undefined : { beginsAt: tickedAt + holdInMs, lengthsMs: limits.holdsMs },
+      renewedAt: tickedAt,
+      nextCallAt: 0,
+    };
+    leases.set(lease.key, lease);
+    running.set(lease.key, lease);
+  });
+}
 
 function lose({ key }, refusal, cause) {
   if (leases.delete(key)) parentPort.postMessage({ key, refusal, cause });

@@ -43,13 +43,13 @@ export class Keeper {
     await builtin("node:events").once(this.#spawn(), "online");
   }
 
-  /** The message reaches the thread even if the event loop blocks at once. */
+  /** Takes all leases of one poll, in their order. The message reaches the thread even if the event loop blocks. */
   add(leases: Lease[]): void {
-    const add = leases.map((lease) => {
+    const add = leases.length > 0 ? [columnsOf(this.#count + 1, leases)] : [];
+    for (const lease of leases) {
       this.#leases.set(++this.#count, lease);
       this.#keys.set(lease, this.#count);
-      return entry([this.#count, lease]);
-    });
+    }
     this.#thread?.postMessage({ add, drop: this.#dropped.splice(0) });
   }
 
@@ -139,7 +139,7 @@ export class Keeper {
     });
     thread.on("error", (error) => logger.error(`The thread that renews leases has failed: ${messageOf(error)}`));
     thread.on("exit", () => (this.#thread = undefined));
-    thread.postMessage({ add: [...this.#leases].map(entry), drop: [] });
+    thread.postMessage({ add: [...this.#leases].map(([key, lease]) => columnsOf(key, [lease])), drop: [] });
     return (this.#thread = thread);
   }
 }
@@ -150,24 +150,26 @@ function defaultAuthorities(urls: string[]): string[] | undefined {
   return (builtin("node:tls") as { getCACertificates?(): string[] }).getCACertificates?.();
 }
 
-function entry([key, lease]: [number, Lease]) {
-  const { task, start, limitMs, ageMs } = lease;
-  const { states, unreadMs } = start.delivery;
-  const leftMs = limitMs - ageMs - unreadMs;
-  const hasQuota = !!task.terms?.quota_policy_id;
-  const reports = limitMs < Infinity ? start.delivery.reports : undefined;
-  const hold = lease.hold && { inMs: lease.hold.beginsAt - lease.now(), lengthsMs: start.delivery.holdsMs };
-  return [
-    key,
-    task.id,
-    task.execution_kind,
-    task.handle,
-    states,
-    start.index,
-    limitMs,
-    leftMs,
-    hasQuota,
-    reports,
-    hold,
-  ];
+/** Describes leases of one poll for the thread. Columns are far cheaper to copy than an array for each lease. */
+function columnsOf(firstKey: number, leases: Lease[]) {
+  const { delivery, index: firstIndex } = leases[0]!.start;
+  const hasLimits = leases.some(({ limitMs }) => limitMs < Infinity);
+  return {
+    firstKey,
+    firstIndex,
+    states: delivery.states,
+    ids: leases.map(({ task }) => task.id).join("\n"),
+    handles: leases.map(({ task }) => task.handle).join("\n"),
+    kinds: leases.map(({ task }) => task.execution_kind),
+    hasQuota: leases.map(({ task }) => !!task.terms?.quota_policy_id),
+    limits: hasLimits
+      ? {
+          reports: delivery.reports,
+          holdsMs: delivery.holdsMs,
+          limitMs: leases.map(({ limitMs }) => limitMs),
+          leftMs: leases.map(({ limitMs, ageMs }) => limitMs - ageMs - delivery.unreadMs),
+          holdInMs: leases.map((lease) => lease.hold && lease.hold.beginsAt - lease.now()),
+        }
+      : undefined,
+  };
 }
