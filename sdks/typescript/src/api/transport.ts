@@ -1,5 +1,5 @@
 // Sends one request: by `node:http`, which takes far less CPU, or else by `fetch`.
-import type { Agent, ClientRequest, IncomingMessage } from "node:http";
+import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { builtin } from "../core/node.js";
@@ -71,19 +71,29 @@ export function fetchTransport(send: typeof fetch): Transport {
 }
 
 export function nodeTransport(ca: string | undefined, proxy?: ForwardProxy): Transport {
-  const agents = new Map<unknown, Agent>();
-  return ({ url, body, timeoutMs, ...given }) =>
+  const servers = new Map<string, ReturnType<typeof serverAt>>();
+  return ({ url, method, headers, body, timeoutMs, signal }) =>
     new Promise((resolve, reject) => {
-      const isSecure = url.startsWith("https:");
-      const http = isSecure ? builtin("node:https") : builtin("node:http");
-      if (!agents.has(http)) {
-        // A node that stops gives notice for longer than an idle connection is kept.
-        const agent = new http.Agent({ keepAlive: true, timeout: 3000, ca });
-        agents.set(http, proxy && isSecure ? Object.assign(agent, { createConnection: connectVia(proxy) }) : agent);
-      }
-      const options = proxy && !isSecure ? { ...given, ...forwarded(proxy, url, given.headers) } : given;
+      const { origin, protocol, pathname, search } = new URL(url);
+      if (!servers.has(origin)) servers.set(origin, serverAt(origin, ca, proxy));
+      const { http, agent, hostname, port } = servers.get(origin)!;
+
+      // Node copies the options several times, and that takes far longer with all the fields of a URL.
+      const options = {
+        protocol,
+        hostname,
+        port,
+        path: pathname + search,
+        method,
+        headers,
+        agent,
+        signal,
+        timeout: timeoutMs,
+      };
+      if (proxy && protocol === "http:") Object.assign(options, forwarded(proxy, url, headers));
+
       let answer: IncomingMessage | undefined;
-      const request = http.request(url, { ...options, agent: agents.get(http), timeout: timeoutMs }, (response) => {
+      const request = http.request(options, (response) => {
         if (proxy && response.statusCode === 407) return void request.destroy(unsent(proxyRefusal(407)));
         answer = response;
         const header = (name: string) => response.headers[name]?.toString();
@@ -95,6 +105,18 @@ export function nodeTransport(ca: string | undefined, proxy?: ForwardProxy): Tra
       request.on("socket", (socket) => socket.connecting && limitConnect(request, socket));
       request.on("error", reject).end(body);
     });
+}
+
+/** Returns what all requests to one origin share. */
+function serverAt(origin: string, ca: string | undefined, proxy?: ForwardProxy) {
+  const { protocol, hostname, port } = builtin("node:url").urlToHttpOptions(new URL(origin));
+  const isSecure = protocol === "https:";
+  const http = isSecure ? builtin("node:https") : builtin("node:http");
+
+  // A node that stops gives notice for longer than an idle connection is kept.
+  const agent = new http.Agent({ keepAlive: true, timeout: 3000, ca });
+  if (proxy && isSecure) Object.assign(agent, { createConnection: connectVia(proxy) });
+  return { http, agent, hostname, port };
 }
 
 /** Returns an agent's `createConnection`. */

@@ -85,10 +85,11 @@ export const READY = Promise.resolve();
 const heads = new WeakMap<Task, Request>();
 
 /** Builds the members of a declared task once for all submits that override none of them. */
-function headOf(task: TaskLike, policy: Policy): Request {
+function headOf(task: TaskLike, policy: Policy): Create {
   if (typeof task === "string" || Object.keys(policy).length > 0) return head(toTask(task), policy);
   if (!heads.has(task)) heads.set(task, head(task, policy));
-  return { ...heads.get(task)! };
+  // Each submit sets these two. Adding a field to a plain spread would make V8 build a new shape for every copy.
+  return { idempotency_key: undefined, namespace: undefined, ...heads.get(task)! };
 }
 
 export function toDraft(

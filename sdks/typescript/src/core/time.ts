@@ -5,6 +5,9 @@ import { clearTimeout, setImmediate, setTimeout } from "./timers.js";
 
 export { type Duration, ifNegative, toMs } from "./duration.js";
 
+/** A timer with a longer delay would fire immediately. */
+const TIMER_MAX_MS = 2 ** 31 - 1;
+
 /** Returns true for a time since 1970 that was surely meant in seconds. */
 export const isInSeconds = (time: number): boolean => time >= 1e9 && time < 1e11;
 
@@ -27,7 +30,7 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
       signal?.removeEventListener("abort", done);
       resolve();
     };
-    const timer = setTimeout(done, signal?.aborted ? 0 : Math.min(ms, 2 ** 31 - 1));
+    const timer = setTimeout(done, signal?.aborted ? 0 : Math.min(ms, TIMER_MAX_MS));
     signal?.addEventListener("abort", done);
   });
 }
@@ -38,13 +41,21 @@ export function backoffMs(failures: number, most = 1000): number {
 }
 
 /** Waits for a promise, but not beyond a time. Returns false if the time has run out. */
-export async function within(ms: number, promise: Promise<unknown>): Promise<boolean> {
-  const timer = new AbortController();
-  try {
-    return await Promise.race([promise.then(() => true), pause(ms, timer.signal).then(() => false)]);
-  } finally {
-    timer.abort();
-  }
+export function within(ms: number, promise: Promise<unknown>): Promise<boolean> {
+  // Ending a `pause` would need an abort, which builds an exception with a stack trace.
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => resolve(false), Math.min(ms, TIMER_MAX_MS));
+    promise.then(
+      () => {
+        clearTimeout(timer);
+        resolve(true);
+      },
+      (error: Error) => {
+        clearTimeout(timer);
+        reject(error);
+      },
+    );
+  });
 }
 
 /** Waits for a promise, but throws the signal's reason as soon as it aborts. */

@@ -115,7 +115,7 @@ export class Attempt {
   }
 
   #timed(entry: NewEntry): NewEntry {
-    return { ...entry, took_ms: Math.round(performance.now() - this.#begun) };
+    return { took_ms: Math.round(performance.now() - this.#begun), ...entry };
   }
 
   #store(result: NewEntry): Queued | undefined {

@@ -152,21 +152,31 @@ export function encodeValue(site: Site, value: unknown): Encoded {
   }
 }
 
-/** Returns the `result` of a value, once the frames before it are durable. Every run must be able to read it. */
-export async function resultEntry<T>(
-  site: Site,
-  value: Encoded,
-  { returns, undo, undoes }: RunOptions<T>,
-): Promise<NewEntry> {
+/**
+ * Returns the `result` of a value, once the frames before it are durable. Every run must be able to read it.
+ * It returns a promise only if it must wait, because each promise passes the hooks of `AsyncLocalStorage`.
+ */
+export function resultEntry<T>(site: Site, value: Encoded, options: RunOptions<T>): NewEntry | Promise<NewEntry> {
+  const { lease } = site.state;
   const body = currentBody();
-  if (body) body.hasFinished = !signalOf(body).aborted || site.state.lease.isLapseUnnoticed;
-  await site.state.lease.frames.flush().catch((error: unknown) => {
-    // The stream ends with the execution, but the undo is still needed.
-    if (!site.state.lease.hasEnded) throw unstorable(error);
-  });
+  if (body) body.hasFinished = !signalOf(body).aborted || lease.isLapseUnnoticed;
+
   const entry: NewEntry = { kind: "result", name: site.name, value };
-  if (undoes !== undefined) entry.names = [String(undoes)];
-  if (!returns && !undo && typeof value !== "object") return entry;
+  if (options.undoes !== undefined) entry.names = [String(options.undoes)];
+  const needsReading = !!options.returns || !!options.undo || typeof value === "object";
+  const finish = () => (needsReading ? readBack(site, entry, options) : entry);
+  if (lease.frames.isFlushed) return finish();
+
+  return lease.frames.flush().then(finish, (error: unknown) => {
+    // The stream ends with the execution, but the undo is still needed.
+    if (!lease.hasEnded) throw unstorable(error);
+    return finish();
+  });
+}
+
+/** Checks that a later run can read the value of a `result`, and adds the step's undo. */
+async function readBack<T>(site: Site, entry: NewEntry, { returns, undo }: RunOptions<T>): Promise<NewEntry> {
+  const { value } = entry;
   try {
     const read = await decode(value, returns, "the value, read back from its stored form,");
     if (returns) await checkDefaults(value, returns, read, "the value", site.log);

@@ -1,5 +1,5 @@
 // Connects one call of a step to the state of its run.
-import { decode, type Encoded, fitted, type Schema, sizeOf } from "../core/codec.js";
+import { decode, type Encoded, fitted, parse, type Schema, sizeOf } from "../core/codec.js";
 import { messageOf, noteRejection, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import { asyncScope } from "../core/scope.js";
@@ -223,8 +223,8 @@ export class Site implements Delivery {
   /** Reads a stored value. One that does not fit is misuse. */
   async decode<T>(value: Encoded, schema: Schema<T> | undefined, remedy: string): Promise<T> {
     try {
-      const decoding = decode(value, schema, "the stored value");
-      return await (schema ? this.state.hold(decoding) : decoding);
+      const subject = "the stored value";
+      return schema ? await this.state.hold(decode(value, schema, subject)) : (parse(value, subject) as T);
     } catch (error) {
       this.misuse(`${messageOf(error)}; ${remedy}`);
       return this.end();

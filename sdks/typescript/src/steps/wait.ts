@@ -133,7 +133,8 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
   const once = async (first: Try) => {
     const pointer = first.step.key();
     const saved = state.journal.steps.get(SAVED_WAIT + pointer);
-    if (saved?.kind === "result") return new Attempt(site, first, {}).make(() => resultEntry(site, saved.value, {}));
+    if (saved?.kind === "result")
+      return new Attempt(site, first, {}).make(async () => resultEntry(site, saved.value, {}));
     const last = lease.task.suspension ? Promise.resolve(lease.task.suspension) : lastSuspension(lease);
     const isKnown = await last.then(
       (last) => keep(last, pointer) !== undefined,

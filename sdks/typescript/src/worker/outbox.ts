@@ -127,7 +127,7 @@ export class Outbox extends Batcher<Outgoing, unknown> {
     const polls = calls.some(isPoll);
     if (!this.#exchanges.isUsable || (completions.length === 0 && !polls)) return undefined;
     const bytes = pack(completions, calls.filter(({ item }) => !item.completion).map(itemOf));
-    const call = { ...options, method: "POST", path: "/v1/exchange", bytes, isOptional: true, repeatable: !polls };
+    const call = { method: "POST", path: "/v1/exchange", bytes, isOptional: true, repeatable: !polls, ...options };
     try {
       const answers = await this.connection.send(call, (reply) => unpack(reply, parseWithValueTexts));
       this.#hasExchanged = true;

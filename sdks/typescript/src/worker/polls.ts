@@ -1,6 +1,5 @@
 // Names polls, so that a repeat recovers the tasks of a lost answer. Knows what the server's polls can do.
 import type { Connection } from "../api/connection.js";
-import { builtin } from "../core/node.js";
 import { pause } from "../core/time.js";
 
 const VERSION_PAUSE_MS = 60_000;
@@ -22,7 +21,10 @@ export class PollIds {
     if (!this.#isWatching) void this.#watchVersion();
     this.#isWatching = true;
     if (this.#isOlder) return undefined;
-    const random = builtin("node:crypto").randomBytes(8).toString("hex");
+
+    // Node keeps random bytes ready for UUIDs, but not for `randomBytes`. Only the middle of a UUID has fixed bits.
+    const uuid = crypto.randomUUID();
+    const random = uuid.slice(0, 8) + uuid.slice(-8);
     return `706f6c6c${random.replace(/.{4}/g, "-$&")}00000001`;
   }
 
