@@ -8,8 +8,9 @@ use crate::proofs;
 use crate::workspace::{Workspace, execute, profile};
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 30] = [
+const NAMES: [&str; 31] = [
     "throughput",
+    "embedded",
     "latency",
     "remote",
     "policies",

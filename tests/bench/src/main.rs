@@ -12,6 +12,7 @@ mod cancel;
 mod children;
 mod cluster;
 mod crew;
+mod embedded;
 mod fair;
 mod fill;
 mod flow;
@@ -94,6 +95,7 @@ fn main() -> ExitCode {
 async fn run(options: Options) -> BenchResult<()> {
     match &options.command {
         Command::Throughput(args) => throughput::run(args).await,
+        Command::Embedded(args) => Box::pin(embedded::run(args)).await,
         Command::Remote(args) => remote::run(args).await,
         Command::Policies(args) => policies::run(args).await,
         Command::Peers(args) => Box::pin(peers::run(args)).await,

@@ -17,6 +17,8 @@ pub struct Options {
 pub(super) enum Command {
     /// Submit, then drain with many workers, beside raw writes.
     Throughput(Throughput),
+    /// A drain and asks of keyed actors, with the engine on its own threads.
+    Embedded(super::embedded::Args),
     /// Drain with a worker over HTTP, beside a fleet in the node.
     Remote(Remote),
     /// Bulk submit over HTTP with retries and a timeout, beside one without a policy.

@@ -83,6 +83,13 @@ impl Rig {
         Self::start(store, backend, clock, cluster).await
     }
 
+    /// Opens a node as an application does, with the engine on its own threads. Other rigs share the bench's runtime.
+    pub(super) async fn embedded(store: Box<dyn Store>) -> BenchResult<Self> {
+        let node = store.builder().open().await?;
+        let env = node.engine().env().clone();
+        Ok(Self { node, store, backend: env.backend.clone(), clock: env.clock.clone(), entropy: env.entropy.clone() })
+    }
+
     /// Opens a node whose reads and writes are counted by the kind of record.
     pub(super) async fn counted(mut store: Box<dyn Store>) -> BenchResult<(Self, Arc<Counter>)> {
         let (clock, counter) = (Arc::new(SystemClock::default()), Arc::<Counter>::default());

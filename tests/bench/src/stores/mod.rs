@@ -83,6 +83,9 @@ pub(super) trait Store: Send + Sync {
     /// Opens it; what was opened before must be closed.
     async fn open(&mut self, clock: Arc<dyn Clock>) -> BenchResult<Arc<dyn Backend>>;
 
+    /// Returns the builder of a node that opens it by itself. Such a node has no counts and no meter.
+    fn builder(&self) -> leasehold::NodeBuilder;
+
     /// Returns the write counts so far. Cheap, and exact while nothing is being written.
     async fn counts(&self) -> BenchResult<Counts>;
 

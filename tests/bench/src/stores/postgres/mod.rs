@@ -129,6 +129,12 @@ struct Database {
 }
 
 impl Database {
+    fn options(&self) -> PostgresOptions {
+        let mut options = PostgresOptions::new(format!("{}{}", self.far, self.name));
+        (options.timeouts.connect, options.timeouts.acquire) = (CONNECTION_WAIT, CONNECTION_WAIT);
+        options
+    }
+
     fn backend(&self) -> BenchResult<&PostgresBackend> {
         Ok(self.backend.as_deref().ok_or("the store is not open")?)
     }
@@ -155,10 +161,12 @@ impl Database {
 
 #[async_trait]
 impl Store for Database {
+    fn builder(&self) -> leasehold::NodeBuilder {
+        leasehold::Node::builder().postgres(self.options())
+    }
+
     async fn open(&mut self, _: Arc<dyn Clock>) -> BenchResult<Arc<dyn Backend>> {
-        let mut options = PostgresOptions::new(format!("{}{}", self.far, self.name));
-        (options.timeouts.connect, options.timeouts.acquire) = (CONNECTION_WAIT, CONNECTION_WAIT);
-        let backend = Arc::new(PostgresBackend::open(options).await?);
+        let backend = Arc::new(PostgresBackend::open(self.options()).await?);
         self.backend = Some(Arc::clone(&backend));
         Ok(backend)
     }

@@ -111,6 +111,12 @@ struct Keyspace {
 }
 
 impl Keyspace {
+    fn options(&self) -> RedisOptions {
+        let mut options = RedisOptions::new(self.far.clone());
+        options.prefix.clone_from(&self.prefix);
+        options
+    }
+
     fn backend(&self) -> BenchResult<&RedisBackend> {
         Ok(self.backend.as_deref().ok_or("the store is not open")?)
     }
@@ -132,10 +138,12 @@ impl Keyspace {
 
 #[async_trait]
 impl Store for Keyspace {
+    fn builder(&self) -> leasehold::NodeBuilder {
+        leasehold::Node::builder().redis(self.options())
+    }
+
     async fn open(&mut self, _: Arc<dyn Clock>) -> BenchResult<Arc<dyn Backend>> {
-        let mut options = RedisOptions::new(self.far.clone());
-        options.prefix.clone_from(&self.prefix);
-        let backend = Arc::new(RedisBackend::open(options).await?);
+        let backend = Arc::new(RedisBackend::open(self.options()).await?);
         self.backend = Some(Arc::clone(&backend));
         Ok(backend)
     }

@@ -119,6 +119,10 @@ impl File {
 
 #[async_trait]
 impl Store for File {
+    fn builder(&self) -> leasehold::NodeBuilder {
+        leasehold::Node::builder().sqlite(self.path())
+    }
+
     async fn open(&mut self, clock: Arc<dyn Clock>) -> BenchResult<Arc<dyn Backend>> {
         let backend = Arc::new(SqliteBackend::open(SqliteOptions::new(self.path()), clock).await?);
         self.backend = Some(Arc::clone(&backend));
