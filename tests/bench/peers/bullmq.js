@@ -7,7 +7,7 @@ import {
   TIMEOUT_S,
   address,
   bulk,
-  count,
+  coldBacklog,
   drain,
   fastest,
   figures,
@@ -17,7 +17,8 @@ import {
   wants,
   warmBulk,
   warmCalls,
-  warmUp,
+  warmDrains,
+  withTimer,
 } from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
@@ -35,31 +36,45 @@ function fail(error) {
 }
 
 /**
- * @param {string} name
- * @param {number} jobs
+ * @param {{ addBulk(jobs: object[]): Promise<unknown> }} queue
+ * @param {object} [opts]
+ * @returns {(payloads: Payload[]) => Promise<unknown>}
  */
-async function measure(name, jobs) {
-  /** @type {(data: Payload) => void} */
-  let handler;
+const submitTo = (queue, opts) => (payloads) => queue.addBulk(payloads.map((data) => ({ name: "job", data, opts })));
+
+/**
+ * @param {string} name
+ * @param {(data: Payload) => void} handle
+ */
+function startWorker(name, handle) {
+  const options = { connection, ...(fastest ? FASTEST : {}) };
+  return new Worker(name, async (/** @type {{ data: Payload }} */ job) => handle(job.data), options).on("error", fail);
+}
+
+let queues = 0;
+
+/**
+ * @param {number} jobs
+ * @param {boolean} isGuarded
+ */
+async function measureDrain(jobs, isGuarded) {
+  const queue = new Queue(`jobs-${queues++}`, { connection }).on("error", fail);
+  await bulk(jobs, submitTo(queue, isGuarded ? GUARDS : undefined));
+
   let completed = 0;
-  const queue = new Queue(name, { connection }).on("error", fail);
-  const options = { connection, autorun: false, ...(fastest ? FASTEST : {}) };
-  const worker = new Worker(name, async (/** @type {{ data: Payload }} */ job) => handler(job.data), options);
-  // The event follows the server's answer to the completion.
-  worker.on("completed", () => (completed += 1)).on("error", fail);
-  await Promise.all([queue.waitUntilReady(), worker.waitUntilReady()]);
-  const submitted = await bulk(jobs, (payloads) => queue.addBulk(payloads.map((data) => ({ name, data }))));
+  const started = Promise.withResolvers();
   const drained = await drain(
     jobs,
     (handle) => {
-      handler = handle;
-      return worker.run();
+      const worker = startWorker(queue.name, isGuarded ? withTimer(handle) : handle);
+      // The event follows the server's answer to the completion.
+      started.resolve(worker.on("completed", () => (completed += 1)));
     },
     () => completed,
   );
-  await worker.close();
+  await (await started.promise).close();
   assert.equal(await queue.getJobCountByTypes("waiting", "active"), jobs - completed);
-  return { bulk: submitted, drain: drained };
+  return drained;
 }
 
 const other = new Queue("other", { connection }).on("error", fail);
@@ -69,12 +84,9 @@ if (wants("p99")) {
   new Worker("other", handler, { connection, ...FASTEST }).on("error", fail);
   figures.p99 = await paced((data) => other.add("job", data, GUARDS));
 }
-if (wants("bulk", "drain")) {
-  await measure("warm", warmUp);
-  Object.assign(figures, await measure("jobs", count));
-}
-if (wants("retries")) {
-  figures.retries = await warmBulk((all) => other.addBulk(all.map((data) => ({ name: "job", data, opts: GUARDS }))));
-}
+await warmDrains(measureDrain);
+await coldBacklog(submitTo(other), (handle) => startWorker("other", handle));
+if (wants("bulk")) figures.bulk = await warmBulk(submitTo(other));
+if (wants("retries")) figures.retries = await warmBulk(submitTo(other, GUARDS));
 if (wants("submit")) figures.submit = await warmCalls((data) => other.add("job", data));
 finish();

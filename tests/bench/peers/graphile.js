@@ -6,7 +6,7 @@ import {
   TIMEOUT_S,
   address,
   bulk,
-  count,
+  coldBacklog,
   drain,
   fastest,
   figures,
@@ -16,8 +16,11 @@ import {
   wants,
   warmBulk,
   warmCalls,
-  warmUp,
+  warmDrains,
+  withTimer,
 } from "./measure.js";
+
+/** @import { Payload } from "./measure.js" */
 
 const FASTEST = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
 const GUARDS = { maxAttempts: RETRIES + 1 };
@@ -32,35 +35,38 @@ await utils.migrate();
 /** @param {string} sql */
 const query = (sql) => utils.withPgClient((/** @type {{ query(sql: string): unknown }} */ client) => client.query(sql));
 
-/** @param {number} jobs */
-async function measure(jobs) {
-  const submitted = await bulk(jobs, (all) => utils.addJobs(all.map((payload) => ({ identifier: "job", payload }))));
+/** @param {Payload[]} all */
+const submitAll = (all, guards = {}) =>
+  utils.addJobs(all.map((payload) => ({ identifier: "job", payload, ...guards })));
+
+/** @param {(data: Payload) => unknown} job */
+const startWorker = (job) => run({ preset, taskList: { job }, noHandleSignals: true });
+
+/**
+ * @param {number} jobs
+ * @param {boolean} isGuarded
+ */
+async function measureDrain(jobs, isGuarded) {
+  await bulk(jobs, (all) => submitAll(all, isGuarded ? GUARDS : {}));
   const runner = Promise.withResolvers();
   const drained = await drain(
     jobs,
-    (job) => runner.resolve(run({ preset, taskList: { job }, noHandleSignals: true })),
+    (job) => runner.resolve(startWorker(isGuarded ? withTimer(job) : job)),
     // A finished job is deleted.
     async () => jobs - (await query("SELECT count(*)::int AS open FROM graphile_worker._private_jobs")).rows[0].open,
   );
   await (await runner.promise).stop();
   await query("TRUNCATE graphile_worker._private_jobs");
-  return { bulk: submitted, drain: drained };
+  return drained;
 }
 
 if (wants("p99")) {
-  /** @param {import("./measure.js").Payload} data */
-  const job = (data) => slowly(data, AbortSignal.timeout(TIMEOUT_S * 1000));
-  await run({ preset, taskList: { job }, noHandleSignals: true });
+  await startWorker((data) => slowly(data, AbortSignal.timeout(TIMEOUT_S * 1000)));
   figures.p99 = await paced((data) => utils.addJob("job", data, GUARDS));
 }
-if (wants("bulk", "drain")) {
-  await measure(warmUp);
-  Object.assign(figures, await measure(count));
-}
+await warmDrains(measureDrain);
+await coldBacklog(submitAll, startWorker);
+if (wants("bulk")) figures.bulk = await warmBulk(submitAll);
+if (wants("retries")) figures.retries = await warmBulk((all) => submitAll(all, GUARDS));
 if (wants("submit")) figures.submit = await warmCalls((data) => utils.addJob("job", data));
-if (wants("retries")) {
-  figures.retries = await warmBulk((all) =>
-    utils.addJobs(all.map((payload) => ({ identifier: "job", payload, ...GUARDS }))),
-  );
-}
 finish();

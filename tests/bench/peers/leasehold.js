@@ -8,7 +8,7 @@ import {
   address,
   bulk,
   check,
-  count,
+  coldBacklog,
   drain,
   fastest,
   figures,
@@ -18,7 +18,7 @@ import {
   wants,
   warmBulk,
   warmCalls,
-  warmUp,
+  warmDrains,
 } from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
@@ -37,23 +37,39 @@ function submit(data, kind = job) {
   return client.submit(kind, data);
 }
 
-/** @param {number} jobs */
-function work(jobs) {
-  const worker = new Worker("bench", options);
-  return drain(
-    jobs,
-    (handle) => {
-      worker.on(job, handle, { steps: false });
-      return worker.start();
-    },
-    // The stop ends once the server has answered the last report.
-    () => worker.stop().then(() => jobs),
-  );
+/** @param {Payload} data One tag has a value of its own, and the other is shared. */
+function submitTagged(data) {
+  submitted += 1;
+  return client.submit(job, data, {
+    tags: { "shop.order": `A-${submitted}`, "shop.customer": `C-${submitted % 100}` },
+  });
 }
 
-/** @param {number} jobs */
-async function measure(jobs) {
-  return { bulk: await bulk(jobs, (all) => Promise.all(all.map((data) => submit(data)))), drain: await work(jobs) };
+/** @param {Payload[]} payloads */
+const submitAll = (payloads, kind = job) => Promise.all(payloads.map((data) => submit(data, kind)));
+
+/** Returns the stored completions. The server counts them in memory. */
+async function completed() {
+  return Number((await client.call("read_stats", { wait_ms: 20_000 })).total.states.completed);
+}
+
+/**
+ * @param {number} jobs
+ * @param {boolean} isGuarded
+ */
+async function measureDrain(jobs, isGuarded) {
+  const kind = isGuarded ? guarded : job;
+  const before = await completed();
+  await bulk(jobs, (all) => submitAll(all, kind));
+
+  const worker = new Worker("bench", options);
+  const drained = await drain(
+    jobs,
+    (handle) => worker.on(kind, handle, { steps: false }).start(),
+    async () => (await completed()) - before,
+  );
+  await worker.stop();
+  return drained;
 }
 
 if (wants("p99")) {
@@ -63,10 +79,8 @@ if (wants("p99")) {
   figures.p99 = await paced((data) => submit(data, guarded));
   await worker.stop();
 }
-if (wants("bulk", "drain")) {
-  await measure(warmUp);
-  Object.assign(figures, await measure(count));
-}
+await warmDrains(measureDrain);
+await coldBacklog(submitAll, (handle) => new Worker("bench", options).on(job, handle, { steps: false }).start());
 if (wants("steps")) {
   const worker = new Worker("bench", options);
   worker.on(ten, async (data, steps) => {
@@ -80,7 +94,11 @@ if (wants("steps")) {
 
 // No worker runs from here on.
 const ended = submitted;
-if (wants("retries")) figures.retries = await warmBulk((all) => Promise.all(all.map((data) => submit(data, guarded))));
+if (wants("bulk")) figures.bulk = await warmBulk(submitAll);
+if (wants("retries")) figures.retries = await warmBulk((all) => submitAll(all, guarded));
 if (wants("submit")) figures.submit = await warmCalls(submit);
+// No peer has tags, so these two serve to compare releases.
+if (wants("tagged-bulk")) figures["tagged-bulk"] = await warmBulk((all) => Promise.all(all.map(submitTagged)));
+if (wants("tagged-submit")) figures["tagged-submit"] = await warmCalls(submitTagged);
 console.log(`stored ${ended} ${submitted - ended}`);
 finish();

@@ -3,6 +3,7 @@
 // A script takes `default|fastest COUNT FIGURES ADDRESS`, with the names of the figures joined by commas. It prints
 // `figure NAME FINISHED SECONDS whole|cut` for each of them, after it has checked the store.
 // Ours take `plain` for their defaults, because their drains are never cut off.
+// The figure `cold` needs an earlier process with `fill` on the same store.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -15,13 +16,14 @@ const CALLERS = 16;
 const CALLS_MS = 1500;
 const CUT_OFF_MS = 3000;
 const PACE_PER_S = 100;
-const PACED_TASKS = 400;
+const PACED_TASKS = 1000;
 const WORK_MS = 20;
 const HOT_MESSAGES = 500;
+const COLD_FACTOR = 10;
 
 export const STEPS = 10;
 export const RETRIES = 5;
-export const TIMEOUT_S = 30;
+export const TIMEOUT_S = 60;
 
 export const fastest = process.argv[2] === "fastest";
 export const count = Number(process.argv[3]);
@@ -136,7 +138,8 @@ export async function warmCalls(call) {
 }
 
 /**
- * Drains a queue until the store has recorded the last completion. A default setting is cut off after 3 seconds.
+ * Drains a queue. The clock runs from the first handler until the store has recorded the last completion, so it leaves
+ * out the start and the stop of the worker. A default setting is cut off after 3 seconds.
  * @param {number} jobs
  * @param {(handle: (data: Payload) => void) => unknown} start Starts the worker.
  * @param {() => Promise<number> | number} recorded Returns the completions that the store has recorded.
@@ -144,11 +147,12 @@ export async function warmCalls(call) {
  */
 export async function drain(jobs, start, recorded) {
   let ran = 0;
-  const began = performance.now();
+  let began = 0;
   const cut = await new Promise((resolve) => {
     if (process.argv[2] === "default") setTimeout(resolve, CUT_OFF_MS, true);
     start((data) => {
       check(data);
+      if (ran === 0) began = performance.now();
       if (++ran === jobs) resolve(false);
     });
   });
@@ -156,6 +160,52 @@ export async function drain(jobs, start, recorded) {
   while (!cut && finished < jobs) finished = await sleep(2).then(recorded);
   assert.ok(finished <= ran && ran <= jobs, `of ${jobs} jobs, ${ran} have run and ${finished} are recorded`);
   return { finished, seconds: secondsSince(began), cut };
+}
+
+/**
+ * Measures the plain drain and the one with retries and a timeout, each after a smaller one.
+ * @param {(jobs: number, isGuarded: boolean) => Promise<Figure>} measure Submits a backlog and drains it.
+ */
+export async function warmDrains(measure) {
+  for (const name of ["drain", "timeout"].filter((name) => wants(name))) {
+    await measure(warmUp, name === "timeout");
+    figures[name] = await measure(count, name === "timeout");
+  }
+}
+
+/**
+ * Gives a handler the cheapest possible timeout, for a peer that has none of its own.
+ * @param {(data: Payload) => void} handle
+ * @returns {(data: Payload) => void}
+ */
+export function withTimer(handle) {
+  return (data) => {
+    const timer = setTimeout(() => assert.fail("a job has timed out"), TIMEOUT_S * 1000);
+    handle(data);
+    clearTimeout(timer);
+  };
+}
+
+/**
+ * With `fill`, submits a large backlog. With `cold`, measures from the start of a worker until a tenth of it has run.
+ * @param {(payloads: Payload[]) => Promise<unknown>} submit
+ * @param {(handle: (data: Payload) => void) => unknown} start Starts the worker.
+ */
+export async function coldBacklog(submit, start) {
+  if (wants("fill")) {
+    for (let part = 0; part < COLD_FACTOR; part += 1) figures.fill = await bulk(count, submit);
+  }
+  if (!wants("cold")) return;
+
+  let ran = 0;
+  const began = performance.now();
+  await new Promise((resolve) => {
+    start((data) => {
+      check(data);
+      if (++ran === count) resolve(undefined);
+    });
+  });
+  figures.cold = { finished: count, seconds: secondsSince(began) };
 }
 
 /** @type {Map<string, (time: number) => void>} Receives the end of each paced task, by its text. */

@@ -15,10 +15,10 @@ BULK = 500
 BULK_CALLERS = 4
 
 RETRIES = 5
-TIMEOUT_S = 30
+TIMEOUT_S = 60
 WORK_S = 0.02
 PACE_PER_S = 100
-PACED_TASKS = 400
+PACED_TASKS = 1000
 
 Submit = Callable[[str], Awaitable[object]]
 

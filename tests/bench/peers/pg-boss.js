@@ -1,4 +1,4 @@
-// Measures pg-boss: bulk submissions, and the drain of their jobs.
+// Measures pg-boss: submissions, and the drain of their jobs.
 
 import { PgBoss } from "pg-boss";
 import {
@@ -6,6 +6,7 @@ import {
   TIMEOUT_S,
   address,
   bulk,
+  coldBacklog,
   count,
   drain,
   fastest,
@@ -13,7 +14,8 @@ import {
   finish,
   wants,
   warmBulk,
-  warmUp,
+  warmCalls,
+  warmDrains,
 } from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
@@ -27,41 +29,54 @@ const boss = new PgBoss({ connectionString: address });
 await boss.start();
 
 /**
+ * Creates a queue, and returns the function that submits to it.
  * @param {string} queue
- * @param {number} jobs
+ * @returns {Promise<(payloads: Payload[]) => Promise<unknown>>}
  */
-async function measure(queue, jobs) {
-  await boss.createQueue(queue);
-  const submitted = await bulk(jobs, (payloads) =>
+async function openQueue(queue, options = {}) {
+  await boss.createQueue(queue, { ...options });
+  return (payloads) =>
     boss.insert(
       queue,
       payloads.map((data) => ({ data })),
-    ),
-  );
+    );
+}
+
+/**
+ * @param {string} queue
+ * @param {(data: Payload) => void} handle
+ */
+function startWorker(queue, handle) {
+  return boss.work(queue, fastest ? FASTEST : {}, async (/** @type {{ data: Payload }[]} */ batch) => {
+    for (const job of batch) handle(job.data);
+  });
+}
+
+let queues = 0;
+
+/**
+ * @param {number} jobs
+ * @param {boolean} isGuarded
+ */
+async function measureDrain(jobs, isGuarded) {
+  const queue = `jobs-${queues++}`;
+  await bulk(jobs, await openQueue(queue, isGuarded ? GUARDS : {}));
   const drained = await drain(
     jobs,
-    (handle) =>
-      boss.work(queue, fastest ? FASTEST : {}, async (/** @type {{ data: Payload }[]} */ batch) => {
-        for (const job of batch) handle(job.data);
-      }),
+    (handle) => startWorker(queue, handle),
     async () => (await boss.getDb().executeSql(COMPLETED, [queue])).rows[0].jobs,
   );
   await boss.offWork(queue);
-  return { bulk: submitted, drain: drained };
+  return drained;
 }
 
-if (wants("bulk", "drain")) {
-  // By default the worker pauses for two seconds after each job, so it needs no warm code and no long queue.
-  if (fastest) await measure("warm", warmUp);
-  Object.assign(figures, await measure("jobs", fastest ? count : Math.min(count, 100)));
-}
-if (wants("retries")) {
-  await boss.createQueue("guarded", GUARDS);
-  figures.retries = await warmBulk((all) =>
-    boss.insert(
-      "guarded",
-      all.map((data) => ({ data })),
-    ),
-  );
-}
+// By default the worker pauses for two seconds after each job, so it needs no warm code and no long queue.
+if (fastest) await warmDrains(measureDrain);
+else if (wants("drain")) figures.drain = await measureDrain(Math.min(count, 100), false);
+
+const submitAll = await openQueue("plain");
+await coldBacklog(submitAll, (handle) => startWorker("plain", handle));
+if (wants("bulk")) figures.bulk = await warmBulk(submitAll);
+if (wants("retries")) figures.retries = await warmBulk(await openQueue("guarded", GUARDS));
+if (wants("submit")) figures.submit = await warmCalls((data) => boss.send("plain", data));
 finish();

@@ -16,6 +16,7 @@ PR_SET_PDEATHSIG = 1
 
 # These queues take a second or two for so many jobs.
 JOBS = 5000
+BULK_JOBS = 20_000
 
 
 class Queue(Protocol):
@@ -77,7 +78,7 @@ async def drain(queue: Queue, workers: Workers, jobs: int) -> None:
 
 
 async def warm_bulk(name: str, queue: Queue, guarded: bool) -> None:
-    jobs = min(count, JOBS)
+    jobs = min(count, BULK_JOBS)
     await queue.submit_many([payload() for _ in range(min(count, BULK))], guarded)
     before = await queue.unfinished()
     seconds = await bulk(jobs, lambda texts: queue.submit_many(texts, guarded))

@@ -29,13 +29,16 @@ GUARDED = Task("guarded", str, type(None), retries=RETRIES, timeout=TIMEOUT_S)
 client = AsyncClient(address)
 worker = Worker("bench", url=address, slots=256, prefetch=500) if fastest else Worker("bench", url=address)
 left = count
+first_ran_at = 0.0
 all_ran = asyncio.Event()
 
 
 @worker.on(JOB)
 async def job(text: str) -> None:
-    global left
+    global left, first_ran_at
     check(text)
+    if left == count:
+        first_ran_at = time.monotonic()
     left -= 1
     if not left:
         all_ran.set()
@@ -69,19 +72,23 @@ async def warm_bulk(name: str, task: Task[str, None]) -> None:
     report(name, count - warm, await bulk(count - warm, lambda texts: client.submit_many(task, texts)))
 
 
+async def completed() -> int:
+    """Returns the stored completions. The server counts them in memory."""
+    return int((await client.call("read_stats", wait_ms=20_000))["total"]["states"]["completed"])
+
+
 async def with_worker() -> int:
     """Returns the number of executions. One worker runs them all, because a stop waits up to two seconds for a poll."""
     ended = 0
-    drains = "drain" in wanted or "bulk" in wanted
-    if drains:
-        await warm_bulk("bulk", JOB)
-    began = time.monotonic()
+    if "drain" in wanted:
+        assert await completed() == 0
+        await bulk(count, lambda texts: client.submit_many(JOB, texts))
     async with worker.lifespan():
-        if drains:
+        if "drain" in wanted:
             await all_ran.wait()
-            while (await client.call("search_executions", state="active", limit=1))["items"]:
-                pass
-            report("drain", count, time.monotonic() - began)
+            while await completed() < count:
+                await asyncio.sleep(0.002)
+            report("drain", count, time.monotonic() - first_ran_at)
             ended += count
         if "steps" in wanted:
             ended += await warm_calls("steps", call_ten)
@@ -93,16 +100,17 @@ async def with_worker() -> int:
 async def without_worker() -> int:
     """Returns the number of executions."""
     waiting = 0
-    if "retries" in wanted:
-        await warm_bulk("retries", GUARDED)
-        waiting += count
+    for name, task in [("bulk", JOB), ("retries", GUARDED)]:
+        if name in wanted:
+            await warm_bulk(name, task)
+            waiting += count
     if "submit" in wanted:
         waiting += await warm_calls("submit", lambda text: client.submit(JOB, text))
     return waiting
 
 
 async def main() -> None:
-    ended = await with_worker() if {"drain", "bulk", "steps", "p99"}.intersection(wanted) else 0
+    ended = await with_worker() if {"drain", "steps", "p99"}.intersection(wanted) else 0
     print(f"stored {ended} {await without_worker()}")
 
 

@@ -3,6 +3,7 @@
 //! It has no background, and only colours of middle brightness, so that it is readable on light and dark pages.
 
 use super::figure::store_title;
+use super::sheet::{Series, Verdict};
 use super::table::Row;
 
 const WIDTH: f64 = 820.0;
@@ -35,11 +36,11 @@ pub(super) fn draw(rows: &[Row<'_>]) -> String {
             marks.push(text(10.0, y, "", row.default.figure.title()));
             marks.push(text(112.0, y, "", store_title(row.default.store)));
             marks.push(line([LEFT, y, RIGHT, y], 0.15));
-            if row.tuned.is_some() {
+            if let Some(tuned) = row.tuned {
                 marks.push(line([x(default), y, x(best), y], 1.0));
-                marks.push(ring(x(best), y, colour(best)));
+                marks.push(ring(x(best), y, colour(row, tuned)));
             }
-            marks.push(dot(x(default), y, colour(default)));
+            marks.push(dot(x(default), y, colour(row, row.default)));
             marks.push(text(RIGHT + 14.0, y, "", &row.peer_name()));
         }
         y += LINE / 2.0;
@@ -49,6 +50,7 @@ pub(super) fn draw(rows: &[Row<'_>]) -> String {
         format!(r#"<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" viewBox="0 0 {WIDTH} {}">"#, y + LINE),
         "<title>Leasehold against the best peer, as ratios</title>".to_owned(),
         format!(r#"<g font-family="sans-serif" font-size="12" fill="{INK}">"#),
+        text(0.0, 12.0, "", "Grey: a tie, or not counted"),
         dot(LEFT, 12.0, INK),
         text(LEFT + 10.0, 12.0, "", "our default"),
         ring(LEFT + 100.0, 12.0, INK),
@@ -67,8 +69,12 @@ pub(super) fn draw(rows: &[Row<'_>]) -> String {
     parts.join("\n")
 }
 
-fn colour(ratio: f64) -> &'static str {
-    if ratio < 1.0 { LOST } else { WON }
+fn colour(row: &Row<'_>, ours: &Series) -> &'static str {
+    match ours.verdict(row.peer) {
+        Verdict::Loss if row.counts() => LOST,
+        Verdict::Win if row.counts() => WON,
+        _ => INK,
+    }
 }
 
 /// Returns a text whose middle lies at the height `y`.

@@ -42,6 +42,10 @@ impl Language {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Figure {
     Drain,
+    /// A drain of jobs with retries and a timeout.
+    Timeout,
+    /// The first tenth of a large backlog, after a restart of all programs but the store.
+    Cold,
     Bulk,
     /// A bulk submission with retries and a timeout.
     Retries,
@@ -57,8 +61,10 @@ pub(super) enum Figure {
 }
 
 impl Figure {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::Drain,
+        Self::Timeout,
+        Self::Cold,
         Self::Bulk,
         Self::Retries,
         Self::Submit,
@@ -74,6 +80,8 @@ impl Figure {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Drain => "drain",
+            Self::Timeout => "timeout",
+            Self::Cold => "cold",
             Self::Bulk => "bulk",
             Self::Retries => "retries",
             Self::Submit => "submit",
@@ -94,6 +102,8 @@ impl Figure {
     pub const fn title(self) -> &'static str {
         match self {
             Self::Drain => "Drain",
+            Self::Timeout => "Drain, timeout",
+            Self::Cold => "Cold backlog",
             Self::Bulk => "Bulk submit",
             Self::Retries => "Bulk, retries",
             Self::Submit => "Submit",
@@ -110,6 +120,8 @@ impl Figure {
     pub const fn description(self) -> &'static str {
         match self {
             Self::Drain => "Jobs completed",
+            Self::Timeout => "Jobs with retries and a timeout completed",
+            Self::Cold => "Jobs run from a large backlog after a restart",
             Self::Bulk => "Jobs submitted in batches",
             Self::Retries => "Jobs with retries submitted in batches",
             Self::Submit => "Jobs submitted one by one",

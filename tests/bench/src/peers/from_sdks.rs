@@ -25,15 +25,18 @@ pub(super) async fn measure(
     run: &Run,
     count: usize,
 ) -> BenchResult<Vec<Sample>> {
-    let rig = Rig::restarted(place).await?;
-    let door = Door::open(&rig).await?;
-    let script = pages::path("tests/bench/peers").join(script).display().to_string();
-    let output =
-        program::run(&[vec![interpreter, script], run.arguments(count), vec![door.url()]].concat(), count).await?;
-    drop(door);
+    let command = [interpreter, pages::path("tests/bench/peers").join(script).display().to_string()];
+    let first = Rig::fresh(place).await?;
+    if let Some(arguments) = run.fill_arguments(count) {
+        run_against(&first, &command, &arguments, count).await?.check_filled()?;
+    }
+
+    let rig = Rig::open(first.close().await).await?;
+    let output = run_against(&rig, &command, &run.arguments(count), count).await?;
     let samples = output.samples(&run.figures, count)?;
-    // A counter checks its own messages.
-    if run.figures.iter().any(|figure| matches!(figure, Figure::Ask | Figure::HotKey | Figure::Keys)) {
+
+    // A counter checks its own messages, and a cold drain ends in the middle of its backlog.
+    if run.figures.iter().any(|figure| matches!(figure, Figure::Ask | Figure::HotKey | Figure::Keys | Figure::Cold)) {
         rig.remove().await?;
         return Ok(samples);
     }
@@ -45,4 +48,14 @@ pub(super) async fn measure(
         _ => return Err("a setting must run all its executions, or none".into()),
     }
     Ok(samples)
+}
+
+async fn run_against(
+    rig: &Rig,
+    command: &[String],
+    arguments: &[String],
+    count: usize,
+) -> BenchResult<program::Output> {
+    let door = Door::open(rig).await?;
+    program::run(&[command, arguments, &[door.url()]].concat(), count).await
 }

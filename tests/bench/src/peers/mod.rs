@@ -40,7 +40,7 @@ pub(super) struct Args {
     /// The stores, joined by commas.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis,sqlite")]
     only: Vec<BackendName>,
-    /// Jobs of a drain or a bulk submission, and the most calls of any other figure.
+    /// Jobs of a drain. A bulk submission has four times as many, and a cold backlog ten times.
     #[arg(long, default_value_t = EXECUTIONS)]
     executions: NonZeroUsize,
     /// Alternating rounds of the sides. A peer's setting that is far from the best gets only the first.
@@ -160,7 +160,6 @@ async fn measure(args: &Args, store: BackendName, installed: &Installed, sheet: 
     if store != BackendName::Sqlite {
         sheet.add_version(settings.split(' ').take(2).collect::<Vec<_>>().join(" "));
     }
-    let count = args.executions.get();
     for round in 1..=args.rounds.get() {
         report.note(&format!("round {round}, load {}", machine::load()));
         for mut run in roster::runs(store) {
@@ -170,6 +169,7 @@ async fn measure(args: &Args, store: BackendName, installed: &Installed, sheet: 
                 continue;
             }
             let language = run.side.language;
+            let count = run.count(args.executions.get());
             let samples = match run.side.launch {
                 Launch::Bench => ours::measure(&*place, &run, count).await,
                 Launch::Sdk(script) => {
@@ -209,6 +209,7 @@ fn print_json(sheet: &Sheet) {
                 ("peer_setting", json!(row.peer.setting)),
                 ("peer_value", json!(row.peer.median())),
                 ("ratio", json!(ours.ratio(row.peer))),
+                ("verdict", json!(ours.verdict(row.peer).name())),
                 ("command", json!(sheet.command)),
             ];
             let metric = format!("{}_{}", ours.figure.name(), if ours.figure.is_rate() { "per_s" } else { "ms" });

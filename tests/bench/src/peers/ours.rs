@@ -27,7 +27,7 @@ const CALLS_FOR: Duration = Duration::from_millis(1500);
 
 const POLICY: &str = r#"{
     "retry_policy": {"max_retries": 5, "backoff": {"type": "exponential", "initial_delay_ms": 1000, "jitter": true}},
-    "timeout_policy": {"attempt_timeout_ms": 30000}
+    "timeout_policy": {"attempt_timeout_ms": 60000}
 }"#;
 
 /// Measures each figure of a run once.
@@ -35,7 +35,12 @@ pub(super) async fn measure(place: &dyn Place, run: &Run, count: usize) -> Bench
     let kind = run.setting.kind;
     let mut samples = Vec::new();
     for &figure in &run.figures {
-        let rig = Rig::restarted(place).await?;
+        let is_over_http = kind == Kind::Default && matches!(figure, Figure::Submit | Figure::Steps);
+        let rig = if is_over_http {
+            Rig::restarted(place).await?
+        } else {
+            Rig::embedded(Rig::fresh(place).await?.close().await).await?
+        };
         let value = match figure {
             Figure::Drain => drain(rig, kind, count).await?,
             Figure::Bulk => bulk(rig, None, count).await?,

@@ -14,6 +14,9 @@ const PATIENCE: Duration = Duration::from_mins(3);
 /// A script prints these before and after its paced tasks.
 const MARKS: [&str; 2] = ["paced begins", "paced ends"];
 
+/// The figure of a script that submits the backlog for [`Figure::Cold`].
+pub(super) const FILL: &str = "fill";
+
 /// The output of a program that has ended.
 pub(super) struct Output {
     pub text: String,
@@ -42,6 +45,14 @@ pub(super) async fn run(command: &[String], count: usize) -> BenchResult<Output>
 }
 
 impl Output {
+    /// Fails unless the script has submitted its backlog.
+    pub fn check_filled(&self) -> BenchResult<()> {
+        if !self.text.contains(&format!("figure {FILL} ")) {
+            return Err(format!("the backlog was not submitted. The output:\n{}", self.text).into());
+        }
+        Ok(())
+    }
+
     /// Returns a sample of each figure, or an error with all output.
     pub fn samples(&self, figures: &[Figure], count: usize) -> BenchResult<Vec<Sample>> {
         let samples: BenchResult<_> = figures.iter().map(|&figure| self.sample(figure, count)).collect();

@@ -1,14 +1,21 @@
 //! Lists all sides and their settings. `docs/bench.md` says what each keeps and waits for.
 
-use super::figure::Figure::{self, Ask, Bulk, Drain, HotKey, Keys, P99, Processor, Retries, Steps, Submit};
+use super::figure::Figure::{
+    self, Ask, Bulk, Cold, Drain, HotKey, Keys, P99, Processor, Retries, Steps, Submit, Timeout,
+};
 use super::figure::Language::{self, Node, Python, Rust};
 use super::figure::STORES;
+use super::program::FILL;
 use crate::options::BackendName::{self, Postgres, Redis, Sqlite};
 
 pub(super) const OURS: &str = "Leasehold";
 pub(super) const TEMPORAL: &str = "Temporal's development server";
 
 const PACED: &[Figure] = &[P99, Processor];
+const SUBMITS: &[Figure] = &[Bulk, Retries, Submit];
+
+/// A bulk submission has so many times the jobs of a drain. It would otherwise be over in less than half a second.
+const BULK_FACTOR: usize = 4;
 
 /// A system in one language.
 pub(super) struct Side {
@@ -87,7 +94,8 @@ static SIDES: [Side; 17] = [
         Rust,
         Launch::Bench,
         &[
-            default("default, in the node", &[Drain, Bulk, Retries]),
+            default("default, in the node", &[Drain]),
+            default("default, in the node", &[Bulk, Retries]),
             default("default, over HTTP", &[Submit, Steps]),
             tuned("256 slots, prefetch 500, in the node", &[Drain]),
             tuned("in the node", &[Submit, Steps]),
@@ -97,10 +105,13 @@ static SIDES: [Side; 17] = [
         Node,
         Launch::Sdk("leasehold.js"),
         &[
-            default("default", &[Drain, Bulk, Steps]),
-            default("default", &[Retries, Submit]),
+            default("default", &[Drain, Steps]),
+            default("default", SUBMITS),
             default("default", PACED),
+            default("default", &[Timeout]),
+            default("default", &[Cold]),
             tuned("100 slots, prefetch 500", &[Drain]),
+            tuned("100 slots, prefetch 500", &[Timeout]),
         ],
     ),
     ours(
@@ -112,8 +123,8 @@ static SIDES: [Side; 17] = [
         Python,
         Launch::Sdk("with_leasehold.py"),
         &[
-            default("default", &[Drain, Bulk, Steps]),
-            default("default", &[Retries, Submit]),
+            default("default", &[Drain, Steps]),
+            default("default", SUBMITS),
             default("default", PACED),
             tuned("256 slots, prefetch 500", &[Drain]),
         ],
@@ -126,7 +137,8 @@ static SIDES: [Side; 17] = [
         stores: &[Postgres],
         settings: &[
             polling("one job a second for each core"),
-            tuned("16 handlers, 500 fetched ahead, batched completion", &[Drain, Bulk]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Drain]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Bulk]),
         ],
     },
     Side {
@@ -137,7 +149,10 @@ static SIDES: [Side; 17] = [
         stores: &[Postgres],
         settings: &[
             default("16 handlers", &[Drain, Submit]),
-            tuned("16 handlers, 500 fetched ahead, batched completion", &[Drain, Bulk, Retries]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Drain]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Timeout]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Cold]),
+            tuned("16 handlers, 500 fetched ahead, batched completion", &[Bulk, Retries]),
             tuned("16 handlers, 500 fetched ahead, batched completion", PACED),
         ],
     },
@@ -149,7 +164,10 @@ static SIDES: [Side; 17] = [
         stores: &[Postgres],
         settings: &[
             polling("one job every 2 s"),
-            tuned("4 workers, batches of 250, no pause", &[Drain, Bulk, Retries]),
+            tuned("4 workers, batches of 250, no pause", &[Drain]),
+            tuned("4 workers, batches of 250, no pause", &[Timeout]),
+            tuned("4 workers, batches of 250, no pause", &[Cold]),
+            tuned("4 workers, batches of 250, no pause", SUBMITS),
         ],
     },
     Side {
@@ -179,7 +197,8 @@ static SIDES: [Side; 17] = [
         stores: &[Postgres],
         settings: &[
             default("one handler", &[Drain]),
-            tuned("4 processes of 16 handlers, 8 connections, finished jobs deleted", &[Drain, Bulk, Retries, Submit]),
+            tuned("4 processes of 16 handlers, 8 connections, finished jobs deleted", &[Drain]),
+            tuned("4 processes of 16 handlers, 8 connections, finished jobs deleted", SUBMITS),
             tuned("16 handlers, 8 connections, finished jobs deleted", PACED),
         ],
     },
@@ -191,7 +210,10 @@ static SIDES: [Side; 17] = [
         stores: &[Redis],
         settings: &[
             default("one handler", &[Drain]),
-            tuned("100 handlers, finished jobs deleted", &[Drain, Bulk, Retries, Submit]),
+            tuned("100 handlers, finished jobs deleted", &[Drain]),
+            tuned("100 handlers, finished jobs deleted", &[Timeout]),
+            tuned("100 handlers, finished jobs deleted", &[Cold]),
+            tuned("100 handlers, finished jobs deleted", SUBMITS),
             tuned("100 handlers, finished jobs deleted", PACED),
         ],
     },
@@ -203,7 +225,8 @@ static SIDES: [Side; 17] = [
         stores: &[Redis],
         settings: &[
             default("prefork, one process for each core", &[Drain]),
-            tuned("2 solo workers, prefetch 500, protocol 1, no gossip", &[Drain, Bulk, Retries, Submit]),
+            tuned("2 solo workers, prefetch 500, protocol 1, no gossip", &[Drain]),
+            tuned("2 solo workers, prefetch 500, protocol 1, no gossip", SUBMITS),
             tuned("prefork with 8 processes, protocol 1, no gossip", PACED),
         ],
     },
@@ -215,7 +238,8 @@ static SIDES: [Side; 17] = [
         stores: &[Redis],
         settings: &[
             default("10 handlers", &[Drain]),
-            tuned("2 processes of 32 handlers, finished jobs deleted", &[Drain, Bulk, Retries, Submit]),
+            tuned("2 processes of 32 handlers, finished jobs deleted", &[Drain]),
+            tuned("2 processes of 32 handlers, finished jobs deleted", SUBMITS),
             tuned("32 handlers, finished jobs deleted", PACED),
         ],
     },
@@ -267,15 +291,29 @@ pub(super) struct Run {
 }
 
 impl Run {
+    /// Returns its number of jobs, given that of a drain.
+    pub fn count(&self, drained: usize) -> usize {
+        if self.setting.figures.contains(&Bulk) { drained * BULK_FACTOR } else { drained }
+    }
+
+    /// Returns the arguments of the process that must first submit a backlog, if the run needs one.
+    pub fn fill_arguments(&self, count: usize) -> Option<Vec<String>> {
+        self.figures.contains(&Cold).then(|| self.arguments_for(count, FILL))
+    }
+
     /// Returns the arguments of its program, up to the address. `measure.js` describes them.
     pub fn arguments(&self, count: usize) -> Vec<String> {
+        let figures: Vec<_> = self.figures.iter().map(|figure| figure.source()).collect();
+        self.arguments_for(count, &figures.join(","))
+    }
+
+    fn arguments_for(&self, count: usize, figures: &str) -> Vec<String> {
         let setting = match self.setting.kind {
             Kind::Tuned => "fastest",
             _ if self.side.system == OURS => "plain",
             _ => "default",
         };
-        let figures: Vec<_> = self.figures.iter().map(|figure| figure.source()).collect();
-        vec![setting.to_owned(), count.to_string(), figures.join(",")]
+        vec![setting.to_owned(), count.to_string(), figures.to_owned()]
     }
 }
 
@@ -314,6 +352,19 @@ mod tests {
     }
 
     #[test]
+    fn all_sides_drain_and_submit_the_same_number_of_jobs() {
+        for run in STORES.into_iter().flat_map(runs) {
+            for figure in &run.figures {
+                match figure {
+                    Drain | Timeout | Cold => assert_eq!(run.count(1), 1, "{}", run.setting.text),
+                    Bulk | Retries => assert_eq!(run.count(1), BULK_FACTOR, "{}", run.setting.text),
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    #[test]
     fn we_run_only_the_figures_in_which_we_meet_a_peer() {
         let ours = |store, language| -> Vec<_> {
             let runs = runs(store).into_iter().filter(|run| run.side.system == OURS && run.side.language == language);
@@ -321,6 +372,6 @@ mod tests {
         };
         assert_eq!(ours(Sqlite, Python), [Steps]);
         assert_eq!(ours(Sqlite, Rust), [Drain, Submit, Steps]);
-        assert_eq!(ours(Redis, Node), [Drain, Bulk, Retries, Submit, P99, Processor]);
+        assert_eq!(ours(Redis, Node), [Drain, Bulk, Retries, Submit, P99, Processor, Timeout, Cold]);
     }
 }

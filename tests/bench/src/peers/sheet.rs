@@ -20,6 +20,24 @@ pub(super) struct Sample {
     pub cut_off: bool,
 }
 
+/// The result of comparing two series.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verdict {
+    Loss,
+    Tie,
+    Win,
+}
+
+impl Verdict {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Loss => "loss",
+            Self::Tie => "tie",
+            Self::Win => "win",
+        }
+    }
+}
+
 /// The values of one system with one setting, one for each round.
 #[derive(Debug, PartialEq)]
 pub(super) struct Series {
@@ -42,6 +60,20 @@ impl Series {
     /// Returns how many times better it is than the other.
     pub fn ratio(&self, other: &Self) -> f64 {
         self.figure.ratio(self.median(), other.median())
+    }
+
+    /// A side wins only if its worst round beats the other's best.
+    pub fn verdict(&self, other: &Self) -> Verdict {
+        let beats = |one: &Self, rival: &Self| {
+            one.values.iter().all(|&value| rival.values.iter().all(|&theirs| self.figure.ratio(value, theirs) > 1.0))
+        };
+        if beats(self, other) {
+            Verdict::Win
+        } else if beats(other, self) {
+            Verdict::Loss
+        } else {
+            Verdict::Tie
+        }
     }
 
     fn is_of(&self, store: BackendName, run: &Run, figure: Figure) -> bool {

@@ -2,7 +2,7 @@
 
 use super::figure::{Figure, Language, STORES, store_title};
 use super::roster::{Kind, OURS};
-use super::sheet::{Series, Sheet, best};
+use super::sheet::{Series, Sheet, Verdict, best};
 use crate::BenchResult;
 use crate::options::BackendName;
 
@@ -28,10 +28,12 @@ pub(super) struct Row<'a> {
 pub(super) fn rows(sheet: &Sheet) -> Vec<Row<'_>> {
     let row = |language: Language, figure, store| {
         let ours = || sheet.of(store, figure).filter(|series| series.system == OURS && series.language == language);
-        let peers = sheet.of(store, figure).filter(|series| series.system != OURS && language.meets(series.language));
+        let peers =
+            || sheet.of(store, figure).filter(|series| series.system != OURS && language.meets(series.language));
         let default = ours().find(|series| series.kind == Kind::Default)?;
         let tuned = best(ours()).filter(|series| series.ratio(default) > 1.0);
-        Some(Row { default, tuned, peer: best(peers)? })
+        let peer = best(peers().filter(|series| series.language == language)).or_else(|| best(peers()))?;
+        Some(Row { default, tuned, peer })
     };
     let mut rows = Vec::new();
     for language in Language::ALL {
@@ -51,13 +53,22 @@ impl Row<'_> {
         self.tuned.unwrap_or(self.default).ratio(self.peer)
     }
 
-    fn is_lost(&self) -> bool {
-        self.default_ratio() < 1.0
+    fn default_verdict(&self) -> Verdict {
+        self.default.verdict(self.peer)
+    }
+
+    fn best_verdict(&self) -> Verdict {
+        self.tuned.unwrap_or(self.default).verdict(self.peer).max(self.default_verdict())
+    }
+
+    /// Returns false if the sides use different languages, so that the ratio partly compares those.
+    pub fn counts(&self) -> bool {
+        self.peer.language == self.default.language
     }
 
     /// Returns the peer's name, with its language if that is not ours.
     pub fn peer_name(&self) -> String {
-        if self.peer.language == self.default.language {
+        if self.counts() {
             return self.peer.system.clone();
         }
         format!("{} ({})", self.peer.system, self.peer.language.title())
@@ -65,9 +76,14 @@ impl Row<'_> {
 
     /// Returns the cells of [`COLUMNS`].
     fn cells(&self) -> String {
-        let ratio = |ours: &Series| match ours.ratio(self.peer) {
-            lost if lost < 1.0 => format!("**{}**", number(lost)),
-            won => number(won),
+        let ratio = |ours: &Series| {
+            let ratio = number(ours.ratio(self.peer));
+            match ours.verdict(self.peer) {
+                _ if !self.counts() => format!("({ratio})"),
+                Verdict::Loss => format!("**{ratio}**"),
+                Verdict::Tie => format!("{ratio} tie"),
+                Verdict::Win => ratio,
+            }
         };
         let ratios: Vec<_> = [self.default].into_iter().chain(self.tuned).map(ratio).collect();
         let tuned = self.tuned.map(value).unwrap_or_default();
@@ -111,34 +127,45 @@ pub(super) fn mixed(rows: &[Row<'_>]) -> String {
     lines.join("\n")
 }
 
-/// Returns the sentence that counts the losses.
-pub(super) fn score(rows: &[Row<'_>]) -> String {
-    let by_default = rows.iter().filter(|row| row.is_lost()).count();
-    let at_best = rows.iter().filter(|row| row.best_ratio() < 1.0).count();
-    format!("Of {} figures, we lose {by_default} with our defaults and {at_best} with our best setting.", rows.len())
+/// Returns the sentences that count wins, ties and losses.
+pub(super) fn score<'a>(rows: &[Row<'a>]) -> String {
+    let counted = || rows.iter().filter(|row| row.counts());
+    let tally = |verdict: fn(&Row<'a>) -> Verdict| {
+        let count = |wanted| counted().filter(|row| verdict(row) == wanted).count();
+        format!("win {}, tie {} and lose {}", count(Verdict::Win), count(Verdict::Tie), count(Verdict::Loss))
+    };
+    format!(
+        "Of {} comparisons in the same language, our defaults {}. Our best settings {}.",
+        counted().count(),
+        tally(Row::default_verdict),
+        tally(Row::best_verdict)
+    )
 }
 
-/// Returns the rows of the README. Its defaults lose as often as in all rows, as far as [`ALWAYS`] allows.
+/// Returns the rows of the README. Its defaults lose and tie as often as in the score, as far as [`ALWAYS`] allows.
 ///
-/// Nobody picks the others: they lie at even distances among the losses, and among the wins, by their ratios.
+/// Nobody picks the others: they lie at even distances among the losses, the ties and the wins, by their ratios.
 pub(super) fn sample<'a>(rows: &[Row<'a>]) -> BenchResult<Vec<Row<'a>>> {
     let is_fixed = |row: &Row<'_>| {
         row.default.language == Language::Node && ALWAYS.contains(&(row.default.store, row.default.figure))
     };
-    let (mut chosen, mut others): (Vec<_>, Vec<_>) = rows.iter().copied().partition(is_fixed);
+    let counted: Vec<_> = rows.iter().copied().filter(Row::counts).collect();
+    let (mut chosen, mut others): (Vec<_>, Vec<_>) = counted.iter().copied().partition(is_fixed);
     if chosen.len() < ALWAYS.len() {
         return Err("the README needs the drain on PostgreSQL and ten steps on SQLite, both from Node".into());
     }
-    let lost = |rows: &[Row<'_>]| rows.iter().filter(|row| row.is_lost()).count();
-    let share = (SAMPLED as f64 * lost(rows) as f64 / rows.len() as f64).round() as usize;
-    let free = SAMPLED - chosen.len();
-    let more_losses = share.saturating_sub(lost(&chosen)).min(free);
+
     others.sort_by(|one, other| one.default_ratio().total_cmp(&other.default_ratio()));
-    let (losses, wins) = others.split_at(lost(&others));
-    for (group, count) in [(losses, more_losses), (wins, free - more_losses)] {
+    for verdict in [Verdict::Loss, Verdict::Tie, Verdict::Win] {
+        // Rounding the running total makes the three shares add up.
+        let no_better = |rows: &[Row<'_>]| rows.iter().filter(|row| row.default_verdict() <= verdict).count();
+        let share = (SAMPLED as f64 * no_better(&counted) as f64 / counted.len() as f64).round() as usize;
+        let count = share.saturating_sub(no_better(&chosen)).min(SAMPLED - chosen.len());
+
+        let group: Vec<_> = others.iter().copied().filter(|row| row.default_verdict() == verdict).collect();
         chosen.extend((0..count).filter_map(|place| group.get((2 * place + 1) * group.len() / (2 * count))));
     }
-    Ok(rows.iter().copied().filter(|row| chosen.contains(row)).collect())
+    Ok(counted.into_iter().filter(|row| chosen.contains(row)).collect())
 }
 
 /// Returns the median with its unit.
@@ -166,7 +193,7 @@ mod tests {
     #[test]
     fn our_default_and_our_best_meet_the_best_peer() {
         let sheet = sheet(
-            "Valkey,Node,drain,Leasehold,default,1/s,0,100 200 900,whole,s\n\
+            "Valkey,Node,drain,Leasehold,default,1/s,0,100 200 300,whole,s\n\
              Valkey,Node,drain,Leasehold,tuned,1/s,0,4000,whole,s\n\
              Valkey,Node,drain,A,default,1/s,0,50,cut,s\n\
              Valkey,Node,drain,B,tuned,1/s,0,400 2000 1000,whole,s\n\
@@ -183,16 +210,41 @@ mod tests {
         let expected = [
             "| Jobs completed (Node, Valkey) | 200/s | 4,000/s | B 1,000/s | **0.20**, 4.00 |",
             "| p99 latency under steady load (Node, Valkey) | 25 ms |  | A 50 ms | 2.00 |",
-            "| Jobs completed (Rust, Valkey) | 2,500/s |  | B (Node) 1,000/s | 2.50 |",
+            "| Jobs completed (Rust, Valkey) | 2,500/s |  | B (Node) 1,000/s | (2.50) |",
         ];
         assert_eq!(table.lines().skip(2).collect::<Vec<_>>(), expected);
-        assert_eq!(score(&rows(&sheet)), "Of 3 figures, we lose 1 with our defaults and 0 with our best setting.");
+        assert_eq!(
+            score(&rows(&sheet)),
+            "Of 2 comparisons in the same language, our defaults win 1, tie 0 and lose 1. \
+             Our best settings win 2, tie 0 and lose 0."
+        );
+    }
+
+    #[test]
+    fn overlapping_rounds_are_a_tie_on_either_side_of_one() {
+        use Verdict::{Loss, Tie, Win};
+        let cases = [("1 2 3", [Loss, Win]), ("1 2 4", [Tie, Tie]), ("5 8 9", [Tie, Tie]), ("7 8 9", [Win, Loss])];
+        for (ours, verdicts) in cases {
+            for (figure, expected) in ["drain", "p99"].into_iter().zip(verdicts) {
+                let opening = format!("Valkey,Node,{figure}");
+                let lines = format!("{opening},Leasehold,default,,,{ours},whole,s\n{opening},A,tuned,,,4 5 6,whole,s");
+                assert_eq!(rows(&sheet(&lines).unwrap())[0].default_verdict(), expected, "{figure} {ours}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_peer_in_our_language_goes_before_a_faster_one_in_another() {
+        let lines = "Valkey,Rust,bulk,Leasehold,default,,,2,whole,s\n\
+                     Valkey,Rust,bulk,A,tuned,,,1,whole,s\n\
+                     Valkey,Node,bulk,B,tuned,,,3,whole,s";
+        assert_eq!(rows(&sheet(lines).unwrap())[0].peer_name(), "A");
     }
 
     #[test]
     fn the_readme_loses_as_often_as_the_page() {
         let cases = STORES.into_iter().flat_map(|store| Figure::ALL.map(|figure| (store_title(store), figure)));
-        for (losses, expected) in [(0, 0), (7, 2), (15, 4), (22, 6), (30, 8)] {
+        for (losses, expected) in [(0, 0), (9, 2), (18, 4), (27, 6), (36, 8)] {
             let lines = cases.clone().enumerate().map(|(place, (store, figure))| {
                 let ours = if (place < losses) == figure.is_rate() { 1 } else { 3 };
                 let opening = format!("{store},Node,{}", figure.name());
@@ -200,7 +252,8 @@ mod tests {
             });
             let sheet = sheet(&lines.collect::<Vec<_>>().join("\n")).unwrap();
             let sample = sample(&rows(&sheet)).unwrap();
-            assert_eq!((sample.len(), sample.iter().filter(|row| row.is_lost()).count()), (SAMPLED, expected));
+            let lost = sample.iter().filter(|row| row.default_verdict() == Verdict::Loss).count();
+            assert_eq!((sample.len(), lost), (SAMPLED, expected));
             let table = mixed(&sample);
             assert!(table.contains("Jobs completed (Node, PostgreSQL)"));
             assert!(table.contains("Ten-step workflows completed (Node, SQLite)"));

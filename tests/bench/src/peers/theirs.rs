@@ -27,8 +27,14 @@ impl Site {
     }
 
     /// Runs a command with the address of an empty store as its last argument, and removes the data afterwards.
-    async fn run(&self, command: &[String], count: usize) -> BenchResult<Output> {
-        let run = |address| async move { program::run(&[command, &[address]].concat(), count).await };
+    async fn run(&self, command: &[String], run: &Run, count: usize) -> BenchResult<Output> {
+        let run = |address: String| async move {
+            let with = |arguments: Vec<String>| [command, &arguments, std::slice::from_ref(&address)].concat();
+            if let Some(arguments) = run.fill_arguments(count) {
+                program::run(&with(arguments), count).await?.check_filled()?;
+            }
+            program::run(&with(run.arguments(count)), count).await
+        };
         match self {
             Self::Postgres(url) => {
                 let mut connection = PgConnection::connect(&format!("{url}postgres")).await?;
@@ -53,6 +59,6 @@ impl Site {
 
     /// Measures a peer once. Its program is `command`.
     pub async fn measure(&self, command: Vec<String>, run: &Run, count: usize) -> BenchResult<Vec<Sample>> {
-        self.run(&[command, run.arguments(count)].concat(), count).await?.samples(&run.figures, count)
+        self.run(&command, run, count).await?.samples(&run.figures, count)
     }
 }
