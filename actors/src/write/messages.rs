@@ -2,10 +2,11 @@
 
 use crate::env::read_order::LaneTicket;
 use crate::write::commit_queue::Settled;
+use crate::write::dispatcher::Demand;
 use crate::write::gather::Round;
 use crate::write::line::Place;
 use crate::write::permits::{Permit, Permits};
-use leasehold_backend::{DueEntry, Loaded, ReadyGroup, StoreResult, Taken, Wanted};
+use leasehold_backend::{Acknowledged, DueEntry, Loaded, ReadyGroup, StoreResult, Taken, Wanted};
 use leasehold_contract::{Assignment, EngineResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{Command, Reply};
@@ -32,6 +33,8 @@ pub struct Submit {
     pub port: oneshot::Sender<EngineResult<Reply>>,
     /// Its share of the bound on commands.
     pub permit: Option<Permit>,
+    /// For the delivery of an intent, a commit of its sender that the store must still have.
+    pub(crate) cause: Option<Box<Acknowledged>>,
 }
 
 /// A claim for a worker: any work of these lanes that it can do.
@@ -57,8 +60,10 @@ pub struct ClaimRequest {
     pub group: Option<Arc<ReadyGroup>>,
     /// The last [band](leasehold_core::record::band) that it may take. Other work waits ahead of any later one.
     pub floor: i64,
-    /// True if the worker has no slot for these executions.
-    pub(crate) is_prefetch: bool,
+    /// The last rank that it may take. A later one would pass too much older work.
+    pub(crate) horizon: i64,
+    /// The most that its executions may demand of the worker.
+    pub(crate) allows: Demand,
     /// Its place among the claims that may ask a quota.
     pub place: Option<Arc<Place>>,
     /// Its share in the matching that it came from, until it has reached its partition.
@@ -209,6 +214,8 @@ pub enum PartitionMsg {
     Watch(Uuid, Watcher),
     /// Set aside the ready work of a quota key.
     SetAside(Arc<FullKey>),
+    /// The stored work of a group will be claimed soon. Its executions have about so many bytes each.
+    Upcoming(Arc<ReadyGroup>, usize),
     /// Say again what is ready, in full.
     Advertise,
     /// The stored index was mended.

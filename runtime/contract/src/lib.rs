@@ -90,10 +90,11 @@ pub use suspension::{
     PendingWaitpointPage, ResumeSignal, RotateHmacSecret, SeedHmacSecret, SuspendArgs, SuspendOutcome, SuspendedPage,
     Suspension, SuspensionView, WaitpointName, WaitpointTokenRead,
 };
-pub use terms::{TIMEOUTS_CAPABILITY, TaskTerms};
+pub use terms::{PREFETCH_LEASE_MS_MIN, TIMEOUTS_CAPABILITY, TaskTerms};
 pub use transcript::{STEP_RETRY, Transcript};
 pub use work::{
     Assignment, CREDITS_MAX, Ending, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work, may_be_prefetched,
+    next_timeout_ms,
 };
 
 pub use leasehold_core::command::flow::{

@@ -8,6 +8,13 @@ use utoipa::ToSchema;
 
 pub use leasehold_core::capability::TIMEOUTS_CAPABILITY;
 
+/// The shortest timeout of a prefetched task. A worker lets a task wait for a tenth of its limit, and at most 1 s.
+pub(crate) const PREFETCH_TIMEOUT_MS_MIN: u64 = 10_000;
+
+/// The shortest lease of a prefetched task with a timeout. The lease must outlast the pause in its renewals.
+#[doc(hidden)]
+pub const PREFETCH_LEASE_MS_MIN: u64 = 6000;
+
 /// The limits of a claimed execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -29,6 +36,10 @@ pub struct TaskTerms {
     /// The time at which this attempt times out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempt_timeout_at: Option<TimestampMs>,
+    /// True if the timeout does not keep the task from being prefetched. The worker makes up for the wait before the
+    /// start by sending no renewal for that long after `attempt_timeout_at`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub timeout_allows_prefetch: bool,
     /// The time at which the execution expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline_at: Option<TimestampMs>,
@@ -55,6 +66,8 @@ impl TaskTerms {
             quota_policy_id: execution.quota_policy_id(),
             budget_ids: execution.budget_ids().to_vec(),
             attempt_timeout_at: execution.attempt_timeout_at(),
+            timeout_allows_prefetch: execution.timeout_on_call_ms().is_some_and(|ms| ms >= PREFETCH_TIMEOUT_MS_MIN)
+                && execution.lease.as_ref().is_some_and(|lease| lease.ttl_ms >= PREFETCH_LEASE_MS_MIN),
             deadline_at: execution.deadline_at,
             start_by: execution.start_by().filter(|_| execution.total_attempt_count == 1),
             first_start: execution.start_by().is_some() && execution.is_first_claim(),
@@ -65,8 +78,13 @@ impl TaskTerms {
 
     /// Returns true if the task may wait in a worker's buffer. Rates and time limits count from the claim.
     pub const fn may_wait(&self) -> bool {
+        self.attempt_timeout_at.is_none() && self.may_wait_briefly()
+    }
+
+    /// Returns true if the task may wait in an earned prefetch, which holds it for a fraction of a second.
+    pub(crate) const fn may_wait_briefly(&self) -> bool {
         self.quota_policy_id.is_none()
-            && self.attempt_timeout_at.is_none()
+            && (self.attempt_timeout_at.is_none() || self.timeout_allows_prefetch)
             && self.deadline_at.is_none()
             && self.start_by.is_none()
     }

@@ -1,5 +1,6 @@
 //! Taking work: claims that wait, and the task they hand out.
 
+use crate::terms::PREFETCH_TIMEOUT_MS_MIN;
 use crate::{ActorTask, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -7,8 +8,8 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
-use leasehold_core::record::Execution;
 use leasehold_core::record::group::GROUP_TAG;
+use leasehold_core::record::{AttemptTimeout, Execution};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::trace::TraceContext;
@@ -76,13 +77,16 @@ pub struct Assignment {
     pub actor: Option<Box<ActorTask>>,
     /// True if its lane takes fair turns. A long prefetch would undo them.
     pub fair: bool,
+    /// The time by which its claim may precede its arrival. A remote worker measures it, and it is never sent.
+    #[doc(hidden)]
+    pub transit: Duration,
 }
 
 impl Assignment {
     /// Takes a task as `poll_tasks` returns it, with the trace among its tags.
     pub fn new(mut task: Task, steps: Option<TaskSteps>) -> Self {
         let trace = TraceContext::lift(&mut task.tags).map(Box::new);
-        Self { task, steps, trace, terms: None, actor: None, fair: false }
+        Self { task, steps, trace, terms: None, actor: None, fair: false, transit: Duration::ZERO }
     }
 
     /// Sets its limits.
@@ -107,7 +111,7 @@ impl Assignment {
     #[doc(hidden)]
     pub fn may_be_prefetched(&self) -> bool {
         let is_plain = |terms: &TaskTerms| {
-            terms.may_wait()
+            terms.may_wait_briefly()
                 && terms.budget_ids.is_empty()
                 && spares_a_reclaim(self.lease_reclaim_count, terms.max_reclaim_count)
         };
@@ -129,19 +133,29 @@ impl Assignment {
 
 /// Returns true if a ready execution has the same outcome when it waits in a worker for a slot.
 ///
-/// Limits and timeouts count from the claim, fair turns end there, and a message keeps its mailbox waiting.
+/// Limits and deadlines count from the claim, fair turns end there, and a message keeps its mailbox waiting.
 /// A member of a group could start after the cancel of its group has returned.
+/// One with a [timeout](next_timeout_ms) also needs a worker that makes up for the wait.
 #[doc(hidden)]
 pub fn may_be_prefetched(execution: &Execution) -> bool {
-    let timeouts = execution.spec.policy.as_ref().and_then(|policy| policy.timeout_policy.as_ref());
-    let has_timeout = timeouts.is_some_and(|timeouts| timeouts.attempt_timeout_ms.is_some_and(|ms| ms > 0));
-    let has_time_limit = has_timeout || execution.attempt_timeout.is_some() || execution.expires_at().is_some();
-    !has_time_limit
+    next_timeout_ms(execution).is_none_or(|ms| ms >= PREFETCH_TIMEOUT_MS_MIN)
+        && execution.expires_at().is_none()
         && execution.limits().next().is_none()
         && !execution.is_fair()
         && !execution.is_message()
         && !execution.tags.contains_key(GROUP_TAG)
         && spares_a_reclaim(execution.lease_reclaim_count, execution.reclaim_cap(None))
+}
+
+/// Returns the timeout that a ready execution gets with its next claim.
+#[doc(hidden)]
+pub fn next_timeout_ms(execution: &Execution) -> Option<u64> {
+    match execution.attempt_timeout {
+        Some(AttemptTimeout::Remaining(ms)) => Some(ms),
+        // The timeout of a lost lease is still running, so no time is certain.
+        Some(AttemptTimeout::At(_)) => Some(0),
+        None => execution.spec.policy.as_ref()?.timeout_policy.as_ref()?.attempt_timeout_ms.filter(|ms| *ms > 0),
+    }
 }
 
 /// The kill of a worker costs each of its waiting tasks a reclaim. That must happen once at most, and never fail one.

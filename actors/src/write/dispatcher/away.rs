@@ -46,6 +46,12 @@ impl Away {
         self.needs.values().any(|(needs, _)| !needs.groups.is_empty())
     }
 
+    /// Iterates over the lanes that have work. A lane may appear several times.
+    pub fn lanes(&self) -> impl Iterator<Item = &LaneId> {
+        let all = self.needs.values().flat_map(|(needs, _)| &needs.groups);
+        all.filter(|need| need.count > 0).map(|need| &need.lane_id)
+    }
+
     /// Replaces the needs of a node, unless newer ones are known.
     pub fn set(&mut self, node: NodeId, needs: Needs, is_far: bool) {
         let known = self.needs.entry(node).or_default();

@@ -1,9 +1,12 @@
 //! Holds the heads of partitions and the credits of workers, and matches them.
 
+mod prefetch;
+
 use super::away::{AHEAD_MS, Away, FETCH_MAX, Fetch};
-use super::head::Head;
+use super::head::{Demand, Head};
 use super::heads::{Heads, Portion, Turn};
 use super::needs::Floors;
+use super::open_lanes::{OpenLanes, Pass};
 use super::rounds::FairLanes;
 use super::{WorkerKey, WorkerSpec};
 use crate::write::gather::Round;
@@ -17,7 +20,6 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::record::{band, last_of_band};
-use leasehold_fleet::PREFETCH_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -35,8 +37,6 @@ struct Worker {
     credits: u32,
     /// The number of its last credits for which it has no slot.
     prefetch: u32,
-    /// The bytes that those may still bring. They rest without it, from the end of a backlog to its next offer.
-    prefetch_room: Option<PollRoom>,
     room: Option<PollRoom>,
     /// The most free slots that it has had.
     size: u32,
@@ -88,10 +88,11 @@ pub(super) struct Board {
     were_away: BTreeSet<LaneId>,
     line: Arc<Line>,
     workers: BTreeMap<WorkerKey, Worker>,
-    /// Of all workers together.
-    credits: u64,
-    /// Number of workers with credits, per lane.
-    open_lanes: BTreeMap<LaneId, usize>,
+    open_lanes: OpenLanes,
+    /// The bytes that each worker's prefetch may still bring. It has none from the end of a backlog to its next offer.
+    prefetching: BTreeMap<WorkerKey, PollRoom>,
+    /// True if the store's format lets a worker take a timeout off its timer.
+    pub(super) has_timeouts_on_call: bool,
     /// First worker of the next round. It rotates so that no worker is always first.
     turn: WorkerKey,
     /// The dispatcher has been told to match.
@@ -116,8 +117,9 @@ impl Default for Board {
             were_away: BTreeSet::new(),
             line: Arc::default(),
             workers: BTreeMap::new(),
-            credits: 0,
-            open_lanes: BTreeMap::new(),
+            open_lanes: OpenLanes::default(),
+            prefetching: BTreeMap::new(),
+            has_timeouts_on_call: false,
             turn: WorkerKey(0),
             match_queued: false,
             round: None,
@@ -131,7 +133,7 @@ impl Default for Board {
 impl Board {
     /// Returns true if there are both credits and heads.
     pub(super) fn is_open(&self) -> bool {
-        self.credits > 0 && (!self.heads.is_empty() || self.away.as_ref().is_some_and(Away::has_work))
+        !self.open_lanes.is_empty() && (!self.heads.is_empty() || self.away.as_ref().is_some_and(Away::has_work))
     }
 
     /// Returns true if the store has room for another claim.
@@ -150,7 +152,7 @@ impl Board {
 
     /// Returns true if a worker of this lane has credits.
     pub(super) fn is_lane_open(&self, lane: &LaneId) -> bool {
-        self.open_lanes.contains_key(lane)
+        self.open_lanes.contains(lane)
     }
 
     pub(super) fn free_slots(&self) -> BTreeMap<LaneId, u64> {
@@ -204,10 +206,7 @@ impl Board {
             // Whoever waits finds the sink closed.
             return;
         }
-        self.workers.insert(
-            key,
-            Worker { spec, sink, room, credits: 0, prefetch: 0, prefetch_room: None, size: 0, was_away: false },
-        );
+        self.workers.insert(key, Worker { spec, sink, room, credits: 0, prefetch: 0, size: 0, was_away: false });
         self.credit(key, credits);
     }
 
@@ -217,30 +216,14 @@ impl Board {
         }
     }
 
-    /// Adds credits, and sets for how many of all its credits the worker has no slot.
-    pub(super) fn credit_ahead(&mut self, key: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
-        let prefetches = is_wanted && prefetch > 0 && self.may_prefetch(key);
-        let Some(worker) = self.workers.get_mut(&key) else { return };
-        worker.prefetch = prefetch;
-        worker.prefetch_room =
-            prefetches.then(|| worker.room.clone().unwrap_or_else(|| PollRoom::new(PREFETCH_BYTES_MAX)));
-        self.credit(key, credits);
-    }
-
     fn set_credits(&mut self, key: WorkerKey, credits: u32) {
         let Some(worker) = self.workers.get_mut(&key) else { return };
         let before = std::mem::replace(&mut worker.credits, credits);
         worker.size = worker.size.max(worker.free_slots());
-        self.credits = self.credits - u64::from(before) + u64::from(credits);
-        if (before == 0) == (credits == 0) {
-            return;
-        }
-        for lane in &worker.spec.lanes {
-            let open = self.open_lanes.entry(lane.clone()).or_default();
-            *open = if credits == 0 { *open - 1 } else { *open + 1 };
-            if *open == 0 {
-                self.open_lanes.remove(lane);
-            }
+        match (before, credits) {
+            (0, 1..) => self.open_lanes.insert(key, &worker.spec.lanes),
+            (1.., 0) => self.open_lanes.remove(key, &worker.spec.lanes),
+            _ => {}
         }
     }
 
@@ -249,6 +232,7 @@ impl Board {
         let left = self.workers.get(&key)?.credits;
         self.set_credits(key, 0);
         self.workers.remove(&key);
+        self.prefetching.remove(&key);
         Some(left)
     }
 
@@ -264,9 +248,12 @@ impl Board {
         if !self.is_open() {
             return matches;
         }
-        let order: Vec<_> =
-            self.workers.range(self.turn..).chain(self.workers.range(..self.turn)).map(|(key, _)| *key).collect();
-        for &key in &order {
+
+        let first = self.turn;
+        let mut pass = Pass::new(&self.open_lanes, first, self.heads.lanes().chain(self.lanes_away()));
+        while self.has_room()
+            && let Some(key) = pass.next(&self.open_lanes, |lane| self.has_work(lane))
+        {
             let mut fetches = Vec::new();
             while let Some(worker) = self.workers.get(&key).filter(|worker| worker.credits > 0 && self.has_room()) {
                 if worker.sink.is_closed() || worker.room.as_ref().is_some_and(PollRoom::is_closed) {
@@ -287,34 +274,17 @@ impl Board {
             }
             self.send(fetches);
         }
-        for key in order {
-            while let Some(found) = self.prefetch(key, claim_batch) {
-                matches.extend(found);
-            }
-        }
+
+        self.prefetch_all(first, claim_batch, &mut matches);
         matches
     }
 
-    /// Returns true if a worker has a backlog here that may wait, and no other node offers it another priority.
-    ///
-    /// Other nodes do not say whether their work may wait, so that needs a free slot.
-    fn may_prefetch(&self, key: WorkerKey) -> bool {
-        let Some(Worker { spec, .. }) = self.workers.get(&key) else { return false };
-        let (lanes, offered) = (&spec.lanes, &spec.capabilities);
-        let elsewhere = self.away.as_ref().and_then(|away| away.rank(lanes, offered, None));
-        self.heads.prefetch_band(lanes, offered).is_some_and(|home| elsewhere.is_none_or(|rank| band(rank) == home))
+    fn lanes_away(&self) -> impl Iterator<Item = &LaneId> {
+        self.away.iter().flat_map(Away::lanes)
     }
 
-    /// Spends credits for which a worker has no slot, if the work that is next for it may wait.
-    fn prefetch(&mut self, key: WorkerKey, claim_batch: u32) -> Option<Vec<Match>> {
-        let worker = self.workers.get(&key).filter(|worker| worker.credits > 0 && worker.free_slots() == 0)?;
-        worker.prefetch_room.as_ref().filter(|room| !room.is_closed() && self.has_room())?;
-        if !self.may_prefetch(key) {
-            self.workers.get_mut(&key)?.prefetch_room = None;
-            return None;
-        }
-        let Choice::Home(turn, floor) = self.choose(key)? else { return None };
-        self.claim(key, &turn, floor, claim_batch)
+    fn has_work(&self, lane: &LaneId) -> bool {
+        self.heads.has_lane(lane) || self.lanes_away().any(|other| other == lane)
     }
 
     /// Spends the credits of another node's worker on the heads of this node, down to the floors of its lanes.
@@ -384,36 +354,46 @@ impl Board {
 
     /// Spends credits of a worker on a head of this node. The claim stops before a priority that would pass other work.
     fn claim(&mut self, key: WorkerKey, turn: &Turn, elsewhere: i64, claim_batch: u32) -> Option<Vec<Match>> {
+        let prefetch_allows = self.prefetch_allows(self.workers.get(&key)?);
         let worker = self.workers.get_mut(&key)?;
         let (spec, head) = (&worker.spec, self.heads.head(turn)?);
         let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(elsewhere).max(band(turn.rank));
         // A prefetched task could arrive first, and take the slot that this claim is for.
-        worker.prefetch_room.take_if(|_| head.needs_slot);
+        if head.demand > prefetch_allows {
+            self.prefetching.remove(&key);
+        }
+
         let is_prefetch = worker.free_slots() == 0;
         let most = worker.spendable().min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
+        let horizon = if head.is_fair { i64::MAX } else { self.heads.horizon(turn, &spec.capabilities, most) };
         let portions = if head.interleaves() {
             self.heads.take_lowest(turn, &spec.capabilities, most)
         } else {
-            let count = most.min(u32::try_from(head.count_until(floor)).unwrap_or(u32::MAX)).max(1);
+            let in_turn = head.count_until(floor).min(head.count_within(horizon));
+            let available = if is_prefetch { in_turn.min(head.count_prefetchable()) } else { in_turn };
+            let count = most.min(u32::try_from(available).unwrap_or(u32::MAX)).max(1);
             let portion = Portion { partition: turn.partition, rank: turn.rank, count, has_limit: head.has_limit };
             self.heads.took(turn.partition, &turn.group, Some(count as usize));
             vec![portion]
         };
+
         let claim = |portion: &Portion| Match {
             partition: portion.partition,
             worker: key,
             request: Box::new(ClaimRequest {
                 floor,
-                is_prefetch,
+                horizon,
+                allows: if is_prefetch { prefetch_allows } else { Demand::Slot },
                 place: portion.has_limit.then(|| Arc::new(self.line.enter(portion.rank))),
                 round: self.round.clone(),
-                room: if is_prefetch { &worker.prefetch_room } else { &worker.room }.clone(),
+                room: if is_prefetch { self.prefetching.get(&key) } else { worker.room.as_ref() }.cloned(),
                 ..spec.request(Some(turn.group.clone()), portion.count)
             }),
             sink: worker.sink.clone(),
             is_counted: self.in_flight_max.is_some(),
         };
         let found = portions.iter().map(claim).collect();
+
         self.were_away.retain(|lane| !spec.lanes.contains(lane));
         worker.was_away = false;
         let spent: u32 = portions.iter().map(|portion| portion.count).sum();

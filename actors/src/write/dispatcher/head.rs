@@ -1,13 +1,22 @@
 //! Describes the ready work that one partition has in one group.
 
+use leasehold_contract::CREDITS_MAX;
 use leasehold_core::record::band;
 
-/// The most ranks that a head names.
-const RANKS_MAX: usize = 256;
+/// The most ranks that a head names. One poll cannot take more.
+const RANKS_MAX: usize = CREDITS_MAX as usize;
 
-/// A plain head gives so many executions under its first rank. A worker with more credits then goes on to the older
-/// work of other partitions, and does not outrun what this one has read ahead.
-const BURST: usize = 32;
+/// What an execution demands of the worker that claims it, in ascending order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Demand {
+    /// Any worker may prefetch it.
+    #[default]
+    Nothing,
+    /// A worker that prefetches it must add the wait to its timeout.
+    ExtendedTimeout,
+    /// It must start at its claim.
+    Slot,
+}
 
 /// The ready executions of a partition in one group, counted by priority.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,8 +27,10 @@ pub struct Head {
     pub(crate) unread: Option<i64>,
     /// True if an execution may have a budget or a quota.
     pub(crate) has_limit: bool,
-    /// True if an execution may have to start at its claim, and so must not be prefetched.
-    pub(crate) needs_slot: bool,
+    /// The highest demand that one of its executions may have.
+    pub(crate) demand: Demand,
+    /// The executions that a prefetch leaves for free slots, which would otherwise pass the unread work.
+    pub(crate) kept_for_slots: usize,
     /// True in a fair lane, where a claim ends as soon as another partition has a lower rank.
     pub(crate) is_fair: bool,
     /// The first executions as ascending runs, each a rank and a count. The head's rank rises when a run ends.
@@ -35,21 +46,12 @@ impl Head {
         }
     }
 
-    /// Adds a run for each of the ascending ranks of a fair lane.
-    pub(crate) fn name(&mut self, ranks: impl Iterator<Item = i64>) {
-        self.is_fair = true;
-        self.runs.extend(ranks.take(RANKS_MAX).map(|rank| (rank, 1)));
-        self.runs.sort_unstable();
-        self.runs.truncate(RANKS_MAX);
-    }
-
-    /// Splits the ascending ranks of a plain lane into two runs, the burst and the rest.
-    pub(crate) fn end_burst(&mut self, mut ranks: impl Iterator<Item = i64>) {
-        if self.runs.is_empty()
-            && let Some((first, behind)) = ranks.next().zip(ranks.nth(BURST - 1))
-        {
-            self.runs = vec![(first, BURST), (behind, usize::MAX)];
-        }
+    /// Sets the runs by the first ranks of some queues, each of which is in ascending order.
+    pub(crate) fn name(&mut self, queues: impl Iterator<Item = impl Iterator<Item = i64>>) {
+        let mut ranks: Vec<_> = queues.flat_map(|queue| queue.take(RANKS_MAX)).collect();
+        ranks.sort_unstable();
+        ranks.truncate(RANKS_MAX);
+        self.runs = ranks.chunk_by(i64::eq).map(|run| (run[0], run.len())).collect();
     }
 
     /// Subtracts the first executions.
@@ -75,6 +77,18 @@ impl Head {
     /// Counts the executions up to and including a band.
     pub(crate) fn count_until(&self, floor: i64) -> usize {
         self.levels.iter().take_while(|(rank, _)| band(*rank) <= floor).map(|(_, count)| count).sum()
+    }
+
+    /// Counts the executions up to and including a rank. Those behind the runs count with the last run.
+    pub(crate) fn count_within(&self, horizon: i64) -> usize {
+        if self.runs.last().is_none_or(|(rank, _)| *rank <= horizon) {
+            return self.count();
+        }
+        self.runs.iter().take_while(|(rank, _)| *rank <= horizon).map(|(_, count)| count).sum()
+    }
+
+    pub(crate) fn count_prefetchable(&self) -> usize {
+        self.count().saturating_sub(self.kept_for_slots)
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -109,7 +123,6 @@ fn subtract(list: &mut Vec<(i64, usize)>, mut count: usize) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_core::record::RANK_PER_PRIORITY;
 
     fn rank_after(head: &mut Head, count: usize) -> Option<i64> {
         head.take(count);
@@ -118,9 +131,8 @@ mod tests {
 
     #[test]
     fn a_fair_head_rises_with_each_named_rank() {
-        let mut head = Head::of(1, 6);
-        head.name([1, 4, 9].into_iter());
-        head.name([1, 7].into_iter());
+        let mut head = Head { is_fair: true, ..Head::of(1, 6) };
+        head.name([vec![1, 4, 9], vec![1, 7]].into_iter().map(Vec::into_iter));
         assert!(head.interleaves());
         assert_eq!([1, 1, 3].map(|count| rank_after(&mut head, count)), [1, 4, 9].map(Some));
         assert!(!head.interleaves());
@@ -128,12 +140,11 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_head_rises_once_and_only_within_its_priority() {
-        for (first, behind) in [(1, 33), (1 + RANK_PER_PRIORITY, 1)] {
-            let mut head = Head::of(1, 100);
-            head.end_burst(first..first + 100);
-            assert!(!head.interleaves());
-            assert_eq!([31, 1, 40].map(|count| rank_after(&mut head, count)), [1, behind, behind].map(Some));
-        }
+    fn a_plain_head_counts_its_executions_up_to_a_rank() {
+        let mut head = Head::of(1, 5);
+        head.name([[1, 1, 2, 50, 50].into_iter()].into_iter());
+        assert!(!head.interleaves());
+        assert_eq!([1, 49, 50].map(|horizon| head.count_within(horizon)), [2, 3, 5]);
+        assert_eq!([1, 2, 2].map(|count| rank_after(&mut head, count)), [Some(1), Some(50), None]);
     }
 }

@@ -1,8 +1,11 @@
 //! Orders the ready work that partitions advertise, best rank first, and lets lanes take turns.
 
-use super::head::Head;
+mod horizon;
+
+use super::head::{Demand, Head};
 use super::needs::Need;
 use crate::shared::workers::URGENT_TURNS;
+use horizon::Horizon;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -34,6 +37,7 @@ struct Group {
     is_new: Cell<bool>,
     /// The best band of which other nodes know.
     announced: Cell<i64>,
+    horizon: Cell<Option<Horizon>>,
 }
 
 impl Group {
@@ -62,6 +66,11 @@ impl Group {
     /// Returns true unless it is known to have less urgent work than this band, or several priorities.
     fn ends_with(&self, last: i64) -> bool {
         self.mixed == 0 && self.ranked.last().is_none_or(|(rank, _)| band(*rank) <= last)
+    }
+
+    /// Iterates over its heads with their ranks, best first.
+    fn in_order(&self) -> impl Iterator<Item = (i64, &Head)> {
+        self.ranked.iter().filter_map(|(rank, partition)| Some((*rank, self.by_partition.get(partition)?)))
     }
 
     /// Returns the band of its best head.
@@ -119,6 +128,7 @@ impl Heads {
             passed: Cell::new(1),
             is_new: Cell::new(true),
             announced: Cell::new(i64::MAX),
+            horizon: Cell::new(None),
         });
         slot.take(partition);
         slot.put(partition, head);
@@ -176,17 +186,32 @@ impl Heads {
             .filter(|(rank, ..)| band(*rank) <= self.read_until(lane, offered))
     }
 
-    /// Returns the band of a worker's backlog if that has only one, and the next work of each lane may be prefetched.
+    /// Returns the band of the next work in a worker's lanes, if that is the same in all, and all may be prefetched.
     ///
-    /// Work without a slot could be overtaken on its way by less urgent work, which would then take the slots.
     /// One lane that needs a slot stops all, because the others would never leave a slot free for it.
-    pub fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<i64> {
-        let only = band(self.best(lanes, offered)?.0);
-        let mut groups = lanes.iter().flat_map(|lane| self.fitting(lane, offered));
-        let mut entrants = lanes.iter().filter_map(|lane| self.entrant(lane, offered));
-        let may_wait =
-            |(_, partition, slot): Entrant<'_>| slot.by_partition.get(&partition).is_some_and(|head| !head.needs_slot);
-        (groups.all(|slot| slot.ends_with(only)) && entrants.all(may_wait)).then_some(only)
+    /// So does a less urgent lane, whose tasks would never reach the front of the worker's queue.
+    pub(crate) fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet, allows: Demand) -> Option<i64> {
+        let best = band(self.best(lanes, offered)?.0);
+        let may_wait = |(rank, partition, slot): Entrant<'_>| {
+            let head = slot.by_partition.get(&partition);
+            let passes_unread = slot.unread.first().is_some_and(|(unread, _)| *unread < rank);
+            band(rank) == best
+                && !passes_unread
+                && head.is_some_and(|head| head.demand <= allows && head.count_prefetchable() > 0)
+        };
+        lanes.iter().filter_map(|lane| self.entrant(lane, offered)).all(may_wait).then_some(best)
+    }
+
+    /// Returns true unless a worker's backlog is known to have less urgent work than this band.
+    pub fn ends_with(&self, lanes: &[LaneId], offered: &CapabilitySet, last: i64) -> bool {
+        lanes.iter().flat_map(|lane| self.fitting(lane, offered)).all(|slot| slot.ends_with(last))
+    }
+
+    /// Returns true if a worker's backlog has more than `count` executions up to and including a band.
+    pub fn has_more_than(&self, count: usize, lanes: &[LaneId], offered: &CapabilitySet, last: i64) -> bool {
+        let groups = lanes.iter().flat_map(|lane| self.fitting(lane, offered));
+        let mut heads = groups.flat_map(|slot| slot.in_order().take_while(|(rank, _)| band(*rank) <= last));
+        heads.try_fold(count, |left, (_, head)| left.checked_sub(head.count_until(last))).is_none()
     }
 
     /// Gives one of a worker's lanes its turn.
@@ -317,6 +342,15 @@ impl Heads {
         }
         needs.sort_by_key(|(level, need)| (*level, need.rank));
         needs.into_iter().map(|(_, need)| need).take(NEEDS_MAX).collect()
+    }
+
+    /// Iterates over the lanes that have work.
+    pub fn lanes(&self) -> impl Iterator<Item = &LaneId> {
+        self.lanes.keys()
+    }
+
+    pub fn has_lane(&self, lane: &LaneId) -> bool {
+        self.lanes.contains_key(lane)
     }
 
     /// Returns true if no partition advertises work.

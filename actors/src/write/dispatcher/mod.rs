@@ -7,9 +7,10 @@
 //! best head. That partition sends the tasks to the worker once the claim is durable.
 //!
 //! A head counts its executions by priority. A claim has a *floor*: it takes no priority below that of other known work.
+//! It also has a *horizon*: it takes only executions that are among the oldest of their lane.
 //!
 //! A worker may have no slot for its last credits, its *prefetch*. Those are spent after the slots of all workers, only
-//! on a backlog of one priority at this node, and only while the next head of each of its lanes may wait.
+//! on the highest priority of a backlog at this node, and only while the next head of each of its lanes may wait.
 //! They pass no other work.
 //!
 //! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
@@ -33,7 +34,9 @@ mod current;
 mod head;
 mod heads;
 mod needs;
+mod open_lanes;
 mod rounds;
+mod upcoming;
 
 use crate::shared::watched::Changes;
 use crate::write::gather::Gather;
@@ -44,10 +47,12 @@ use crate::write::routes::Routes;
 pub(crate) use away::Fetch;
 use board::{Board, Match};
 pub use current::CurrentDispatcher;
+pub(crate) use head::Demand;
 pub use head::Head;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Assignment;
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::format::Format;
 use leasehold_core::ids::{LaneId, NodeId, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
@@ -94,7 +99,8 @@ impl WorkerSpec {
             max,
             group,
             floor: i64::MAX,
-            is_prefetch: false,
+            horizon: i64::MAX,
+            allows: Demand::Slot,
             place: None,
             round: None,
             in_flight: None,
@@ -201,9 +207,11 @@ impl DispatcherHandle {
         }
     }
 
-    fn in_flight_max(&self) -> Option<usize> {
-        let env = self.inner.router.get()?.env();
-        env.commit_allowance.is_reduced().then(|| env.changes_max())
+    /// Copies the settings that may change while the node runs.
+    fn update_settings(&self, board: &mut Board) {
+        let Some(env) = self.inner.router.get().map(Router::env) else { return };
+        board.in_flight_max = env.commit_allowance.is_reduced().then(|| env.changes_max());
+        board.has_timeouts_on_call = env.format.in_force() >= Format::SEVEN;
     }
 
     /// Matches what has gathered.
@@ -211,7 +219,7 @@ impl DispatcherHandle {
         let Some(matching) = self.inner.matching.get() else { return Vec::new() };
         let mut board = self.board();
         board.match_queued &= !queued;
-        board.in_flight_max = self.in_flight_max();
+        self.update_settings(&mut board);
         let matches = board.match_all(matching.claim_batch);
         board.round.take_if(|_| queued);
         board.announce();
@@ -271,6 +279,7 @@ impl DispatcherHandle {
         }
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
         self.change_for(key, |board| {
+            self.update_settings(board);
             board.open(key, Box::new(spec), sink, 0, room);
             board.credit_ahead(key, credits, prefetch, true);
         });
@@ -383,7 +392,7 @@ impl DispatcherHandle {
     ) {
         let Some(matching) = self.inner.matching.get() else { return };
         let mut board = self.board();
-        board.in_flight_max = self.in_flight_max();
+        self.update_settings(&mut board);
         let mut matches = board.match_all(matching.claim_batch);
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
         board.open(key, Box::new(spec), sink, credits, Some(room));

@@ -20,7 +20,7 @@ async fn before_switch(count: usize) -> Cluster {
     of_format(3, count).await
 }
 
-async fn of_format(format: u32, count: usize) -> Cluster {
+pub async fn of_format(format: u32, count: usize) -> Cluster {
     let mut cluster = Cluster { store: MemoryStore::new().of_format(format), ..Cluster::new() };
     for _ in 0..count {
         cluster.join(|_| {}).await;
@@ -304,4 +304,15 @@ async fn format_5_refuses_groups_and_start_deadlines() {
         assert_eq!(engine.create_execution(create).await.unwrap_err().code(), "unavailable");
     }
     assert_eq!(engine.cancel_group(CancelGroup::new("g")).await.unwrap_err().code(), "unavailable");
+}
+
+#[tokio::test]
+async fn format_6_prefetches_no_task_with_a_timeout() {
+    use crate::prefetch::{opted_in, poll, timed};
+    let cluster = of_format(6, 1).await;
+    let node = &cluster.nodes[0];
+    crate::order::create(node, (0..40).map(|_| timed(node, 60_000))).await;
+
+    let tasks = poll(node, opted_in(node)).await;
+    assert_eq!(tasks.iter().map(leasehold_contract::Assignment::may_be_prefetched).collect::<Vec<_>>(), [false; 16]);
 }

@@ -45,6 +45,12 @@ impl Execution {
         self.extension::<TimeoutOnCall>().ok()?.filter(|mark| mark.lease_epoch == self.lease_epoch)
     }
 
+    /// Returns the time limit of the current lease, if only a renewal enforces it.
+    #[doc(hidden)]
+    pub fn timeout_on_call_ms(&self) -> Option<u64> {
+        self.timeout_on_call().map(|mark| mark.limit_ms)
+    }
+
     /// Returns true if the time limit and any grace have passed, so the worker's next renewal times the attempt out.
     #[doc(hidden)]
     pub fn times_out_on_call(&self, now: TimestampMs) -> bool {

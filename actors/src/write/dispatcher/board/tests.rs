@@ -145,8 +145,11 @@ fn the_slots_of_all_workers_come_before_any_prefetch() {
     board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
     let _sinks = [open_ahead(&mut board, 1, 2), open(&mut board, 2, 3)];
     assert_eq!(board.free_slots()[&LaneId::new("lane")], 5);
-    let claims: Vec<_> =
-        board.match_all(16).iter().map(|one| (one.worker.0, one.request.max, one.request.is_prefetch)).collect();
+    let claims: Vec<_> = board
+        .match_all(16)
+        .iter()
+        .map(|one| (one.worker.0, one.request.max, one.request.allows < Demand::Slot))
+        .collect();
     assert_eq!(claims, [(1, 2, false), (2, 3, false), (1, 5, true)]);
 }
 
@@ -154,7 +157,7 @@ fn the_slots_of_all_workers_come_before_any_prefetch() {
 fn a_prefetch_stops_at_a_head_that_needs_a_slot_and_passes_none() {
     let mut board = Board::default();
     board.set_head(Partition::flow(0), group(), Some(Head::of(0, 4)));
-    board.set_head(Partition::flow(1), group(), Some(Head { needs_slot: true, ..Head::of(1, 1) }));
+    board.set_head(Partition::flow(1), group(), Some(Head { demand: Demand::Slot, ..Head::of(1, 1) }));
     board.set_head(Partition::flow(2), group(), Some(Head::of(2, 4)));
     let _sink = open_ahead(&mut board, 1, 1);
     assert_eq!(matched(&mut board, 16), [(1, 0, 1), (1, 0, 3)]);

@@ -6,11 +6,11 @@ mod offers;
 
 use super::window::Window;
 use crate::env::EngineOptions;
-use crate::write::dispatcher::Head;
+use crate::write::dispatcher::{Demand, Head};
 use crate::write::messages::ClaimRequest;
 use crate::write::partition::commit::hot::Hot;
 use leasehold_backend::ReadyGroup;
-use leasehold_contract::may_be_prefetched;
+use leasehold_contract::{may_be_prefetched, next_timeout_ms};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use leasehold_core::record::{Execution, band};
@@ -25,6 +25,8 @@ type Key = (i64, Uuid);
 #[derive(Default)]
 pub(crate) struct Ready {
     capacity: usize,
+    /// The length of a queue's first scan.
+    preview: usize,
     /// Only a partition that acts by itself offers lost leases.
     offers_reclaims: bool,
     windows: BTreeMap<ReadyGroup, Window<Key>>,
@@ -37,6 +39,8 @@ pub(crate) struct Ready {
     with_limit: BTreeSet<ReadyGroup>,
     /// The last place in each group of an execution that must not be prefetched, until the queue has passed it.
     needing_slots: BTreeMap<ReadyGroup, Key>,
+    /// The same for an execution that may be prefetched, but has a timeout.
+    with_timeout: BTreeMap<ReadyGroup, Key>,
     /// Lanes that are known to hand out nothing.
     closed_lanes: BTreeSet<LaneId>,
     /// Lanes with settings for fair turns, and true while those are on.
@@ -52,6 +56,16 @@ pub(crate) struct Refill {
     pub after: Option<Key>,
     pub asked: usize,
     pub is_first: bool,
+}
+
+/// A lane's first worker waits for the first scans of all partitions, although few of them hold the oldest work.
+fn preview_length(options: &EngineOptions) -> usize {
+    /// The records that these scans read in all.
+    const TOTAL: usize = 12_288;
+    let share = TOTAL / usize::from(options.partitions.num_flow_partitions).max(1);
+
+    // A prefetch leaves an eighth of the window for free slots, and should find one claim in front of that.
+    share.max(options.ready_window / 8 + options.claim_batch as usize).max(1)
 }
 
 pub(crate) fn group_of(execution: &Execution) -> ReadyGroup {
@@ -74,7 +88,12 @@ fn from_lane(lane: &LaneId) -> RangeFrom<ReadyGroup> {
 /// Following the records.
 impl Ready {
     pub fn new(options: &EngineOptions) -> Self {
-        Self { capacity: options.ready_window, offers_reclaims: options.automatic, ..Self::default() }
+        Self {
+            capacity: options.ready_window,
+            preview: preview_length(options),
+            offers_reclaims: options.automatic,
+            ..Self::default()
+        }
     }
 
     /// Forgets all work. The next offer withdraws its heads.
@@ -130,17 +149,29 @@ impl Ready {
         if execution.limits().next().is_some() {
             self.with_limit.insert(group_of(execution));
         }
-        if !may_be_prefetched(execution) {
-            let last = self.needing_slots.entry(group_of(execution)).or_insert_with(|| key_of(execution));
-            *last = key_of(execution).max(*last);
-        }
+
+        // Aged work is next here, but a worker's queue would put it behind every higher priority.
+        let last_places = if !may_be_prefetched(execution) || execution.is_aged() {
+            &mut self.needing_slots
+        } else if next_timeout_ms(execution).is_some() {
+            &mut self.with_timeout
+        } else {
+            return;
+        };
+        let last = last_places.entry(group_of(execution)).or_insert_with(|| key_of(execution));
+        *last = key_of(execution).max(*last);
     }
 
-    /// Returns true if a group may have an execution that must start at its claim. A reclaim must.
-    fn needs_slot(&self, group: &ReadyGroup) -> bool {
-        self.needing_slots.contains_key(group)
-            || self.reclaimable.contains_key(group)
-            || self.is_fair(&group.lane_id) == Some(true)
+    /// Returns the highest demand that an execution of a group may have. A reclaim must start at its claim.
+    fn demand(&self, group: &ReadyGroup) -> Demand {
+        let is_fair = self.is_fair(&group.lane_id) == Some(true);
+        if is_fair || self.needing_slots.contains_key(group) || self.reclaimable.contains_key(group) {
+            Demand::Slot
+        } else if self.with_timeout.contains_key(group) {
+            Demand::ExtendedTimeout
+        } else {
+            Demand::Nothing
+        }
     }
 
     fn follow_reclaimable(&mut self, execution: &Execution, present: bool) {
@@ -228,7 +259,7 @@ impl Ready {
     /// Gives a group that has not been read yet its window.
     fn open_group(&mut self, group: &ReadyGroup) {
         if let Some(group) = self.unread.take(group) {
-            self.windows.insert(group, Window::unknown(self.capacity));
+            self.windows.insert(group, Window::with_preview(self.capacity, self.preview));
         }
     }
 
@@ -242,8 +273,12 @@ impl Ready {
     /// Gives the groups of all wanted lanes their windows.
     pub fn open_lanes(&mut self, is_wanted: impl Fn(&LaneId) -> bool) {
         for group in self.unread.extract_if(.., |group| is_wanted(&group.lane_id)) {
-            self.windows.insert(group, Window::unknown(self.capacity));
+            self.windows.insert(group, Window::with_preview(self.capacity, self.preview));
         }
+    }
+
+    pub fn window_mut(&mut self, group: &ReadyGroup) -> Option<&mut Window<Key>> {
+        self.windows.get_mut(group)
     }
 
     fn windows_of(&self, lane: &LaneId) -> impl Iterator<Item = &Window<Key>> {
@@ -298,7 +333,7 @@ impl Ready {
                 && !self.closed_lanes.contains(&group.lane_id)
                 && group.requirements.is_subset_of(&request.capabilities)
                 // The dispatcher has checked an older head.
-                && !(request.is_prefetch && self.needs_slot(group))
+                && self.demand(group) <= request.allows
         };
         let max = request.max as usize;
         let mut keys: Vec<(i64, Uuid)> = Vec::new();
@@ -308,7 +343,7 @@ impl Ready {
         for (_, waiting) in self.reclaimable.iter().filter(|(group, _)| fits(group)) {
             keys.extend(waiting.iter().filter(|(_, id)| !self.reserved.contains(id)).take(max).copied());
         }
-        keys.retain(|(rank, _)| band(*rank) <= request.floor);
+        keys.retain(|(rank, _)| band(*rank) <= request.floor && *rank <= request.horizon);
         keys.sort_unstable();
         keys.truncate(max);
         keys.into_iter().map(|(_, id)| id).collect()

@@ -1,12 +1,13 @@
 //! Derives the heads that a partition offers to the dispatcher.
 
-use super::Ready;
+use super::{Key, Ready};
 use crate::write::dispatcher::Head;
 use crate::write::messages::ClaimRequest;
 use crate::write::partition::scanners::window::Window;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::ids::LaneId;
 use leasehold_core::record::band;
+use std::collections::BTreeSet;
 
 impl Ready {
     /// Counts a claim as taken, as the dispatcher has done. If that comes true, no offer is needed.
@@ -27,8 +28,10 @@ impl Ready {
         for group in std::mem::take(&mut self.dirty) {
             let window = self.windows.get(&group);
             let is_empty = window.is_none_or(|window| window.holds_all() && window.len() == 0);
-            if is_empty || window.and_then(|window| window.keys().first()) > self.needing_slots.get(&group) {
-                self.needing_slots.remove(&group);
+            for last_places in [&mut self.needing_slots, &mut self.with_timeout] {
+                if is_empty || window.and_then(|window| window.keys().first()) > last_places.get(&group) {
+                    last_places.remove(&group);
+                }
             }
             let head = serves.then(|| self.head(&group)).flatten();
             if is_empty && !self.reclaimable.contains_key(&group) {
@@ -75,27 +78,35 @@ impl Ready {
         if self.closed_lanes.contains(&group.lane_id) {
             return None;
         }
-        let (window, lost) = (self.windows.get(group), self.reclaimable.get(group));
-        let mut head =
-            Head { has_limit: self.with_limit.contains(group), needs_slot: self.needs_slot(group), ..Head::default() };
-        for keys in window.map(Window::keys).into_iter().chain(lost) {
-            let ranks = || keys.iter().filter(|(_, id)| !self.reserved.contains(id)).map(|(rank, _)| *rank);
-            if self.is_fair(&group.lane_id) == Some(true) {
-                head.name(ranks());
-            } else {
-                head.end_burst(ranks());
-            }
+
+        let window = self.windows.get(group);
+        let queues = || window.map(Window::keys).into_iter().chain(self.reclaimable.get(group));
+        let mut head = Head {
+            has_limit: self.with_limit.contains(group),
+            demand: self.demand(group),
+            is_fair: self.is_fair(&group.lane_id) == Some(true),
+            ..Head::default()
+        };
+        head.name(queues().map(|keys| self.unreserved_ranks(keys)));
+        for keys in queues() {
             match (keys.first(), keys.last()) {
                 // A window may hold thousands, and this is asked after every claim.
                 (Some(first), Some(last)) if self.reserved.is_empty() && band(first.0) == band(last.0) => {
                     head.add(first.0, keys.len());
                 }
-                _ => ranks().for_each(|rank| head.add(rank, 1)),
+                _ => self.unreserved_ranks(keys).for_each(|rank| head.add(rank, 1)),
             }
         }
+
         // A window full of work that waits for a limit is not read on, and must not hold up other work.
         let may_rest = head.has_limit && !self.reserved.is_empty();
         head.unread = window.and_then(Window::unread_from).filter(|_| !may_rest).map(|(rank, _)| rank);
+        // This is half of what a window still holds when its next scan begins.
+        head.kept_for_slots = head.unread.map_or(0, |_| self.capacity / 8);
         Some(head).filter(|head| !head.is_empty())
+    }
+
+    fn unreserved_ranks(&self, keys: &BTreeSet<Key>) -> impl Iterator<Item = i64> {
+        keys.iter().filter(|(_, id)| !self.reserved.contains(id)).map(|(rank, _)| *rank)
     }
 }

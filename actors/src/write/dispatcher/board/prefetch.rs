@@ -1,0 +1,92 @@
+//! Spends the credits for which a worker has no slot.
+
+use super::{Board, Choice, Match, Worker};
+use crate::write::dispatcher::{Demand, WorkerKey};
+use crate::write::poll_room::PollRoom;
+use leasehold_contract::{PREFETCH_LEASE_MS_MIN, TIMEOUTS_CAPABILITY};
+use leasehold_core::record::band;
+use leasehold_fleet::PREFETCH_BYTES_MAX;
+
+/// About so many last executions of a priority go only to free slots, if less urgent work follows them.
+///
+/// That work could otherwise overtake them on their way to the worker, and take all of its slots.
+const PRIORITY_TAIL: usize = 128;
+
+impl Worker {
+    /// Returns false for a worker before 0.5.0, which prefetches only plain tasks of a single priority.
+    fn has_opted_in(&self) -> bool {
+        self.spec.capabilities.contains(TIMEOUTS_CAPABILITY)
+    }
+}
+
+impl Board {
+    /// Adds credits, and sets for how many of all its credits the worker has no slot.
+    pub(in super::super) fn credit_ahead(&mut self, key: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
+        let Some(worker) = self.workers.get_mut(&key) else { return };
+        worker.prefetch = prefetch;
+
+        let worker = &self.workers[&key];
+        // A poll's response is sorted by priority. So it may prefetch once its free slots have taken the urgent work.
+        let may_begin = |best| (worker.room.is_some() && worker.has_opted_in()) || self.is_clear_of_tail(worker, best);
+        if is_wanted && prefetch > 0 && self.prefetch_band(worker).is_some_and(may_begin) {
+            let room = worker.room.clone().unwrap_or_else(|| PollRoom::new(PREFETCH_BYTES_MAX));
+            self.prefetching.insert(key, room);
+        } else {
+            self.prefetching.remove(&key);
+        }
+        self.credit(key, credits);
+    }
+
+    /// Returns the most that an execution in a worker's prefetch may demand.
+    pub(super) fn prefetch_allows(&self, worker: &Worker) -> Demand {
+        if self.has_timeouts_on_call && worker.has_opted_in() && worker.spec.lease_ttl_ms >= PREFETCH_LEASE_MS_MIN {
+            Demand::ExtendedTimeout
+        } else {
+            Demand::Nothing
+        }
+    }
+
+    /// Returns the band of a worker's next work here, if that may wait and no other node offers another priority.
+    ///
+    /// Other nodes do not say whether their work may wait, so that needs a free slot.
+    fn prefetch_band(&self, worker: &Worker) -> Option<i64> {
+        let lanes = &worker.spec.lanes;
+        let offered = &worker.spec.capabilities;
+        let home = self.heads.prefetch_band(lanes, offered, self.prefetch_allows(worker))?;
+        let elsewhere = self.away.as_ref().and_then(|away| away.rank(lanes, offered, None));
+        elsewhere.is_none_or(|rank| band(rank) == home).then_some(home)
+    }
+
+    /// Returns true if no less urgent work follows closely behind the next work of this band.
+    fn is_clear_of_tail(&self, worker: &Worker, best: i64) -> bool {
+        let lanes = &worker.spec.lanes;
+        let offered = &worker.spec.capabilities;
+        let tail = PRIORITY_TAIL.max(2 * worker.size as usize);
+        self.heads.ends_with(lanes, offered, best)
+            || (worker.has_opted_in() && self.heads.has_more_than(tail, lanes, offered, best))
+    }
+
+    /// Fills the prefetch of all workers that have a backlog, beginning at this key.
+    pub(super) fn prefetch_all(&mut self, first: WorkerKey, claim_batch: u32, matches: &mut Vec<Match>) {
+        let workers = self.prefetching.range(first..).chain(self.prefetching.range(..first));
+        let keys: Vec<_> = workers.map(|(key, _)| *key).collect();
+        for key in keys {
+            while let Some(found) = self.prefetch(key, claim_batch) {
+                matches.extend(found);
+            }
+        }
+    }
+
+    /// Makes one claim for a worker's prefetch, if the work that is next for it may wait.
+    fn prefetch(&mut self, key: WorkerKey, claim_batch: u32) -> Option<Vec<Match>> {
+        let worker = self.workers.get(&key).filter(|worker| worker.credits > 0 && worker.free_slots() == 0)?;
+        self.prefetching.get(&key).filter(|room| !room.is_closed() && self.has_room())?;
+        if !self.prefetch_band(worker).is_some_and(|best| self.is_clear_of_tail(worker, best)) {
+            self.prefetching.remove(&key);
+            return None;
+        }
+
+        let Choice::Home(turn, floor) = self.choose(key)? else { return None };
+        self.claim(key, &turn, floor, claim_batch)
+    }
+}

@@ -1,0 +1,90 @@
+//! Bounds how much older work a claim may pass.
+//!
+//! A claim takes several executions from one partition, because that is cheaper than one from each of several. But
+//! the next execution of a partition may be thousands of places further back in its lane. So a claim stops at the
+//! *horizon*: the last rank that has at most [`PASSED_MAX`] executions before it.
+
+use super::{Heads, Turn};
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::partition::Partition;
+use std::collections::BinaryHeap;
+
+/// With the 512 tasks in a worker's prefetch, a task then starts fewer than 1,000 places early.
+const PASSED_MAX: usize = 400;
+
+/// The credits for which a horizon is reused. Claims only move the true one further back.
+const REUSED_FOR: u32 = 128;
+
+/// A horizon that has been computed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Horizon {
+    /// The best rank at that time. A better one shows that more work now stands before the horizon.
+    first: i64,
+    last: i64,
+    credits_left: u32,
+}
+
+impl Heads {
+    /// Returns the last rank that a turn with so many credits may take.
+    pub fn horizon(&self, turn: &Turn, offered: &CapabilitySet, credits: u32) -> i64 {
+        let Some(group) = self.group(&turn.group) else { return i64::MAX };
+        // Any number of executions may follow the last one that another partition has read.
+        let mut unread = group.unread.range((turn.rank, Partition::flow(0))..);
+        let read_until = unread.find(|(_, other)| *other != turn.partition).map_or(i64::MAX, |(rank, _)| *rank);
+
+        let is_valid = |known: &Horizon| known.credits_left > 0 && (known.first..=known.last).contains(&turn.rank);
+        let known = group.horizon.get().filter(is_valid);
+        let Some(mut horizon) = known.or_else(|| self.find_horizon(turn, offered)) else { return read_until };
+
+        horizon.credits_left = horizon.credits_left.saturating_sub(credits);
+        group.horizon.set(Some(horizon));
+        horizon.last.min(read_until)
+    }
+
+    /// Returns `None` if the backlog is too short to need one.
+    fn find_horizon(&self, turn: &Turn, offered: &CapabilitySet) -> Option<Horizon> {
+        let mut oldest = OldestRuns::default();
+        for group in self.fitting(&turn.group.lane_id, offered) {
+            for (best, head) in group.in_order() {
+                if !oldest.accepts(best) {
+                    break;
+                }
+                oldest.merge(&head.runs);
+            }
+        }
+        Some(Horizon { first: turn.rank, last: oldest.last()?.max(turn.rank), credits_left: REUSED_FOR })
+    }
+}
+
+/// The fewest oldest runs that together exceed [`PASSED_MAX`].
+#[derive(Default)]
+struct OldestRuns {
+    runs: BinaryHeap<(i64, usize)>,
+    total: usize,
+}
+
+impl OldestRuns {
+    /// Returns the last rank, once there are enough executions.
+    fn last(&self) -> Option<i64> {
+        self.runs.peek().filter(|_| self.total > PASSED_MAX).map(|(rank, _)| *rank)
+    }
+
+    fn accepts(&self, rank: i64) -> bool {
+        self.last().is_none_or(|last| rank < last)
+    }
+
+    fn merge(&mut self, ascending: &[(i64, usize)]) {
+        for &(rank, count) in ascending {
+            if !self.accepts(rank) {
+                return;
+            }
+            self.runs.push((rank, count));
+            self.total += count;
+
+            while let Some(&(_, newest)) = self.runs.peek().filter(|(_, newest)| self.total - newest > PASSED_MAX) {
+                self.total -= newest;
+                self.runs.pop();
+            }
+        }
+    }
+}

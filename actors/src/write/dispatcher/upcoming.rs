@@ -1,0 +1,27 @@
+//! Tells partitions that their part of a stored backlog will be claimed soon, so that they can read it in time.
+
+use super::DispatcherHandle;
+use crate::write::messages::PartitionMsg;
+use leasehold_backend::ReadyGroup;
+use std::sync::Arc;
+
+/// The number of partitions that are told.
+const UPCOMING: usize = 8;
+
+impl DispatcherHandle {
+    /// Tells the partitions with the best heads of a group, whose executions have about so many bytes each.
+    pub(crate) fn announce_upcoming(&self, group: ReadyGroup, bytes: usize) {
+        let mut heads: Vec<_> = self
+            .board()
+            .heads
+            .of_group(&group)
+            .filter_map(|(partition, head)| Some((head.rank()?, *partition)))
+            .collect();
+        heads.sort_unstable();
+
+        let group = Arc::new(group);
+        for (_, partition) in heads.into_iter().take(UPCOMING) {
+            self.tell(partition, PartitionMsg::Upcoming(group.clone(), bytes));
+        }
+    }
+}
