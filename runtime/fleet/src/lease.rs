@@ -114,7 +114,7 @@ impl Lease {
             is_token_shared: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
             loss: Notify::new(),
-            limits: Limits::new(assignment.terms.as_ref(), expires_at.minus(ttl_ms), begun),
+            limits: Limits::new(assignment, expires_at.minus(ttl_ms), begun),
             pausing: Pausing::default(),
             has_slot: AtomicBool::new(false),
             settling: AtomicBool::new(false),
@@ -182,10 +182,20 @@ impl Lease {
         let is_due = if self.is_lost() {
             is_time && self.is_lingering() && self.is_exclusive() && !self.settling.load(Ordering::Relaxed)
         } else {
-            // A renewal that arrives after the limit would time out a task that has never run.
-            is_time && (self.timing().stage == Stage::Started || !self.limits.has_reached_timeout(by))
+            is_time && self.may_renew(by)
         };
         is_due && !self.renewing.swap(true, Ordering::AcqRel)
+    }
+
+    /// Returns false if a renewal could arrive after the limit, and time out a task that has never run.
+    fn may_renew(&self, by: TimestampMs) -> bool {
+        let stage = self.timing().stage;
+        match stage {
+            Stage::Started => true,
+            // Whatever holds up its return may hold up a renewal too.
+            Stage::Withdrawn => self.limits.halfway().is_none_or(|at| by < at),
+            Stage::Waiting | Stage::Scheduled { .. } => !self.limits.has_reached_timeout(by),
+        }
     }
 
     /// Marks a renewal as started if the handler still runs after its time limit. On true, the caller must renew.

@@ -15,8 +15,7 @@ impl HandlerContext {
     /// makes up for lost time, so a retry must come before the lease expires.
     #[doc(hidden)]
     pub fn patience(&self) -> Option<Duration> {
-        let limits = &self.lease.limits;
-        let halfway = limits.claimed_at.plus(limits.timeout?.since(limits.claimed_at) / 2);
+        let halfway = self.lease.limits.halfway()?;
         Some(Duration::from_millis(halfway.since(self.host.steady_now())).max(self.pool.options.lease_ttl / 6))
     }
 }

@@ -1,6 +1,6 @@
 //! Keeps the time limits of one task and the time that its handler has used, in [steady time](crate::Host::steady_now).
 
-use leasehold_contract::TaskTerms;
+use leasehold_contract::Assignment;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
@@ -15,6 +15,10 @@ const TRANSIT_MS: u64 = 1000;
 pub(crate) struct Limits {
     pub claimed_at: TimestampMs,
     pub timeout: Option<TimestampMs>,
+    /// True if renewals pause at the timeout for as long as the task has waited for its start.
+    pub makes_up_wait: bool,
+    /// The time by which that pause begins earlier, because the response to the poll was slow.
+    pub early_ms: u64,
     pub deadline: Option<TimestampMs>,
     /// Set only for the first start of an execution.
     pub start_by: Option<TimestampMs>,
@@ -22,11 +26,15 @@ pub(crate) struct Limits {
 
 impl Limits {
     /// Converts the dates of a claim that the engine made at `claim_date`, which was `claimed_at` in steady time.
-    pub fn new(terms: Option<&TaskTerms>, claim_date: TimestampMs, claimed_at: TimestampMs) -> Self {
+    pub fn new(assignment: &Assignment, claim_date: TimestampMs, claimed_at: TimestampMs) -> Self {
+        let terms = assignment.terms.as_ref();
+        let makes_up_wait = terms.is_some_and(|terms| terms.timeout_allows_prefetch);
         let steady = |date: TimestampMs| TimestampMs(claimed_at.0.saturating_add(date.0.saturating_sub(claim_date.0)));
         Self {
             claimed_at,
             timeout: terms.and_then(|terms| terms.attempt_timeout_at).map(steady),
+            makes_up_wait,
+            early_ms: if makes_up_wait { assignment.transit.as_millis() as u64 } else { 0 },
             deadline: terms.and_then(|terms| terms.deadline_at).map(steady),
             start_by: terms.filter(|terms| terms.first_start).and_then(|terms| terms.start_by).map(steady),
         }
@@ -45,6 +53,11 @@ impl Limits {
     /// Returns true if a renewal may now trigger the attempt timeout.
     pub fn has_reached_timeout(&self, now: TimestampMs) -> bool {
         self.timeout.is_some_and(|at| now >= at)
+    }
+
+    /// Returns the time at which half of the timeout has passed.
+    pub fn halfway(&self) -> Option<TimestampMs> {
+        Some(self.claimed_at.plus(self.timeout?.since(self.claimed_at) / 2))
     }
 
     /// Returns true if the deadline or the start deadline has passed.
@@ -92,6 +105,10 @@ impl Timing {
     pub fn start(&mut self, limits: &Limits, now: TimestampMs) {
         self.stage = Stage::Started;
         self.waited_ms = now.since(limits.claimed_at);
+        if limits.makes_up_wait {
+            self.retries.counted_ms = self.waited_ms;
+        }
+
         // The two clocks may round to different milliseconds.
         self.enforce_at = limits.end().map(|end| end.plus(1));
     }
@@ -123,21 +140,23 @@ impl Timing {
 
     /// Returns true if a renewal could now time out a handler that is within its limit.
     pub fn must_skip_renewal(&self, limits: &Limits, has_returned: bool, now: TimestampMs) -> bool {
-        let Some(timeout) = limits.timeout.filter(|at| now.plus(TRANSIT_MS) >= *at) else { return false };
+        let Some(timeout) = limits.timeout.filter(|at| now.plus(TRANSIT_MS + limits.early_ms) >= *at) else {
+            return false;
+        };
         let lost_ms = self.retries.lost_ms(now);
-        has_returned || (lost_ms > 0 && now < timeout.plus(lost_ms))
+        has_returned || (lost_ms + limits.early_ms > 0 && now < timeout.plus(lost_ms))
     }
 
     /// Returns true if the handler's own work has taken longer than its timeout.
     ///
     /// Waiting for the engine does not count, or an outage would time out a healthy handler. That gives no handler
-    /// extra time otherwise, because a renewal enforces the plain limit unless calls had to be retried.
+    /// extra time otherwise, because a renewal enforces the plain limit unless time was lost.
     pub fn has_overrun(&self, limits: &Limits, now: TimestampMs) -> bool {
         limits.timeout.is_some_and(|at| self.calling_since.unwrap_or(now) > at.plus(self.waited_ms))
     }
 }
 
-/// Counts the time that a handler loses in calls that must be retried. Overlapping calls count once.
+/// Counts the time that a handler loses in a prefetch, and in calls that must be retried. Overlapping waits count once.
 #[derive(Debug, Default)]
 pub(crate) struct Retries {
     open: u32,
@@ -170,9 +189,32 @@ mod tests {
     use super::{Limits, TimestampMs, Timing};
 
     #[test]
+    fn renewals_pause_for_a_slow_response_and_for_the_wait_in_a_prefetch() {
+        let limits = Limits {
+            claimed_at: TimestampMs(0),
+            timeout: Some(TimestampMs(10_000)),
+            makes_up_wait: true,
+            early_ms: 3000,
+            deadline: None,
+            start_by: None,
+        };
+        let mut timing = Timing::default();
+        timing.start(&limits, TimestampMs(200));
+        let skipped = [5999, 6000, 10_199, 10_200].map(|ms| timing.must_skip_renewal(&limits, false, TimestampMs(ms)));
+        assert_eq!(skipped, [false, true, true, false]);
+    }
+
+    #[test]
     fn renewals_pause_at_the_limit_for_as_long_as_calls_were_retried() {
         let timeout = Some(TimestampMs(10_000));
-        let limits = Limits { claimed_at: TimestampMs(0), timeout, deadline: None, start_by: None };
+        let limits = Limits {
+            claimed_at: TimestampMs(0),
+            timeout,
+            makes_up_wait: false,
+            early_ms: 0,
+            deadline: None,
+            start_by: None,
+        };
         let skipped = |timing: &Timing, has_returned| -> Vec<i64> {
             (7..16)
                 .filter(|second| timing.must_skip_renewal(&limits, has_returned, TimestampMs(second * 1000)))

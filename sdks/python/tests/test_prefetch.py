@@ -4,6 +4,7 @@ import asyncio
 import json
 import threading
 from collections import Counter
+from time import monotonic
 from types import SimpleNamespace
 
 import pytest
@@ -11,11 +12,12 @@ from conftest import PATIENCE, eventually, forward, working
 
 from leasehold import Worker
 from leasehold._worker.earning import Earning
+from leasehold._worker.lease import Lease
 
 SLOTS = 4
 
 LIMITED = {
-    "timeout": {"timeout": 3600},
+    "deadline": {"deadline": 3600},
     "at most once": {"policy": {"max_reclaim_count": 0}},
     "fair": {"fair_key": "acme"},
     "group": {"group": "acme"},
@@ -162,6 +164,25 @@ def test_a_queue_behind_long_handlers_goes_back_unstarted(leasehold, mock_server
     assert {run.status()["current_attempt_index"] for run in runs} == {0}
 
 
+def test_a_timeout_is_prefetched_and_counts_from_the_start(leasehold, mock_server, clock, monkeypatch):
+    def start(lease):
+        began = monotonic()
+        real_start(lease)
+        time_limits.append(lease.renewal_pause.ends_at - began)
+
+    real_start = Lease.start
+    time_limits = []
+    monkeypatch.setattr(Lease, "start", start)
+    leasehold.client.submit_many("t", range(100), timeout=600)
+    gate, begun = gated(relay := Relay(leasehold, mock_server), 40)
+    with working(relay.worker):
+        eventually(lambda: len(begun) == 40 + SLOTS and count(leasehold, "active") > 2 * SLOTS)
+        gate.set()
+        await_drain(leasehold)
+    assert count(leasehold, "completed") == 100
+    assert 600 <= min(time_limits) < 601
+
+
 def test_a_stop_gives_the_queue_back(leasehold, mock_server, clock):
     leasehold.client.submit_many("t", range(100))
     gate, begun = gated(relay := Relay(leasehold, mock_server), 40)
@@ -222,7 +243,7 @@ def test_a_limited_task_that_finds_no_slot_goes_back_at_once(leasehold, mock_ser
     relay = Relay(leasehold, mock_server, change=careless)
     gate, begun = gated(relay, 40)
     leasehold.client.submit_many("t", range(40), priority=9)
-    leasehold.client.submit_many("t", range(40, 50), timeout=3600)
+    leasehold.client.submit_many("t", range(40, 50), deadline=3600)
     with working(relay.worker):
         eventually(lambda: len(begun) == 40 + SLOTS and relay.returns)
         gate.set()

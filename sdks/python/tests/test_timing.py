@@ -138,3 +138,12 @@ def test_a_handler_that_has_returned_in_time_is_not_renewed_near_its_limit(clock
     pause = RenewalPause(timing_of(clock, {"attempt_timeout_at": 10_000}), 30, lambda: None)
     pause.set_returned_in_time(True)
     assert (pause.begins_at, pause.ends_at) == (9, math.inf)
+
+
+def test_renewals_pause_for_a_slow_response_and_for_the_wait_in_a_prefetch(clock):
+    terms = {"attempt_timeout_at": 10_000, "timeout_allows_prefetch": True}
+    timing = Timing(terms, 0, Delivery(clock, 0, transit=3, arrived_at=0), is_first=False, was_returned=False)
+    pause = RenewalPause(timing, 30, lambda: None)
+    clock.now = 0.25
+    pause.make_up_wait()
+    assert (pause.begins_at, pause.ends_at) == (6, 10.25)

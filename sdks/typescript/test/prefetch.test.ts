@@ -2,7 +2,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Client, type SubmitOptions, type WorkerOptions } from "leasehold";
 import { expect, test } from "vitest";
-import { clock, engine, node, proxy, signal, times, until, worker } from "./rig.js";
+import type * as Current from "../src/worker/current.js";
+import { clock, engine, node, proxy, root, signal, times, until, worker } from "./rig.js";
+
+const { current } = (await import(`${root}dist/worker/current.js`)) as typeof Current;
+
+const TIMED = { retries: 3, timeout: { seconds: 60 } };
 
 interface Poll {
   credits: number;
@@ -58,6 +63,23 @@ test("a drain of 4,000 takes at most 0.03 requests a task, and only a poll that 
   await e.stop();
 });
 
+test.each([1, 2])("a drain with timeouts and %i priorities takes at most 0.04 commits a task", async (priorities) => {
+  const { e, w, seen, fill, drained } = await rig();
+  const commits = async () => {
+    const metrics = await (await fetch(`${e.url}/metrics`)).text();
+    return Number(/^leasehold_commit_seconds_count\S* (\d+)/m.exec(metrics)![1]);
+  };
+  for (let priority = 0; priority < priorities; priority++) await fill(6000 / priorities, 0, { ...TIMED, priority });
+
+  const before = await commits();
+  let runs = 0;
+  await w.on("t", (_) => void runs++).start();
+  await drained();
+  expect([runs, seen.returns]).toEqual([6000, 0]);
+  expect(((await commits()) - before) / 6000).toBeLessThanOrEqual(0.04);
+  await e.stop();
+});
+
 test("a plain task makes at most 16 promises", async () => {
   const e = await engine();
   await times(4000, (at) => e.client.submit("t", { at }));
@@ -99,20 +121,21 @@ test("large payloads are prefetched up to 4 MiB", async () => {
 });
 
 /** Starts a worker of 2 slots whose handlers turn long after 40 short ones, and waits until it has a queue. */
-async function stalled() {
+async function stalled(options?: SubmitOptions, onQueuedStart?: () => void) {
   const made = await rig({ slots: 2 });
-  await made.fill(200);
+  await made.fill(200, null, options);
   const full = signal();
   const end = signal();
   const started: string[] = [];
   const handler = (_: unknown, __: unknown, { id }: { id: string }) => {
     if (started.push(id) === 42) full.resolve();
+    if (started.length > 42) return onQueuedStart?.();
     return started.length > 40 ? end : undefined;
   };
   await Promise.all([made.w.on("t", handler, { steps: false }).start(), full]);
   await until(async () => {
     expect(await count(made.e, "completed")).toBe(40);
-    expect(await count(made.e, "active")).toBeGreaterThan(2);
+    expect(await count(made.e, "active")).toBeGreaterThan(4);
   });
   return { ...made, end, started };
 }
@@ -142,8 +165,35 @@ test("a stop gives an earned queue back", async () => {
   expect([started.length, await count(e, "waiting")]).toEqual([42, 158]);
 });
 
+test("no renewal enforces the timeout of a queued task before it has run for that long", async () => {
+  const renewable: boolean[] = [];
+  const { e, time, end, drained } = await stalled(TIMED, () => {
+    for (const ms of renewable.length === 0 ? [58_000, 1990, 20] : []) {
+      time.pass(ms);
+      renewable.push(current()!.lease.mayRenew);
+    }
+  });
+  time.pass(200);
+  end.resolve();
+  await drained();
+  expect(renewable).toEqual([true, false, true]);
+  await e.stop();
+});
+
+test("a queued task that blocks does not make the one before it late, and sends the others back", async () => {
+  const leases: { isOverdue: boolean }[] = [];
+  const { e, time, end, drained, seen, started } = await stalled(TIMED, () => {
+    if (leases.push(current()!.lease) === 2) time.pass(61_000);
+  });
+  end.resolve();
+  await drained();
+  expect(leases.flatMap(({ isOverdue }, at) => (isOverdue ? [at] : []))).toEqual([1]);
+  expect([seen.returns > 0, started.length]).toEqual([true, 200]);
+  await e.stop();
+});
+
 const UNWAITING: [string, SubmitOptions][] = [
-  ["a timeout", { timeout: { minutes: 5 } }],
+  ["a deadline", { deadline: { minutes: 5 } }],
   ["max_reclaim_count: 0", { policy: { max_reclaim_count: 0 } }],
   ["a fair lane", { lane: "fair", fairKey: "a" }],
   ["a group", { group: "acme" }],

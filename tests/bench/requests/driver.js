@@ -6,7 +6,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, Worker, actor, method, task } from "../../../sdks/typescript/dist/index.js";
 
-/** @typedef {"default" | "no_prefetch" | "actor"} Setting */
+/** @typedef {"default" | "actor"} Setting */
 
 const CALLERS = 16;
 const TEXT = "x".repeat(1022);
@@ -34,7 +34,7 @@ createHook({
  * @param {Setting} setting
  */
 function workerOf(url, setting) {
-  const made = new Worker("bench", setting === "no_prefetch" ? { url, prefetch: 0 } : { url });
+  const made = new Worker("bench", { url });
   if (setting === "actor") {
     return made.actor(Tally, { add: (me, number) => assert.equal(me.state.count++, number) });
   }

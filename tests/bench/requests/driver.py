@@ -45,7 +45,7 @@ async def one(_: object) -> int:
 
 
 def worker_of(url: str, setting: str) -> Worker:
-    worker = Worker("bench", url=url, prefetch=0) if setting == "no_prefetch" else Worker("bench", url=url)
+    worker = Worker("bench", url=url)
     if setting == "actor":
         worker.actor(Tally)
     else:

@@ -143,14 +143,19 @@ impl Server {
         let mut request_id = id.first();
         loop {
             poll.request_id = (!self.shared.is_older.load(Ordering::Relaxed)).then_some(request_id);
+            let due = self.clock().monotonic() + poll.max_wait;
             let pause = match self.poll(poll.clone(), prefetch).await {
                 Err((error, pause)) if error.is_retryable() => {
                     self.shared.outage.failed(self.clock().monotonic(), &error);
                     pause
                 }
                 Err((error, _)) => return Err(error),
-                Ok(tasks) => {
-                    self.shared.outage.succeeded(self.clock().monotonic());
+                Ok(mut tasks) => {
+                    let now = self.clock().monotonic();
+                    self.shared.outage.succeeded(now);
+                    for task in &mut tasks {
+                        task.transit = now.saturating_sub(due);
+                    }
                     return Ok(tasks);
                 }
             };

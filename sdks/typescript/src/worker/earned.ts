@@ -17,14 +17,19 @@ const WINDOW = 256;
 /** A killed worker costs each waiting task a reclaim, so it must have many left. */
 const RECLAIMS_MIN = 10;
 
+type Terms = NonNullable<Assignment["terms"]>;
+
+const hasRateOrDeadline = (terms: Terms) => !!(terms.quota_policy_id ?? terms.deadline_at ?? terms.start_by);
+
 /** Returns true for a rate or a time limit. Both count from the claim. */
-export function countsFromClaim(terms: NonNullable<Assignment["terms"]>): boolean {
-  return !!(terms.quota_policy_id ?? terms.attempt_timeout_at ?? terms.deadline_at ?? terms.start_by);
+export function countsFromClaim(terms: Terms): boolean {
+  return hasRateOrDeadline(terms) || !!terms.attempt_timeout_at;
 }
 
 /** Returns true if a wait in the queue can change neither the task's outcome nor the turns of a fair lane. */
 export function mayBePrefetched({ group, task: { actor, fair, terms, lease_reclaim_count } }: Lease): boolean {
-  if (!terms || fair || actor || group || countsFromClaim(terms) || terms.budget_ids?.length) return false;
+  if (!terms || fair || actor || group || hasRateOrDeadline(terms) || terms.budget_ids?.length) return false;
+  if (terms.attempt_timeout_at && !terms.timeout_allows_prefetch) return false;
   return lease_reclaim_count === 0 && terms.max_reclaim_count >= RECLAIMS_MIN;
 }
 

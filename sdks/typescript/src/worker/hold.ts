@@ -1,5 +1,5 @@
 // Holds back the renewals of a lease around its timeout. Only a renewal makes the server time an attempt out, so this
-// gives a task back the time that it has lost to retries, and lets a delayed report arrive.
+// gives a task back the time that it has lost to retries or in a queue, and lets a delayed report arrive.
 import type { Lease } from "./lease.js";
 
 /** A hold begins this long before the timeout, because a renewal needs time to arrive. */
@@ -24,7 +24,9 @@ export class RenewalHold {
     private readonly lease: Lease,
     private readonly timeoutAt: number,
   ) {
-    this.beginsAt = timeoutAt - lease.start.delivery.unreadMs - MARGIN_MS;
+    const { unreadMs, transitMs } = lease.start.delivery;
+    const earlyMs = lease.task.terms?.timeout_allows_prefetch ? Math.max(unreadMs, transitMs) : unreadMs;
+    this.beginsAt = timeoutAt - earlyMs - MARGIN_MS;
   }
 
   get isActive(): boolean {

@@ -26,6 +26,8 @@ const isFrozen = () => performance.now() - tickedAt > FROZEN_MS;
 const hasStarted = ({ states, index }) => Atomics.load(states, index) === STATES.started;
 // A renewal that arrives after the time limit would time out a task that has never run.
 const mayRenew = (lease) => (hasStarted(lease) ? !isHeld(lease) : lease.limitAt - performance.now() >= lease.limitMs / 2);
+// A prefetched task starts or goes back before it needs a renewal, which a pause of the process could make late.
+const isFresh = (lease) => lease.hold && !hasStarted(lease) && performance.now() - lease.renewedAt < periodMs / 2;
 const namesOf = (some) => some.slice(0, 20).map(({ kind, id }) => kind + " " + id).join(", ");
 const print = (text) => load("node:fs").writeSync(2, "leasehold: " + text + "\\n");
 const periodMs = Math.min(3000, leaseMs / 3);
@@ -56,7 +58,9 @@ parentPort.on("message", ({ add = [], drop = [], helped, abandoned, finished, re
 });
 
 // Reads the result of columnsOf.
-function addLeases({ firstKey, firstIndex, states, ids, handles, kinds, hasQuota, limits }) {
+function addLeases({ uptime, firstKey, firstIndex, states, ids, handles, kinds, hasQuota, limits }) {
+  // The whole process may have been paused since the message was sent.
+  const sentAt = performance.now() - (process.uptime() - uptime) * 1000;
   const handleList = handles.split("\\n");
   ids.split("\\n").forEach((id, at) => {
     const holdInMs = limits?.holdInMs[at];
@@ -69,9 +73,9 @@ function addLeases({ firstKey, firstIndex, states, ids, handles, kinds, hasQuota
       handle: handleList[at],
       hasQuota: hasQuota[at],
       limitMs: limits?.limitMs[at] ?? Infinity,
-      limitAt: tickedAt + (limits?.leftMs[at] ?? Infinity),
+      limitAt: sentAt + (limits?.leftMs[at] ?? Infinity),
       reports: limits?.reports,
-      hold: holdInMs === undefined ? undefined : { beginsAt: tickedAt + holdInMs, lengthsMs: limits.holdsMs },
+      hold: holdInMs === undefined ? undefined : { beginsAt: sentAt + holdInMs, lengthsMs: limits.holdsMs },
       renewedAt: tickedAt,
       nextCallAt: 0,
     };
@@ -139,7 +143,7 @@ async function renew(some) {
 }
 
 async function round() {
-  const all = [...leases.values()].filter(mayRenew);
+  const all = [...leases.values()].filter((lease) => mayRenew(lease) && !isFresh(lease));
   const begun = performance.now();
   const blockedMs = begun - tickedAt;
   if (blockedMs > 5000 && running.size > 0 && !isReported) {

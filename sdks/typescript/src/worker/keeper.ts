@@ -155,6 +155,8 @@ function columnsOf(firstKey: number, leases: Lease[]) {
   const { delivery, index: firstIndex } = leases[0]!.start;
   const hasLimits = leases.some(({ limitMs }) => limitMs < Infinity);
   return {
+    // Both threads share this clock, and fake timers leave it alone.
+    uptime: process.uptime(),
     firstKey,
     firstIndex,
     states: delivery.states,

@@ -322,6 +322,13 @@ export class Lease {
     wait.since = now;
   }
 
+  /** Adds all the time since the claim to the timeout. Call it when the handler starts. */
+  makeUpWait(): void {
+    const waitedMs = Math.floor(this.ageMs) + 1;
+    this.#serverWait.totalMs = waitedMs;
+    this.hold?.beginLoss(this.now() - waitedMs)();
+  }
+
   /** Waits before the start, without using up the timeout. */
   async excuse(wait: Promise<void>): Promise<void> {
     await this.losingTime(wait);
@@ -445,6 +452,6 @@ export class Lease {
     if (this.limitMs < Infinity && REPORTS.includes(item.operation)) {
       keeper.backUp(this, itemOf({ item, body: item.body() }));
     }
-    return this.repeat((beforeRetry) => outbox.add(this.hold ? { ...item, beforeRetry } : item), item.operation);
+    return this.repeat((beforeRetry) => outbox.add(this.hold ? { beforeRetry, ...item } : item), item.operation);
   }
 }

@@ -5,7 +5,7 @@
 // go back. So the first task of each kind is a *probe*: the others wait until it has finished, or until the event loop
 // has stayed free for a moment. If the loop was blocked, the next task of that kind is a probe too.
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
-import { clearTimeout, performance, setTimeout } from "../core/timers.js";
+import { clearTimeout, nextTick, performance, setTimeout } from "../core/timers.js";
 import type { BlockMonitor } from "./blocks.js";
 import type { Lease } from "./lease.js";
 import { WAIT_SHARE } from "./start.js";
@@ -50,11 +50,20 @@ export class Pacer {
   /** The length of each kind's next probe. It is 0 for a kind that needs none. */
   readonly #probeMs = new Map<string, number>();
   #hasBlockedSincePoll = false;
+  #lastStart = Promise.resolve();
 
   constructor(
     private readonly slots: number,
     private readonly blocks: BlockMonitor,
   ) {}
+
+  /**
+   * Does for queued tasks what `stagger` does for those of a poll. It resolves once the handler before has run as far
+   * as it can without I/O. A turn of the event loop for each start would split their reports into many requests.
+   */
+  nextStart(): Promise<void> {
+    return (this.#lastStart = this.#lastStart.then(() => new Promise<void>(nextTick)));
+  }
 
   needsProbe({ limitMs, task }: Lease): boolean {
     return limitMs < Infinity && this.#probeMs.get(task.execution_kind) !== 0;

@@ -39,7 +39,7 @@ export interface PollHost {
   /** Returns true while too many outcomes wait for the server. */
   holdsTooMany(): boolean;
   offer(): Offer;
-  begin(tasks: Assignment[], mayBeStale: boolean, unreadMs: number): void;
+  begin(tasks: Assignment[], mayBeStale: boolean, unreadMs: number, transitMs: number): void;
 }
 
 interface Polled {
@@ -115,7 +115,9 @@ export class Poller {
 
     const { tasks, ask, sentAt, unreadMs } = answer;
     const hasBacklog = slots.release(ask, tasks.length);
-    if (tasks.length > 0) host.begin(tasks, performance.now() - sentAt > host.plan.leaseMs / 3, unreadMs);
+    const tookMs = performance.now() - sentAt;
+    const transitMs = isBusy ? tookMs : Math.max(tookMs - POLL_WAIT_MS, 0);
+    if (tasks.length > 0) host.begin(tasks, tookMs > host.plan.leaseMs / 3, unreadMs, transitMs);
     return { tasks, hasBacklog };
   }
 
@@ -136,12 +138,12 @@ export class Poller {
       if (failures === 0 || ask.prefetch === 0) ask = slots.ask(ask, isBusy, failures > 0);
       poll.prefetch = ask.prefetch;
       return JSON.stringify({
-        ...host.offer(),
         credits: Math.min(ask.credits + extra, CREDITS_MAX),
         lease_ttl_ms: host.plan.leaseMs,
         max_wait_ms: isBusy || host.suspects.isIsolating ? 0 : POLL_WAIT_MS,
         payload_json: false,
         request_id: id,
+        ...host.offer(),
       });
     };
     const poll: Outgoing = { operation: "poll_tasks", id: host.plan.name, isSingle: true, body };

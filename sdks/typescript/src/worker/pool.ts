@@ -250,7 +250,7 @@ export class Pool implements Host {
       holdsTooMany: () => this.#leases.size >= heldMax(),
       blocks: this.blocks,
       offer: () => this.#pollOfferFor(slots),
-      begin: (tasks, mayBeStale, unreadMs) => this.#begin(slots, tasks, mayBeStale, unreadMs),
+      begin: (...response) => this.#begin(slots, ...response),
     };
     return new Poller(host, slots);
   }
@@ -287,8 +287,8 @@ export class Pool implements Host {
   }
 
   /** If it gives suspects back, the other tasks start once that is done. */
-  #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean, unreadMs: number): void {
-    const delivery = new Delivery(tasks.length, unreadMs, this.blocks.measure());
+  #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean, unreadMs: number, transitMs: number): void {
+    const delivery = new Delivery(tasks.length, unreadMs, this.blocks.measure(), transitMs);
     const leases = tasks.map((task, at) => new Lease(this, task, delivery, at));
     this.hasMetMailboxes ||= tasks.some(({ actor }) => actor);
     this.keeper.add(leases);
@@ -353,6 +353,7 @@ export class Pool implements Host {
       // The answer may have waited for a blocked event loop, while nobody renewed its leases.
       if (mayBeStale && start.check()) await lease.confirm();
       const hasSlot = await turn;
+      if (hasSlot && slots.hasTimeoutsAtRisk) await slots.pacer.nextStart();
       if (hasSlot && !start.hasHappened && slots.pacer.needsProbe(lease)) await slots.pacer.admit(lease);
 
       const mayStart = hasSlot && start.check();

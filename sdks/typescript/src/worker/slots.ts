@@ -41,6 +41,8 @@ export class Slots {
   readonly running = new Set<Lease>();
   /** In ascending order of priority. */
   readonly #queues: Queue[] = [];
+  /** The tasks with a timeout that have had to wait for a slot, until they leave. */
+  readonly #queuedWithTimeout = new Set<Lease>();
   #waiting = 0;
   #burstAt?: number;
   #isClosed = false;
@@ -60,6 +62,11 @@ export class Slots {
     readonly pacer: Pacer,
     private readonly earned?: Earned,
   ) {}
+
+  /** True if a handler that blocks now could use up the time of a task that has come through the queue. */
+  get hasTimeoutsAtRisk(): boolean {
+    return this.#queuedWithTimeout.size > 0;
+  }
 
   /** Resolves when a task leaves or a poll ends, or at the close. */
   freed(): Promise<void> {
@@ -149,6 +156,7 @@ export class Slots {
     this.#hasHadTask = true;
     this.#advance();
     for (const lease of urgent) this.#endWait(lease, false);
+    for (const lease of leases) if (lease.hold && !this.running.has(lease)) this.#queuedWithTimeout.add(lease);
     if (this.earned && this.#waiting > 0) this.#watch ??= setTimeout(() => this.#look(), LOOK_MS).unref();
     for (const lease of this.limits.prefetch > 0 ? leases : []) {
       if (mayWait(lease)) continue;
@@ -199,6 +207,7 @@ export class Slots {
 
   /** Frees the slot of a task, or its place in the queue. A second call does nothing. */
   leave(lease: Lease): void {
+    this.#queuedWithTimeout.delete(lease);
     if (this.running.delete(lease)) this.earned?.note(lease);
     else this.#endWait(lease, false);
     this.#wake();

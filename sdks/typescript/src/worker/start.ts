@@ -1,5 +1,6 @@
 // Decides whether a claimed task may still start. Its timeout counts from the claim, so a task that has waited in this
-// worker goes back to the server, and gets its full time with the next claim.
+// worker goes back to the server, and gets its full time with the next claim. A short wait is added to a timeout that
+// allows prefetching.
 import type { Lease } from "./lease.js";
 import { SharedReports } from "./shared-reports.js";
 
@@ -25,6 +26,8 @@ export class Delivery {
     readonly unreadMs: number,
     /** The total of the `BlockMonitor` when the response was read. */
     readonly blockedBeforeMs: number,
+    /** The time that the poll took beyond its wait for work. A slow store may have claimed a task that long ago. */
+    readonly transitMs = 0,
   ) {
     this.states = new Uint8Array(new SharedArrayBuffer(count));
   }
@@ -79,7 +82,10 @@ export class Start {
 
   /** Like `check`, but also marks the task as started, so that the keeper no longer returns it. */
   commit(): boolean {
-    if (this.check() && this.#leaveWaiting(START_STATES.started)) this.delivery.startedCount++;
+    if (this.check() && this.#leaveWaiting(START_STATES.started)) {
+      this.delivery.startedCount++;
+      if (this.lease.task.terms?.timeout_allows_prefetch) this.lease.makeUpWait();
+    }
     return this.hasHappened;
   }
 

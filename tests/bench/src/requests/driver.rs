@@ -61,8 +61,6 @@ impl Sdk {
 pub enum Setting {
     /// The tasks, with no option.
     Default,
-    /// The tasks, with `prefetch: 0`.
-    NoPrefetch,
     /// The actor `tally`, with no option.
     Actor,
 }

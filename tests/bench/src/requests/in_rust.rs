@@ -96,7 +96,6 @@ fn worker(url: &str, setting: Setting) -> BenchResult<RemoteWorker> {
     let of_tasks = |worker: RemoteWorker| worker.on(JOB, job).on(SLOW, slow).on(TEN, ten);
     Ok(match setting {
         Setting::Default => of_tasks(worker),
-        Setting::NoPrefetch => of_tasks(worker.prefetch(0)),
         Setting::Actor => worker.method(ADD, add),
     })
 }

@@ -17,9 +17,6 @@ use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The factor by which a backlog with a timeout may exceed the requests of `prefetch: 0`. Two equal drains differ too.
-const TIMEOUT_MARGIN: f64 = 1.15;
-
 /// The consecutive creates that share a partition.
 const RUN: usize = 16;
 
@@ -57,7 +54,8 @@ impl<'a> Loads<'a> {
     pub async fn run(mut self, count: usize) -> BenchResult<()> {
         self.default_drain(count).await?;
         self.slow_drain().await?;
-        self.drain_with_timeouts(count / 2).await?;
+        self.drain_with_timeouts(count).await?;
+        self.drain_with_priorities(count).await?;
         self.results().await?;
         self.steps(count / 20).await?;
         verify::all_ended_once(&*self.rig.backend, self.rig.partitions(), self.ended, 0).await?;
@@ -94,13 +92,17 @@ impl<'a> Loads<'a> {
     }
 
     async fn drain_with_timeouts(&mut self, count: usize) -> BenchResult<()> {
-        let limited = |task: Submission| task.timeout(Duration::from_mins(1));
-        self.fill(JOB, count, limited).await?;
-        let without = self.drain(self.door.url(), Setting::NoPrefetch, count).await?.requests;
-        self.fill(JOB, count, limited).await?;
-        let by_default = self.drain(self.door.url(), Setting::Default, count).await?.requests;
-        self.report.add(&self.metric("timeout_requests"), by_default, "requests", &[("no_prefetch", json!(without))]);
-        self.must("timeout_ratio", by_default / without, "ratio", ..=TIMEOUT_MARGIN);
+        self.fill(JOB, count, |task| task.retries(3).timeout(Duration::from_mins(1))).await?;
+        let each = self.drain(self.door.url(), Setting::Default, count).await?;
+        self.must("timeout_commits", each.commits, "commits", ..=0.04);
+        Ok(())
+    }
+
+    async fn drain_with_priorities(&mut self, count: usize) -> BenchResult<()> {
+        self.fill(JOB, count / 2, |task| task).await?;
+        self.fill(JOB, count - count / 2, |task| task.priority(1)).await?;
+        let each = self.drain(self.door.url(), Setting::Default, count).await?;
+        self.report.add(&self.metric("priority_commits"), each.commits, "commits", &[("aim", json!(0.04))]);
         Ok(())
     }
 

@@ -6,8 +6,10 @@ use leasehold_backend::Clock;
 use leasehold_contract::{Reads, Work};
 use leasehold_core::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};
 use leasehold_core::policy::ExecutionPolicy;
-use leasehold_core::state::PublicState::{self, Active, Completed, Waiting};
+use leasehold_core::state::PublicState::{self, Active, Completed, Expired, Waiting};
 use leasehold_sdk::{FleetOptions, TaskInfo, Worker, WorkerBuilder};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// Submits executions that are claimed in this order.
@@ -69,7 +71,7 @@ async fn a_prefetch_of_zero_earns_nothing() {
 #[tokio::test]
 async fn a_task_that_must_start_at_its_claim_is_never_claimed_without_a_slot() {
     let at_most_once = ExecutionPolicy { max_reclaim_count: 0, ..plain() };
-    for policy in [limited(60_000), at_most_once] {
+    for policy in [limited(9000), at_most_once] {
         let rig = Rig::start().await;
         backlog(&rig, "quick", 200, &plain()).await;
         let ids = backlog(&rig, "held", 20, &policy).await;
@@ -107,7 +109,7 @@ async fn a_plain_backlog_does_not_starve_a_lane_whose_tasks_need_a_slot() {
         let client = client.clone();
         async move {
             if info.claimed.execution_id == trigger {
-                client.submit("timed", "").lane("other").policy(&limited(60_000)).await.unwrap();
+                client.submit("timed", "").lane("other").policy(&limited(9000)).await.unwrap();
             }
         }
     };
@@ -154,7 +156,7 @@ async fn without_a_backlog_new_work_waits_at_the_engine_for_a_slot() {
 async fn the_prefetch_returns_behind_the_last_task_that_needs_a_slot() {
     let rig = Rig::start().await;
     // So many that each partition has one.
-    backlog(&rig, "quick", 200, &limited(60_000)).await;
+    backlog(&rig, "quick", 200, &limited(9000)).await;
     backlog(&rig, "quick", 200, &plain()).await;
     let slow = backlog(&rig, "held", 200, &plain()).await;
     let _worker = jammed(&rig, rig.worker()).await;
@@ -172,4 +174,28 @@ async fn large_payloads_do_not_fill_the_prefetch_that_small_ones_have_earned() {
     let _worker = jammed(&rig, rig.worker()).await;
     let active = count(&rig, &large, Active).await;
     assert!((2..=12).contains(&active), "{active}");
+}
+
+#[tokio::test]
+async fn a_prefetched_task_gets_its_whole_timeout_and_no_more() {
+    for (run_ms, expected) in [(9950, Completed), (10_050, Expired), (60_000, Expired)] {
+        let rig = Rig::start().await;
+        backlog(&rig, "quick", 200, &limited(10_000)).await;
+        let ids = backlog(&rig, "slow", 3, &limited(10_000)).await;
+        let clock = rig.clock.clone();
+        let starts = Arc::new(AtomicU32::new(0));
+        let slow = move || {
+            let is_queued = starts.fetch_add(1, Ordering::Relaxed) == 2;
+            // tidy: sleep because the clock is the test's own
+            clock.sleep(Duration::from_millis(if is_queued { run_ms } else { 200 }))
+        };
+        let _worker = rig.worker().slots(2).on("quick", || async {}).on("slow", slow).start().await.unwrap();
+        rig.pass(Duration::from_millis(100)).await;
+        assert_eq!(count(&rig, &ids, Active).await, 3);
+
+        rig.pass(Duration::from_secs(10)).await;
+        assert_eq!(count(&rig, &ids, Active).await, 1, "its timeout has passed only if the wait counts");
+        rig.pass(Duration::from_secs(1)).await;
+        assert_eq!(count(&rig, &ids, expected).await, if expected == Completed { 3 } else { 1 }, "{run_ms}");
+    }
 }

@@ -24,13 +24,15 @@ MEMORY = 256
 RECLAIMS_MIN = 10
 """The `max_reclaim_count` from which a task can spare the reclaim that a killed worker costs it."""
 
-_LIMITS = frozenset(("quota_policy_id", "budget_ids", "attempt_timeout_at", "deadline_at", "start_by"))
+_LIMITS = frozenset(("quota_policy_id", "budget_ids", "deadline_at", "start_by"))
 
 
 def may_wait(lease: Lease) -> bool:
     """Returns true if neither a wait in the worker nor the worker's death can change a task's outcome."""
     task, terms = lease.task, lease.terms
     if task.get("fair") or lease.mailbox or lease.group or any(map(terms.get, _LIMITS)):
+        return False
+    if terms.get("attempt_timeout_at") and not terms.get("timeout_allows_prefetch"):
         return False
     return not task.get("lease_reclaim_count") and terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN
 

@@ -214,6 +214,9 @@ class Keeper:
         assert timing
         with self._lock:
             timing.check()
+            if timing.makes_up_wait and (pause := lease.renewal_pause):
+                pause.make_up_wait()
+                self._announce_pause(lease)
             self._unsent.append(f"s {lease.key} {timing.timeout_at}")
             self._write(is_alive=False)
             try:

@@ -164,7 +164,9 @@ class Keeper:
             if silence > STALL and reported != self.heard:
                 reported = self.heard
                 self.report_stall(list(self.running.copy().values()), silence)
-            is_done = self.renew_all([lease for lease, _ in held])
+            # A prefetched task starts or goes back before it needs a renewal, which a paused machine could make late.
+            fresh = {lease for lease in self.waiting.copy() if began - self.renewed.get(lease, began) < period / 2}
+            is_done = self.renew_all([lease for lease, _ in held if lease not in fresh])
             self.linger()
             # A frozen parent cannot act on a lapse, and only a refusal lets its supervisor kill it.
             for lease, _ in () if self.is_supervised and self.is_frozen() else held:

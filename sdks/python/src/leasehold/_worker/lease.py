@@ -115,7 +115,7 @@ class Lease:
         self._calls = 0
         self._calling_since = 0
         self._calling_ms = 0
-        """The time during which at least one of its calls was waiting for the server."""
+        """The time during which at least one of its calls was waiting for the server, or it waited in a prefetch."""
         self.lingers = False
         """True from a cancellation or a timeout until the worker lets go. Undos, retries and successors wait."""
         self.work: set[asyncio.Future[Any]] = set()
@@ -292,6 +292,8 @@ class Lease:
         """Comes directly before the call of the handler, in the same thread. Raises `NotStarted`."""
         if self.keeper and self.awaits_start:
             self.keeper.start(self)
+            if self.timing and self.timing.makes_up_wait:
+                self._calling_ms = self.now() - self.claimed_at
 
     def begin_handler(self) -> None:
         self._has_returned = False

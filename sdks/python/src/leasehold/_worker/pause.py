@@ -22,6 +22,7 @@ class RenewalPause:
         # The margin alone must not let a short lease expire.
         self.begins_at = timing.earliest_timeout - min(MARGIN, lease_seconds / 3)
         self._limit = timing.timeout_at
+        self._arrived_at = timing.delivery.arrived_at
         self._on_change = on_change
         self._has_returned_in_time = False
 
@@ -47,6 +48,12 @@ class RenewalPause:
     @property
     def is_on(self) -> bool:
         return self.begins_at <= monotonic() < self.ends_at
+
+    def make_up_wait(self) -> None:
+        """Counts all the time before the handler's start as lost. The caller tells the keeper."""
+        now = monotonic()
+        self._periods = [(self._arrived_at, now)]
+        self._periods_total = now - self._arrived_at
 
     def set_returned_in_time(self, has_returned_in_time: bool) -> None:
         if has_returned_in_time != self._has_returned_in_time:

@@ -307,7 +307,9 @@ class Service:
             took = time.monotonic() - sent
             is_late = took > lease_ms / 3000
             delay = max(sent - unanswered_since, took - POLL_WAIT if is_late else 0, 0)
-            return self._begin(slots, answer["tasks"], Delivery(stalls, stalled_before, delay), is_late=is_late)
+            transit = took if credits.prefetch else max(took - POLL_WAIT, 0)
+            delivery = Delivery(stalls, stalled_before, delay, transit)
+            return self._begin(slots, answer["tasks"], delivery, is_late=is_late)
         return []
 
     def _begin(self, slots: Slots, tasks: list[Json], delivery: Delivery, *, is_late: bool) -> list[Lease]:

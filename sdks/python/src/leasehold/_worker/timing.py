@@ -34,6 +34,8 @@ class Delivery:
     """The total of `stalls` when the poll was sent. During any later stall, the response may have sat unread."""
     delay: float = 0
     """The seconds by which the network may have delayed it, for example because an earlier response was lost."""
+    transit: float = 0
+    """The seconds that the poll took beyond its wait for work. A slow store may have claimed a task that long ago."""
     arrived_at: float = field(default_factory=monotonic)
     started: int = 0
     """The number of its tasks with a time limit that have started."""
@@ -71,6 +73,10 @@ class Timing:
         self.timeout_at = delivery.arrived_at + timeout
         """The time by which its timeout has certainly passed on the server."""
         self.earliest_timeout = earliest_claim + timeout
+        self.makes_up_wait = bool(terms.get("timeout_allows_prefetch"))
+        """True if its renewals pause at the timeout for as long as it has waited for its start."""
+        if self.makes_up_wait:
+            self.earliest_timeout = min(self.earliest_timeout, self.timeout_at - delivery.transit)
         self.report_by = earliest_claim + limit
         self.renew_until = earliest_claim + timeout / 2
         """Until the start, no renewal is sent after this time. One that arrived too late would time the task out."""
