@@ -1,6 +1,7 @@
 //! An application's own actor as a handler.
 
 mod mailbox;
+mod receipt;
 
 use super::category;
 use super::extract::Call;
@@ -12,8 +13,7 @@ use leasehold_core::backoff::FailureClass;
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use mailbox::Ended;
 use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
-use std::any::TypeId;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The interval at which a fleet checks whether its actor is back.
@@ -28,16 +28,15 @@ pub struct ActorTask {
     pub task: Task,
     /// Under which lease. The actor looks at its token, or hands it on.
     pub context: HandlerContext,
-    /// The port for the outcome. Dropping it fails the attempt, unless the actor dies within a second.
+    /// The port for the outcome. Dropping it fails the attempt, unless the actor is stopped within a second.
     pub reply: RpcReplyPort<HandlerOutcome>,
 }
 
 /// Sends tasks to your own ractor actor, and waits for its replies.
 ///
-/// An actor that crashes or stops is treated like a lost worker: its unanswered tasks run again and use no retry.
-/// A task that keeps crashing it fails with `actor_died` after its `max_reclaim_count`, or at its first panic if the
-/// actor's message type is [`ActorTask`] itself. The fleet is unhealthy and claims nothing until [`Self::resolving`]
-/// finds a running actor again.
+/// If the actor panics or returns an error, the attempts that it was working on fail with `actor_died`. If it is
+/// stopped or killed, they are reclaimed as from a lost worker. Tasks that were still in its mailbox return to their
+/// queue, and the fleet is unhealthy and claims nothing until [`Self::resolving`] finds a running actor again.
 ///
 /// ```
 /// # use leasehold_sdk::{ActorHandler, ActorTask};
@@ -84,26 +83,22 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
             let reclaims_max = context.terms().map_or(DEFAULT_MAX_RECLAIM_COUNT, |terms| terms.max_reclaim_count);
             let ended = match resolve() {
                 Some(actor) => {
-                    let task = |reply| M::from(ActorTask { task: call.task, context: context.clone(), reply });
-                    mailbox::deliver(
-                        actor.get_cell(),
-                        Box::new(|reply| actor.cast(task(reply)).err().map(|error| Box::new(error) as _)),
-                    )
-                    .await
+                    let (port, reply) = ractor::concurrency::oneshot();
+                    let message = M::from(ActorTask { task: call.task, context: context.clone(), reply: port.into() });
+                    let cast = || actor.cast(message).err().map(|error| Box::new(error) as _);
+                    mailbox::deliver(actor.get_cell(), Box::new(cast), reply).await
                 }
-                None => Ended::Undelivered,
+                None => Ended::NotReceived,
             };
 
             match ended {
                 Ended::Replied(outcome) => return outcome,
-                Ended::Dropped => return died(),
-                // An actor that takes only tasks has no other message that could have caused the panic.
-                Ended::Panicked if TypeId::of::<M>() == TypeId::of::<ActorTask>() => return died(),
-                Ended::Suspected | Ended::Panicked if reclaims >= reclaims_max => return died(),
-                // It must never run twice, and the actor may have dropped a batch of tasks that it had received.
-                Ended::Behind if reclaims_max == 0 => return died(),
-                Ended::Suspected | Ended::Panicked => count_reclaim(&context).await,
-                Ended::Behind | Ended::Undelivered => return_unstarted(&context).await,
+                Ended::Failed => return died(),
+                Ended::Stopped if reclaims >= reclaims_max => return died(),
+                Ended::Stopped => count_reclaim(&context).await,
+                // Such a task must never run twice.
+                Ended::ProbablyNotReceived if reclaims_max == 0 => return died(),
+                Ended::NotReceived | Ended::ProbablyNotReceived => return_unstarted(&context).await,
             }
             match context.requeue_until(restarted(resolve).boxed()).await {}
         }
@@ -124,7 +119,7 @@ async fn count_reclaim(context: &HandlerContext) {
     }
 }
 
-/// Keeps the task's reclaim count. Otherwise two tasks that crash the actor could reset each other's count for ever.
+/// Keeps the task's reclaim count. Otherwise two tasks that stop the actor could reset each other's count for ever.
 async fn return_unstarted(context: &HandlerContext) {
     let mut args = GiveBack::new(context.execution_id(), context.fence());
     args.started = false;
@@ -142,6 +137,10 @@ async fn restarted<M: Message>(resolve: Resolve<M>) {
             return;
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn died() -> HandlerOutcome {

@@ -195,7 +195,7 @@ impl Actor for Clerk {
 }
 
 #[tokio::test]
-async fn an_actor_is_a_handler_and_its_death_fails_attempts_without_reclaims_at_once() {
+async fn an_actor_is_a_handler_and_its_death_fails_its_attempts_at_once() {
     let rig = Rig::start().await;
     let (kept, mut keeps) = mpsc::unbounded_channel();
     let (first, _) = Actor::spawn(None, Clerk, kept.clone()).await.unwrap();
@@ -209,7 +209,7 @@ async fn an_actor_is_a_handler_and_its_death_fails_attempts_without_reclaims_at_
     let id = rig.client.submit("clerk", "ok").await.unwrap().execution_id;
     assert_eq!(rig.outcome(id).await.result.as_deref(), Some(&b"done"[..]));
 
-    let submit = |payload| rig.client.submit("clerk", payload).policy_json(r#"{"max_reclaim_count":0}"#);
+    let submit = |payload| rig.client.submit("clerk", payload);
     let keeps_it = submit("keep").retries(1).await.unwrap().execution_id;
     rig.until(keeps.recv()).await;
     let dies = submit("die").await.unwrap().execution_id;

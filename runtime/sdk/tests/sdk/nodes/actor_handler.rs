@@ -56,6 +56,23 @@ impl Actor for Clerk {
                 pass(Duration::from_secs(5)).await;
                 panic!("asked to");
             }
+            b"error" => {
+                pass(Duration::from_secs(5)).await;
+                return Err("asked to".into());
+            }
+            b"reply and panic" => {
+                task.reply.send(HandlerOutcome::Complete(None))?;
+                pass(Duration::from_secs(5)).await;
+                panic!("asked to");
+            }
+            b"killed once" if task.task.lease_reclaim_count == 0 => {
+                myself.kill();
+                std::future::pending::<()>().await;
+            }
+            b"span" => {
+                let name = tracing::Span::current().metadata().map(|span| span.name().into());
+                task.reply.send(HandlerOutcome::Complete(name))?;
+            }
             b"reply and stop" => {
                 pass(Duration::from_secs(5)).await;
                 task.reply.send(HandlerOutcome::Complete(None))?;
@@ -94,7 +111,7 @@ async fn tasks_behind_a_panic_wait_until_the_actor_is_back_and_run_once() {
     let builder = WorkerRuntime::builder(rig.nodes[0].engine.clone());
     let worker = builder.on("even", handler()).on("odd", handler()).start().await.unwrap();
 
-    let poison = client.submit("even", "panic").policy_json(r#"{"max_reclaim_count":0}"#).await.unwrap().execution_id;
+    let poison = client.submit("even", "panic").await.unwrap().execution_id;
     until("it runs", || worker.status().running == 1).await;
     let mut healthy = Vec::new();
     for kind in ["even", "odd"].repeat(100) {
@@ -150,15 +167,17 @@ async fn supervise(rig: &Rig, runs: Arc<AtomicUsize>) -> Arc<AtomicUsize> {
 
 #[tokio::test(start_paused = true)]
 async fn an_actor_that_stops_or_crashes_between_tasks_fails_none() {
-    for cause in ["reply and stop", "reply and crash later"] {
+    for cause in ["reply and stop", "reply and crash later", "reply and panic"] {
         let rig = Rig::start(1).await;
         let client = &rig.nodes[0].client;
         let runs = Arc::<AtomicUsize>::default();
         let restarts = supervise(&rig, runs.clone()).await;
 
         let mut tasks = Vec::new();
-        for payload in ["keep once", cause, "", "", ""] {
-            tasks.push(client.submit("work", payload).await.unwrap().execution_id);
+        for payload in ["", cause, "", "", ""] {
+            tasks.push(
+                client.submit("work", payload).policy_json(r#"{"max_reclaim_count":0}"#).await.unwrap().execution_id,
+            );
             pass(Duration::from_secs(1)).await;
         }
         for id in tasks {
@@ -169,8 +188,8 @@ async fn an_actor_that_stops_or_crashes_between_tasks_fails_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn tasks_that_keep_ending_the_actor_fail_alone_after_their_reclaims() {
-    for poison in ["panic", "keep and panic", "keep and stop"] {
+async fn a_task_that_crashes_the_actor_fails_at_once_and_one_that_stops_it_after_its_reclaims() {
+    for (poison, tries) in [("panic", 1), ("error", 1), ("keep and panic", 1), ("keep and stop", 11)] {
         let rig = Rig::start(1).await;
         let client = &rig.nodes[0].client;
         let mut tasks = Vec::new();
@@ -184,33 +203,52 @@ async fn tasks_that_keep_ending_the_actor_fail_alone_after_their_reclaims() {
             assert_eq!(client.wait(id, 10 * PATIENCE).await.unwrap().is_success(), is_healthy, "{poison}");
         }
         assert_eq!(runs.load(Ordering::SeqCst), 3, "{poison}");
-        assert!(restarts.load(Ordering::SeqCst) <= 22, "{poison}: {restarts:?}");
-    }
-}
-
-struct OnlyTasks;
-
-impl Actor for OnlyTasks {
-    type Msg = ActorTask;
-    type State = ();
-    type Arguments = ();
-
-    async fn pre_start(&self, _: ActorRef<ActorTask>, (): ()) -> Result<(), ActorProcessingErr> {
-        Ok(())
-    }
-
-    async fn handle(&self, _: ActorRef<ActorTask>, _task: ActorTask, (): &mut ()) -> Result<(), ActorProcessingErr> {
-        panic!("asked to");
+        assert_eq!(restarts.load(Ordering::SeqCst), 2 * tries, "{poison}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_fails_at_its_first_panic_if_the_actor_takes_no_other_messages() {
+async fn tasks_that_a_stopped_or_killed_actor_had_received_run_again() {
+    for cause in ["reply and stop", "killed once"] {
+        let rig = Rig::start(1).await;
+        let client = &rig.nodes[0].client;
+        supervise(&rig, Arc::default()).await;
+
+        let kept = client.submit("work", "keep once").await.unwrap().execution_id;
+        pass(Duration::from_secs(1)).await;
+        for id in [kept, client.submit("work", cause).await.unwrap().execution_id] {
+            assert!(client.wait(id, PATIENCE).await.unwrap().is_success(), "{cause}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_fails_even_if_its_crashed_actor_never_comes_back() {
+    for poison in ["panic", "error", "keep and panic"] {
+        let rig = Rig::start(1).await;
+        let client = &rig.nodes[0].client;
+        let (actor, _) = Actor::spawn(None, Clerk(Arc::default()), ()).await.unwrap();
+        WorkerRuntime::builder(rig.nodes[0].engine.clone()).on("work", ActorHandler::new(actor)).start().await.unwrap();
+
+        let id = client.submit("work", poison).await.unwrap().execution_id;
+        assert!(!client.wait(id, PATIENCE).await.unwrap().is_success(), "{poison}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_handles_a_task_in_the_same_span_as_a_function_does() {
+    let _log = Log::start();
     let rig = Rig::start(1).await;
     let client = &rig.nodes[0].client;
-    let (actor, _) = Actor::spawn(None, OnlyTasks, ()).await.unwrap();
-    WorkerRuntime::builder(rig.nodes[0].engine.clone()).on("work", ActorHandler::new(actor)).start().await.unwrap();
+    let (actor, _) = Actor::spawn(None, Clerk(Arc::default()), ()).await.unwrap();
+    let function =
+        || async { HandlerOutcome::Complete(Some(tracing::Span::current().metadata().unwrap().name().into())) };
+    let builder = WorkerRuntime::builder(rig.nodes[0].engine.clone());
+    builder.on("actor", ActorHandler::new(actor)).on("function", function).start().await.unwrap();
 
-    let id = client.submit("work", "").await.unwrap().execution_id;
-    assert!(!client.wait(id, PATIENCE).await.unwrap().is_success());
+    let span = async |kind| {
+        let id = client.submit(kind, "span").await.unwrap().execution_id;
+        client.wait(id, PATIENCE).await.unwrap().result.unwrap()
+    };
+    assert_eq!(span("actor").await, span("function").await);
 }
