@@ -4,6 +4,7 @@
 
 pub mod fleet;
 pub mod fleet_control;
+mod gate;
 pub mod keyed;
 pub(crate) mod shutdown;
 pub(crate) mod tenure;

@@ -1,5 +1,6 @@
 //! Tracks the live actors and the accepted messages of a node, so that a handover or a shutdown can wait for them.
 
+use crate::apps::gate::Name;
 use crate::apps::tenure::Tenure;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
@@ -9,9 +10,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-
-/// The kind and the key of an actor.
-pub(super) type Name = (Arc<str>, Arc<str>);
 
 /// The phases of a graceful shutdown, in their order. Each token is cancelled when its phase begins.
 #[derive(Default)]
@@ -62,8 +60,10 @@ pub(super) struct State {
     /// Actors whose start hook has ended and whose stop hook has not.
     pub started: u64,
     pub failed_stop_hooks: u64,
-    /// The time from which actors no longer postpone the moves of a leaving node.
-    pub leave_by: Option<Duration>,
+    /// The running stop hooks of actors that started before the `stopping` phase. Asks are accepted while there is one.
+    pub awaited_stop_hooks: u64,
+    /// The period in which actors may postpone the moves of a leaving node.
+    pub leaving: Option<Range<Duration>>,
 }
 
 impl State {

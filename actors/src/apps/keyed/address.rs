@@ -34,7 +34,7 @@ impl<M: ActorMessage> ActorAddress<M> {
     /// It may have run after `timeout` and `outcome_unknown`. A panic of the actor is an [`EngineError::Bug`].
     pub async fn ask(&self, message: M, timeout: Duration) -> EngineResult<M::Reply> {
         self.check_encoding(&message, wire::decode_request);
-        let reply = self.target.send(&self.engine, Box::new(message), Mode::Ask, timeout).await?;
+        let reply = self.target.send(&self.engine, &mut Some(Box::new(message)), Mode::Ask, timeout).await?;
         let reply = *unpack(reply.ok_or(EngineError::OutcomeUnknown { op: ASK })?, wire::decode_answer)?;
         self.check_encoding(&reply, wire::decode_answer);
         Ok(reply)
@@ -48,7 +48,7 @@ impl<M: ActorMessage> ActorAddress<M> {
     pub async fn tell(&self, message: M) -> EngineResult<()> {
         self.check_encoding(&message, wire::decode_request);
         let timeout = self.engine.env.options.command_deadline;
-        self.target.send(&self.engine, Box::new(message), Mode::Tell, timeout).boxed().await.map(drop)
+        self.target.send(&self.engine, &mut Some(Box::new(message)), Mode::Tell, timeout).boxed().await.map(drop)
     }
 
     /// Only warns, because a program with one node may send values that have no encoding, such as channels.

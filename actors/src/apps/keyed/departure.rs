@@ -1,29 +1,34 @@
 //! Prepares the keyed actors of a partition for a move, or postpones the move.
 //!
-//! A node before 0.5.0 starts the next actor without waiting, so a partition goes there only after its actors have
-//! stopped. Their mailboxes stay open meanwhile, and are forwarded after the move.
-//! An actor that a stop hook asks starts again, runs its messages up to that ask, and stops before the move too.
+//! A node before 0.5.0 starts the next actor without waiting, and cannot say in advance whether it can decode a
+//! message. So a partition goes there only after its actors have run their mailboxes and stopped.
 
-use super::handover::{OVERLAP_MAX, STOP_HOOK_MAX};
 use super::shutdown::within;
+use crate::apps::gate::Pause;
+use crate::apps::tenure::Tenure;
 use crate::cluster::Peer;
 use crate::engine::EngineHandle;
+use crate::supervision::Role;
 use leasehold_core::partition::Partition;
 use std::time::Duration;
-use tokio::sync::OwnedRwLockWriteGuard;
 
-/// The wait for running messages. It is short, because no other message of the partition starts meanwhile.
-const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// The wait for the stop hooks. It leaves some time for a hook that waits for a paused actor through another node or task.
-const HOOKS_MAX: Duration = STOP_HOOK_MAX.saturating_sub(OVERLAP_MAX);
+/// The wait of one try. It is short, because the node makes no other move meanwhile.
+const TRY_MAX: Duration = Duration::from_millis(500);
+/// The time for which stopped actors wait for the next try.
+const CLOSED_MAX: Duration = Duration::from_secs(2);
+/// The delay of new messages in the first round. It is short, because a stop hook may be waiting for one.
+const DELAY_MIN: Duration = Duration::from_millis(100);
+const DELAY_MAX: Duration = Duration::from_secs(3);
+const ROUNDS_MAX: usize = 8;
 /// The longest delay of a move that an operator has asked for.
 const POSTPONE_MAX: Duration = Duration::from_secs(30);
+/// The pause in balancing after new messages have restarted actors in every round.
+const BALANCE_PAUSE: Duration = Duration::from_mins(5);
 
 /// The permission to move a partition. Keep it until the tenure has ended.
 #[derive(Default)]
 pub(crate) struct Ready {
-    _paused: Option<OwnedRwLockWriteGuard<()>>,
-    _urgent_paused: Option<OwnedRwLockWriteGuard<()>>,
+    _pause: Option<Pause>,
 }
 
 /// Returns `None` if the move should be tried again later. One that only balances can wait indefinitely.
@@ -34,13 +39,17 @@ pub(crate) async fn prepare_move(
     is_needed: bool,
 ) -> Option<Ready> {
     let tenure = engine.node.tenures.lock().get(&partition).filter(|tenure| tenure.holds()).cloned();
-    let Some(departure) = tenure.map(|tenure| tenure.departure) else { return Some(Ready::default()) };
+    let Some(tenure) = tenure else { return Some(Ready::default()) };
+    let departure = &tenure.departure;
 
     let now = engine.env.clock.monotonic();
-    let leave_by = engine.node.kinds.activity.lock().leave_by;
-    let deadline =
-        leave_by.or_else(|| is_needed.then(|| *departure.times().needed_since.get_or_insert(now) + POSTPONE_MAX));
-    if deadline.is_some_and(|deadline| now >= deadline) {
+    let leaving = engine.node.kinds.activity.lock().leaving.clone();
+    let is_leaving = leaving.is_some();
+    let period = leaving.or_else(|| {
+        let since = is_needed.then(|| *departure.times().needed_since.get_or_insert(now))?;
+        Some(since..since + POSTPONE_MAX)
+    });
+    if period.as_ref().is_some_and(|period| now >= period.end) {
         return Some(Ready::default());
     }
     if now < departure.times().forwarding_until {
@@ -49,21 +58,65 @@ pub(crate) async fn prepare_move(
     if to.awaits_actors {
         return Some(Ready::default());
     }
+    if period.is_none() && now < departure.times().balance_after {
+        return None;
+    }
 
-    let paused = within(engine, PAUSE_MAX, departure.turns.clone().write_owned()).await?;
-    departure.stop.cancel();
-    let limit = leave_by.map_or(HOOKS_MAX, |deadline| deadline.saturating_sub(now).min(HOOKS_MAX));
-    let stopped = async {
-        departure.actors.closed().await;
-        let urgent_paused = departure.urgent_turns.clone().write_owned().await;
-        // A hook in another partition may have just started an actor here.
-        departure.actors.closed().await;
-        urgent_paused
+    // The last third of the period is for the running messages and the stop hooks.
+    let is_after = |thirds| {
+        period.as_ref().is_some_and(|period| now >= period.start + period.end.saturating_sub(period.start) / 3 * thirds)
     };
-    Some(Ready { _paused: Some(paused), _urgent_paused: within(engine, limit, stopped).await })
+    let skips_mailboxes = is_after(2);
+    let pause = stop_actors(engine, &tenure, skips_mailboxes);
+
+    // Partitions move a few at a time, so slow hooks would add up to more than the grace period.
+    if is_leaving && is_after(1) {
+        let all: Vec<_> = engine.node.tenures.lock().values().filter(|tenure| tenure.holds()).cloned().collect();
+        for tenure in &all {
+            stop_actors(engine, tenure, skips_mailboxes);
+        }
+    }
+
+    within(engine, TRY_MAX, pause.closed()).await?;
+    Some(Ready { _pause: Some(pause) })
 }
 
-/// Lets actors postpone the moves of a leaving node for half of its grace period. The rest is for the moves.
+/// Begins to stop the actors of a tenure, unless that is already under way.
+fn stop_actors(engine: &EngineHandle, tenure: &Tenure, skips_mailboxes: bool) -> Pause {
+    let gate = &tenure.departure.gate;
+    let pause = gate.pause();
+    if skips_mailboxes {
+        pause.skip_mailboxes();
+    }
+    if pause.is_first && pause.begin_round(engine.env.clock.monotonic(), DELAY_MIN) {
+        engine.env.tasks.spawn(Role::Peer, run_rounds(engine.clone(), tenure.clone(), gate.pause()));
+    }
+    pause
+}
+
+/// Keeps stopping the actors between the tries of a move.
+async fn run_rounds(engine: EngineHandle, tenure: Tenure, pause: Pause) {
+    let clock = &engine.env.clock;
+    let rounds = async {
+        let mut delay = DELAY_MIN;
+        for _ in 0..ROUNDS_MAX {
+            let began = clock.monotonic();
+            pause.round_ended().await;
+
+            // Under steady traffic, only a delay that outlasts the stop hooks leaves no actor behind.
+            let now = clock.monotonic();
+            delay = (delay.max(now.saturating_sub(began)) * 3 / 2).min(DELAY_MAX);
+            if !pause.begin_round(now, delay) {
+                return clock.sleep(CLOSED_MAX).await;
+            }
+        }
+        tenure.departure.times().balance_after = clock.monotonic() + BALANCE_PAUSE;
+    };
+    tenure.ended.run_until_cancelled(rounds).await;
+}
+
+/// Lets actors postpone the moves of a leaving node for three quarters of its grace period. The rest is for the moves.
 pub(crate) fn begin_leaving(engine: &EngineHandle, grace: Duration) {
-    engine.node.kinds.activity.lock().leave_by = Some(engine.env.clock.monotonic() + grace / 2);
+    let now = engine.env.clock.monotonic();
+    engine.node.kinds.activity.lock().leaving = Some(now..now + grace / 4 * 3);
 }

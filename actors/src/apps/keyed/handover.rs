@@ -12,7 +12,8 @@
 //! If the key moves again while messages are being forwarded, the owner in between holds the oldest of them.
 //! A forwarded message therefore waits for the actors of all epochs after its own.
 
-use super::activity::{Name, Progress};
+use super::activity::Progress;
+use crate::apps::gate::Name;
 use crate::apps::tenure::{LOOK_EVERY, Tenure};
 use crate::cluster::Peer;
 use crate::cluster::protocol::AwaitActors;
@@ -21,6 +22,7 @@ use futures::future::{join, join_all};
 use leasehold_contract::EngineError;
 use leasehold_core::partition::Partition;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The time for which an old actor may go on while the next owner does not wait for it.
@@ -42,8 +44,17 @@ pub(super) enum Until {
 
 /// Waits for the earlier actors of a kind and key, or for all in the partition. Returns early if the tenure ends.
 pub(super) async fn wait(engine: &EngineHandle, tenure: &Tenure, actor: Option<(&str, &str)>, until: Until) {
+    if !tenure.predecessors.are_gone.load(Ordering::Acquire) {
+        Box::pin(wait_for_predecessors(engine, tenure, actor, until)).await;
+    }
+}
+
+async fn wait_for_predecessors(engine: &EngineHandle, tenure: &Tenure, actor: Option<(&str, &str)>, until: Until) {
     let peers = peers_to_ask(engine, tenure);
     if peers.is_empty() && !has_earlier_actors(engine, tenure.partition, tenure.epoch) {
+        if engine.env.cluster.is_none() || tenure.predecessors().as_ref().is_some_and(Vec::is_empty) {
+            tenure.predecessors.are_gone.store(true, Ordering::Release);
+        }
         return;
     }
 
@@ -55,7 +66,7 @@ pub(super) async fn wait(engine: &EngineHandle, tenure: &Tenure, actor: Option<(
         until_stopped: until == Until::Stopped,
     };
     let elsewhere = join_all(peers.iter().map(|peer| wait_at(engine, tenure, peer, &request)));
-    Box::pin(tenure.ended.run_until_cancelled(join(await_actors(engine, &request), elsewhere))).await;
+    tenure.ended.run_until_cancelled(join(await_actors(engine, &request), elsewhere)).await;
 }
 
 fn has_earlier_actors(engine: &EngineHandle, partition: Partition, epoch: u64) -> bool {

@@ -2,8 +2,8 @@
 
 use super::activity::Accepted;
 use super::parcel::Parcel;
+use crate::apps::gate::Ticket;
 use leasehold_contract::EngineResult;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tracing::Span;
 
@@ -39,7 +39,9 @@ impl Letter {
 pub(super) struct Receipt {
     /// A tell has none.
     pub port: Option<oneshot::Sender<EngineResult<Delivery>>>,
-    pub permit: OwnedSemaphorePermit,
+    /// A tell gives it up when it is forwarded.
+    pub permit: Option<OwnedSemaphorePermit>,
+    pub ticket: Option<Ticket>,
     pub accepted: Accepted,
 }
 
@@ -51,17 +53,8 @@ impl Receipt {
 
     pub fn respond(self, outcome: EngineResult<Delivery>) {
         drop(self.permit);
+        drop(self.ticket);
         drop(self.port.map(|port| port.send(outcome)));
         self.accepted.settle();
-    }
-}
-
-/// The first message of a mailbox. It stays here until it starts, so that a handover can still forward it first.
-#[derive(Clone, Default)]
-pub(super) struct Head(Arc<Mutex<Option<Letter>>>);
-
-impl Head {
-    pub fn lock(&self) -> MutexGuard<'_, Option<Letter>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

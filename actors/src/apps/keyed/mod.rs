@@ -3,7 +3,7 @@
 //! # Model
 //!
 //! ```text
-//! ActorAddress ── at the owner ──▶ Kind ──▶ mailbox of the key ──▶ supervisor ── one message ──▶ ractor actor
+//! ActorAddress ── at the owner ──▶ Kind ──▶ mailbox of the key ──▶ ractor actor ◀── starts, stops ── supervisor
 //! ```
 //!
 //! The supervisor keeps the mailbox, so a panic loses only the message that caused it.
@@ -24,6 +24,7 @@ mod address;
 mod delivery;
 mod departure;
 mod handover;
+mod inbox;
 mod kind;
 mod letter;
 mod parcel;
@@ -119,8 +120,8 @@ pub trait KeyedActor: Send + 'static {
     ///
     /// # Errors
     ///
-    /// An error drops the actor and fails the waiting `ask`. For a `tell`, the start is retried for up to
-    /// [`ActorOptions::idle`].
+    /// An error drops the actor and fails the waiting `ask`. A `tell` stays queued, and the start is retried until it
+    /// succeeds. So return an error only if a retry can help.
     fn on_start(&mut self) -> impl Future<Output = Result<(), HookError>> + Send {
         async { Ok(()) }
     }

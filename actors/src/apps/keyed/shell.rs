@@ -1,15 +1,19 @@
 //! Runs an application's value as a ractor actor: its start hook, one message at a time, and its stop hook.
 
-use super::letter::{Head, Letter, Receipt};
+use super::inbox::Inbox;
+use super::letter::{Delivery, Letter, Receipt};
 use super::parcel::Parcel;
 use super::{ActorContext, HookError, KeyedActor};
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, maybe_done};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::task::Poll;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
 tokio::task_local! {
@@ -28,7 +32,7 @@ pub(super) fn delays_move() -> bool {
 }
 
 fn is_departing(context: &ActorContext) -> bool {
-    context.tenure.departure.stop.is_cancelled()
+    context.tenure.departure.gate.is_paused()
 }
 
 /// Runs the application's code. Returns `None` if it panics.
@@ -60,16 +64,22 @@ impl<A: KeyedActor> AnyActor for A {
 
 pub(super) type Constructor = Box<dyn Fn(ActorContext) -> Box<dyn AnyActor> + Send + Sync>;
 
-/// The outcome of a turn.
-pub(super) enum Turned {
-    Replied(Receipt, Parcel),
+/// The reason why an actor has stopped taking messages.
+pub(super) enum Served {
+    Idle,
     Panicked(Option<Receipt>),
-    /// The tenure did not hold, or the message has been forwarded.
-    Unstarted,
+    /// The supervisor has asked for it, or the next message may not start.
+    Interrupted,
+}
+
+pub(super) enum StartFailure {
+    ConstructorPanicked,
+    HookPanicked,
+    Hook(HookError),
 }
 
 enum Order {
-    Turn(Head, oneshot::Sender<Turned>),
+    Serve(Arc<Inbox>, CancellationToken, oneshot::Sender<Served>),
     StopHook(Span, oneshot::Sender<Option<Result<(), HookError>>>),
 }
 
@@ -80,23 +90,37 @@ pub(super) struct Running {
 }
 
 impl Running {
-    /// Runs the constructor and the start hook. Returns `None` if either panics.
-    pub async fn start(construct: &Constructor, context: &ActorContext, span: Span) -> Option<Result<Self, HookError>> {
+    /// Runs the constructor and the start hook.
+    pub async fn start(construct: &Constructor, context: &ActorContext, span: Span) -> Result<Self, StartFailure> {
+        let mut panic = StartFailure::ConstructorPanicked;
         let start = async {
             let mut value = construct(context.clone());
+            panic = StartFailure::HookPanicked;
             value.start().await?;
             let (actor, task) = Actor::spawn(None, Shell(context.clone()), value).await?;
             Ok(Self { actor, task })
         };
-        guarded(span, is_departing(context), start).await
+        guarded(span, is_departing(context), start).await.ok_or(panic)?.map_err(StartFailure::Hook)
     }
 
-    /// Runs the first message of the mailbox. Dropping the future cancels the message, and keeps the actor.
-    pub async fn turn(&self, head: &Head) -> Turned {
-        let (port, turned) = oneshot::channel();
-        // A dead actor drops the port.
-        drop(self.actor.cast(Order::Turn(head.clone(), port)));
-        turned.await.unwrap_or(Turned::Panicked(None))
+    /// Runs the first message, and then further ones until `interrupt` completes. The actor takes them from the inbox
+    /// itself, so a message does not wake the supervisor.
+    ///
+    /// Dropping the future cancels the running message, and keeps the actor.
+    pub async fn serve(&self, inbox: &Arc<Inbox>, interrupt: impl Future) -> Served {
+        let token = CancellationToken::new();
+        let mut served = std::pin::pin!(async {
+            let (port, served) = oneshot::channel();
+            // A dead actor drops the port.
+            drop(self.actor.cast(Order::Serve(inbox.clone(), token.clone(), port)));
+            served.await.unwrap_or(Served::Panicked(None))
+        });
+        tokio::select! {
+            biased;
+            _ = interrupt => token.cancel(),
+            served = &mut served => return served,
+        }
+        served.await
     }
 
     pub async fn run_stop_hook(&self, span: Span) -> Result<(), HookError> {
@@ -121,14 +145,40 @@ impl Drop for Running {
 struct Shell(ActorContext);
 
 impl Shell {
-    async fn turn(&self, head: Head, value: &mut dyn AnyActor) -> Turned {
-        let letter = head.lock().take_if(|_| self.0.is_current());
-        let Some(Letter { message, span, is_urgent, receipt }) = letter else { return Turned::Unstarted };
-        match guarded(span, is_urgent || is_departing(&self.0), async { value.receive(message).await }).await {
-            Some(reply) => Turned::Replied(receipt, reply),
-            None => Turned::Panicked(Some(receipt)),
+    async fn serve(&self, inbox: &Inbox, interrupt: &CancellationToken, value: &mut dyn AnyActor) -> Served {
+        loop {
+            let letter = inbox.head().take_if(|letter| self.0.is_current() && !letter.receipt.is_abandoned());
+            let Some(Letter { message, span, is_urgent, receipt }) = letter else { return Served::Interrupted };
+            match guarded(span, is_urgent || is_departing(&self.0), async { value.receive(message).await }).await {
+                Some(reply) => receipt.respond(Ok(Delivery::Done(Some(reply)))),
+                None => return Served::Panicked(Some(receipt)),
+            }
+
+            let has_message = yielding(inbox.fill_head(interrupt.cancelled())).await;
+            if interrupt.is_cancelled() {
+                return Served::Interrupted;
+            }
+            if !has_message {
+                return Served::Idle;
+            }
         }
     }
+}
+
+/// Lets other tasks run at least once. Otherwise a backlog of handlers that never await would hold up their replies.
+async fn yielding<T>(work: impl Future<Output = T>) -> T {
+    let mut work = std::pin::pin!(maybe_done(work));
+    let mut is_first_poll = true;
+    std::future::poll_fn(|context| {
+        let poll = work.as_mut().poll(context);
+        if std::mem::take(&mut is_first_poll) && poll.is_ready() {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        poll
+    })
+    .await;
+    work.take_output().expect("the work is done")
 }
 
 impl Actor for Shell {
@@ -147,10 +197,10 @@ impl Actor for Shell {
         value: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         match order {
-            Order::Turn(head, mut port) => tokio::select! {
+            Order::Serve(inbox, interrupt, mut port) => tokio::select! {
                 biased;
-                turned = self.turn(head, &mut **value) => drop(port.send(turned)),
                 () = port.closed() => {}
+                served = self.serve(&inbox, &interrupt, &mut **value) => drop(port.send(served)),
             },
             Order::StopHook(span, port) => {
                 drop(port.send(guarded(span, is_departing(&self.0), async { value.stop().await }).await));

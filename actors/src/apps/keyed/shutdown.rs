@@ -36,9 +36,11 @@ impl<'a> Shutdown<'a> {
     /// Finishes the accepted messages within `grace`, and stops all actors.
     pub async fn finish(self, grace: Duration) -> Losses {
         let phases = &self.activity.phases;
-        phases.closed.cancel();
         let in_time = async {
-            self.receive_forwarded().await;
+            // The last messages and the stop hooks of the previous owners may need the actors here.
+            within(self.engine, grace / 2, self.wait_for_previous_owners(Until::Stopped)).await;
+            phases.closed.cancel();
+            self.wait_for_previous_owners(Until::Forwarded { after_epoch: 0 }).await;
             // Actors may message each other, so none stops before all are done.
             self.activity.until(|state| state.pending == 0).await;
             phases.stopping.cancel();
@@ -46,6 +48,7 @@ impl<'a> Shutdown<'a> {
         };
         within(self.engine, grace, in_time).await;
 
+        phases.closed.cancel();
         phases.expired.cancel();
         within(self.engine, OVERTIME, self.activity.until(State::is_empty)).await;
 
@@ -57,8 +60,8 @@ impl<'a> Shutdown<'a> {
         }
     }
 
-    /// Waits for messages that other nodes are still forwarding here, as they do when a whole cluster stops.
-    async fn receive_forwarded(&self) {
+    /// Waits for the nodes that have just moved their keys here, as they do when a whole cluster stops.
+    async fn wait_for_previous_owners(&self, until: Until) {
         let engine = self.engine;
         if engine.env.cluster.is_none() || engine.node.kinds.names().is_empty() {
             return;
@@ -70,7 +73,7 @@ impl<'a> Shutdown<'a> {
         let partitions = engine.env.options.partitions.all().filter(|one| one.family == PartitionFamily::Flow);
         let waits = join_all(partitions.map(|partition| async move {
             if let Ok(tenure) = engine.tenure(partition).await {
-                handover::wait(engine, &tenure, None, Until::Forwarded { after_epoch: 0 }).await;
+                handover::wait(engine, &tenure, None, until).await;
             }
         }));
         waits.await;

@@ -11,7 +11,7 @@ use super::letter::{Delivery, Letter, Receipt};
 use super::parcel::{Encoded, Parcel};
 use super::shell::{delays_move, is_inside_actor};
 use super::{ActorContext, check_name};
-use crate::apps::tenure::LOOK_EVERY;
+use crate::apps::tenure::{LOOK_EVERY, Tenure};
 use crate::cluster::Peer;
 use crate::cluster::protocol::ToActor;
 use crate::engine::EngineHandle;
@@ -102,20 +102,35 @@ impl Target {
     /// Their senders were told that they arrived, so they are retried for as long as this node runs. All but the one
     /// being sent still count toward `messages_max`.
     ///
+    /// If the next owner cannot decode a tell, returns that one and those behind it.
+    ///
     /// The future is boxed because a supervisor both awaits it and is spawned by it.
-    fn forward<'a>(&'a self, engine: &'a EngineHandle, tells: Vec<Letter>, epoch: u64) -> BoxFuture<'a, ()> {
+    fn forward<'a>(
+        &'a self,
+        engine: &'a EngineHandle,
+        tells: Vec<Letter>,
+        tenure: &'a Tenure,
+    ) -> BoxFuture<'a, Vec<Letter>> {
         async move {
-            let mut lost = tells.len();
+            let mut lost = 0;
             let mut failure = None;
-            for Letter { message, span, receipt, .. } in tells {
+            let mut rejected = None;
+            let mut tells = tells.into_iter();
+            for Letter { message, span, is_urgent, mut receipt } in tells.by_ref() {
                 // The next epoch may be on this node, and takes a permit of its own.
-                drop(receipt.permit);
-                let sent = self.send(engine, message, Mode::Forward(epoch), TIMEOUT_MAX);
-                let Err(error) = sent.instrument(span).await else {
+                receipt.permit = None;
+                let mut unsent = Some(message);
+                let sent = self.send(engine, &mut unsent, Mode::Forward(tenure.epoch), TIMEOUT_MAX);
+                let Err(error) = sent.instrument(span.clone()).await else {
                     receipt.accepted.settle();
-                    lost -= 1;
                     continue;
                 };
+
+                if let Some(message) = unsent.filter(|_| error.code() == "invalid_input" && tenure.has_kept_lease()) {
+                    rejected = Some(Letter { message, span, is_urgent, receipt });
+                    break;
+                }
+                lost += 1;
                 failure = Some(error);
             }
 
@@ -123,14 +138,16 @@ impl Target {
                 let Self { kind, key } = self;
                 tracing::warn!(kind = &**kind, key = &**key, lost, %error, "messages did not reach an actor's next owner");
             }
+            rejected.into_iter().chain(tells).collect()
         }
         .boxed()
     }
 
+    /// Leaves the message in its place if another node rejects it.
     pub async fn send(
         &self,
         engine: &EngineHandle,
-        message: Parcel,
+        message: &mut Option<Parcel>,
         mode: Mode,
         timeout: Duration,
     ) -> EngineResult<Option<Parcel>> {
@@ -142,9 +159,10 @@ impl Target {
         let deadline = began + timeout;
 
         // Holds the message while it has certainly not started.
-        let unsent = &Mutex::new(Some(message));
+        let unsent = &Mutex::new(message);
         let once = |peer: Option<Arc<Peer>>| async move {
-            let put = |message| std::mem::replace(&mut *unsent.lock().unwrap_or_else(PoisonError::into_inner), message);
+            let put =
+                |message| std::mem::replace(&mut **unsent.lock().unwrap_or_else(PoisonError::into_inner), message);
             let mut message = put(None);
             let answer = match peer {
                 Some(peer) => self.deliver_at(&peer, &mut message, mode).await,
@@ -222,21 +240,18 @@ impl Target {
         mode: Mode,
     ) -> EngineResult<Option<Parcel>> {
         let partition = self.partition(engine);
-        let phases = &engine.node.kinds.activity.phases;
-        // Work that has been accepted may still send messages during a shutdown.
-        let continues_work = matches!(mode, Mode::Forward(_)) || is_inside_actor();
-        let closed = if continues_work { &phases.expired } else { &phases.closed };
         let until = Until::Forwarded { after_epoch: mode.forwarded_from().unwrap_or(0) };
         loop {
             let tenure = engine.tenure(partition).await?;
             let kind = engine.node.kinds.get(&self.kind);
-            if kind.is_some() {
+            if let Some(kind) = &kind {
+                *message = message.take().map(|message| kind.convert(message)).transpose()?;
                 if mode.forwarded_from().is_some() {
                     tenure.departure.note_forwarding(engine.env.clock.monotonic());
                 }
                 handover::wait(engine, &tenure, Some((&self.kind, &self.key)), until).await;
             }
-            if engine.node.stopped.is_cancelled() || closed.is_cancelled() {
+            if engine.node.stopped.is_cancelled() || is_closed(engine, mode) {
                 return Err(crate::write::router::unserved(partition));
             }
             if tenure.ended.is_cancelled() {
@@ -253,6 +268,18 @@ impl Target {
     }
 }
 
+/// Returns true if a shutdown rejects the message. Work that has been accepted may still send messages.
+fn is_closed(engine: &EngineHandle, mode: Mode) -> bool {
+    let activity = &engine.node.kinds.activity;
+    let continues_work = || match mode {
+        Mode::Forward(_) => true,
+        // A stop hook may ask from a spawned task or through another node.
+        Mode::Ask => is_inside_actor() || activity.lock().awaited_stop_hooks > 0,
+        Mode::Tell => is_inside_actor(),
+    };
+    activity.phases.closed.is_cancelled() && (activity.phases.expired.is_cancelled() || !continues_work())
+}
+
 /// Puts a message into its mailbox, and waits for the reply to an ask. Leaves the message in `unsent` at a limit.
 async fn post(
     engine: &EngineHandle,
@@ -263,10 +290,20 @@ async fn post(
     span: Span,
 ) -> EngineResult<Delivery> {
     let take = |unsent: &mut Option<Parcel>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
-    *unsent = Some(kind.convert(take(unsent)?)?);
-    let permit = kind.admit()?;
+
+    let gate = &context.tenure.departure.gate;
+    let name = || (kind.name.clone(), context.key.clone());
     let is_urgent = mode == Mode::Ask && delays_move();
-    let _urgent = is_urgent.then(|| context.tenure.departure.urgent_ask(&kind.name, &context.key));
+    let ticket = if mode == Mode::Ask {
+        is_urgent.then(|| gate.admit_urgent_ask(name()))
+    } else {
+        let admitted = gate.admit_tell(&*engine.env.clock, name(), mode != Mode::Tell || delays_move());
+        let Some(ticket) = context.tenure.ended.run_until_cancelled(admitted).await else {
+            return take(unsent).map(Delivery::Returned);
+        };
+        Some(ticket)
+    };
+    let permit = Some(kind.admit()?);
 
     let letters =
         kind.mailbox(context, |context, seat, queue| supervisor::start(engine, kind, context, seat, queue))?;
@@ -281,7 +318,7 @@ async fn post(
     let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
 
     let (port, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
-    let receipt = Receipt { port, permit, accepted: engine.node.kinds.activity.accept() };
+    let receipt = Receipt { port, permit, ticket, accepted: engine.node.kinds.activity.accept() };
     drop(room.send(Letter { message: take(unsent)?, span, is_urgent, receipt }));
     match reply {
         Some(reply) => reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?,

@@ -1,12 +1,13 @@
-//! Feeds the mailbox of one key to its actor, starts and stops that actor, and replaces it after a panic.
+//! Starts and stops the actor of one key, replaces it after a panic, and hands its mailbox over after a move.
 
 use super::Target;
+use crate::apps::keyed::ActorContext;
 use crate::apps::keyed::activity::{Activity, Registration};
 use crate::apps::keyed::handover::{self, STOP_HOOK_MAX, Until};
+use crate::apps::keyed::inbox::Inbox;
 use crate::apps::keyed::kind::Kind;
-use crate::apps::keyed::letter::{Delivery, Head, Letter, Receipt};
-use crate::apps::keyed::shell::{Running, Turned};
-use crate::apps::keyed::{ActorContext, HookError};
+use crate::apps::keyed::letter::{Letter, Receipt};
+use crate::apps::keyed::shell::{Running, Served, StartFailure};
 use crate::apps::tenure::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
@@ -14,9 +15,10 @@ use futures::future::join;
 use leasehold_backend::Clock;
 use leasehold_contract::EngineError;
 use leasehold_core::error::{BackendErrorKind, BugKind};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_util::sync::CancellationToken;
 
 /// The time that a running message or start hook gets after the grace period of a shutdown.
@@ -30,9 +32,7 @@ struct Supervisor {
     kind: Arc<Kind>,
     target: Target,
     context: ActorContext,
-    head: Head,
-    /// The messages behind the head.
-    queue: Mutex<mpsc::Receiver<Letter>>,
+    inbox: Arc<Inbox>,
     registration: Registration,
 }
 
@@ -51,24 +51,11 @@ pub(super) fn start(
         kind: kind.clone(),
         target: Target { kind: kind.name.clone(), key: context.key.clone() },
         context,
-        head: Head::default(),
-        queue: Mutex::new(queue),
+        inbox: Inbox::new(queue, engine.env.clock.clone(), kind.options.idle),
         registration,
     };
     engine.env.tasks.spawn(Role::KeyedActor, supervisor.run(seat));
     true
-}
-
-impl Drop for Supervisor {
-    /// The caller of an ask may find the next owner. A tell ends with this node.
-    fn drop(&mut self) {
-        let first = self.head.lock().take();
-        let queue = self.queue.get_mut();
-        queue.close();
-        for letter in first.into_iter().chain(std::iter::from_fn(|| queue.try_recv().ok())) {
-            drop(letter.return_ask());
-        }
-    }
 }
 
 impl Supervisor {
@@ -117,15 +104,15 @@ impl Supervisor {
             }
 
             let forward = async {
-                self.target.forward(&self.engine, tells, self.context.fence()).await;
+                let rejected = self.target.forward(&self.engine, tells, &self.context.tenure).await;
                 progress.forwarded.cancel();
+                rejected
             };
             let stop = async {
                 served.cancelled().await;
                 progress.stopped.cancel();
             };
-            join(forward, stop).await;
-            Vec::new()
+            join(forward, stop).await.0
         };
         join(serve, hand_over).await.1
     }
@@ -139,7 +126,7 @@ impl Supervisor {
         self.target.must_keep(&self.engine, &self.context.tenure, messages.as_deref()).await
     }
 
-    /// Runs tells after their key has moved, for as long as no later actor can start.
+    /// Runs tells after their key has moved. If a later actor may be running, the rest is soon offered to it again.
     async fn run_kept(&mut self, tells: Vec<Letter>) -> Vec<Letter> {
         let Target { kind, key } = &self.target;
         tracing::info!(%kind, %key, count = tells.len(), "an actor's next owner cannot read its messages, so they run here");
@@ -148,7 +135,7 @@ impl Supervisor {
             sender.try_reserve().expect("the queue has room for all").send(tell);
         }
         drop(sender);
-        self.queue = Mutex::new(queue);
+        self.inbox = Inbox::new(queue, self.engine.env.clock.clone(), self.kind.options.idle);
         self.context.tenure = self.context.tenure.extended();
 
         let tenure = &self.context.tenure;
@@ -192,64 +179,66 @@ impl Supervisor {
         let Target { kind, key } = &self.target;
         self.while_open(handover::wait(&self.engine, &self.context.tenure, Some((kind, key)), Until::Stopped)).await;
 
-        let departure = &self.context.tenure.departure;
+        let gate = &self.context.tenure.departure.gate;
+        while let Some(has_message) = self.while_open(self.next_message(&CancellationToken::new())).await {
+            if has_message {
+                let admitted = gate.admit_actor(self.clock(), (kind.clone(), key.clone()));
+                let Some(live) = self.while_open(admitted).await else { return };
+                // The mailbox stays open during the stop hook, so a new message waits for it.
+                self.run_actor(&live.stop).await;
+            }
+            if self.while_open(self.retire()).await != Some(false) {
+                return;
+            }
+            // A shutdown has no idle time, and the sender needs a turn to queue its message.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Starts the actor, lets it run messages until it is idle or must stop, and stops it.
+    async fn run_actor(&self, stop: &CancellationToken) {
+        let Target { kind, key } = &self.target;
+        let is_awaited = !self.activity().phases.stopping.is_cancelled();
         let mut actor = None;
         let mut failing_since = None;
-        let mut alive = None;
-        loop {
-            let next_turn = async { (self.next_message().await, departure.turn(kind, key).await) };
-            let next = tokio::select! {
-                biased;
-                next = self.while_open(next_turn) => next,
-                () = departure.stop.cancelled(), if alive.is_some() => {
-                    self.stop(actor.take()).await;
-                    alive = None;
-                    continue;
+        let mut messages_left = None;
+        while self.while_open(self.next_message(stop)).await == Some(true) {
+            // Later messages do not count, or a busy actor would never stop.
+            if stop.is_cancelled() {
+                let left = messages_left.unwrap_or(self.inbox.len().await);
+                if left == 0 || self.context.tenure.departure.gate.skips_mailboxes() {
+                    break;
                 }
-            };
-            let Some((has_message, _turn)) = next else { break };
-            if alive.is_none() {
-                alive = Some(departure.actors.subscribe());
+                messages_left = Some(left - usize::from(actor.is_some()));
             }
 
-            if has_message {
-                tokio::select! {
-                    biased;
-                    () = self.advance(&mut actor, &mut failing_since) => {}
-                    () = self.out_of_time() => {
-                        tracing::warn!(%kind, %key, "a keyed actor had to stop, so its running call was cancelled");
-                    }
+            tokio::select! {
+                biased;
+                flow = self.advance(&mut actor, &mut failing_since, stop) => if flow.is_break() {
+                    break;
+                },
+                () = self.out_of_time() => {
+                    tracing::warn!(%kind, %key, "a keyed actor had to stop, so its running call was cancelled");
                 }
-            } else {
-                // The mailbox stays open meanwhile, so a new message waits for the stop hook.
-                self.stop(actor.take()).await;
-                if self.retire().await {
-                    return;
-                }
-                // A shutdown has no idle time, and the sender needs a turn to queue its message.
-                tokio::task::yield_now().await;
             }
         }
-        self.stop(actor).await;
+
+        if let Some(actor) = actor {
+            self.activity().lock().awaited_stop_hooks += u64::from(is_awaited);
+            self.stop(actor).await;
+            self.activity().lock().awaited_stop_hooks -= u64::from(is_awaited);
+        }
+    }
+
+    /// Waits until a move or a shutdown wants the actor to stop.
+    async fn stop_requested(&self, stop: &CancellationToken) {
+        stop.run_until_cancelled(self.activity().phases.stopping.cancelled()).await;
     }
 
     /// Waits until the head holds a message that may start. Returns false if the actor is idle.
-    async fn next_message(&self) -> bool {
-        loop {
-            if self.head.lock().is_none() {
-                let mut queue = self.queue.lock().await;
-                tokio::select! {
-                    biased;
-                    letter = queue.recv() => match letter {
-                        None => return false,
-                        letter => *self.head.lock() = letter,
-                    },
-                    () = self.activity().phases.stopping.cancelled() => return false,
-                    () = async { self.clock().sleep(self.kind.options.idle).await } => return false,
-                }
-            }
-
-            let abandoned = self.head.lock().take_if(|letter| letter.receipt.is_abandoned());
+    async fn next_message(&self, stop: &CancellationToken) -> bool {
+        while self.inbox.fill_head(self.stop_requested(stop)).await {
+            let abandoned = self.inbox.head().take_if(|letter| letter.receipt.is_abandoned());
             match abandoned {
                 Some(letter) => letter.receipt.accepted.settle(),
                 None if self.context.is_current() => return true,
@@ -257,26 +246,33 @@ impl Supervisor {
                 None => self.clock().sleep(LOOK_EVERY).await,
             }
         }
+        false
     }
 
-    /// Removes an idle mailbox. Returns false if a message is on its way.
+    /// Removes an idle mailbox. Returns false if it has a message, or if one is on its way.
     async fn retire(&self) -> bool {
-        let queue = self.queue.lock().await;
+        let queue = self.inbox.queue().await;
         // A sender queues its letter before it is dropped, so the count is read first.
-        let is_needed = || queue.sender_strong_count() > 1 || !queue.is_empty();
+        let is_needed = || queue.sender_strong_count() > 1 || !queue.is_empty() || self.inbox.head().is_some();
         self.kind.retire(&self.context.key, &self.context.tenure, is_needed)
     }
 
-    /// Starts the actor if there is none, and otherwise runs one message.
-    async fn advance(&self, actor: &mut Option<Running>, failing_since: &mut Option<Duration>) {
+    /// Starts the actor if there is none, and otherwise runs messages: only one if `stop` is already cancelled.
+    async fn advance(
+        &self,
+        actor: &mut Option<Running>,
+        failing_since: &mut Option<Duration>,
+        stop: &CancellationToken,
+    ) -> ControlFlow<()> {
         let Some(running) = actor else {
-            *actor = Box::pin(self.start_actor(failing_since)).await;
-            return;
+            *actor = Box::pin(self.start_actor(failing_since, stop)).await;
+            let gives_way = actor.is_none() && stop.is_cancelled();
+            return if gives_way { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
         };
-        match running.turn(&self.head).await {
-            Turned::Replied(receipt, reply) => receipt.respond(Ok(Delivery::Done(Some(reply)))),
-            Turned::Unstarted => {}
-            Turned::Panicked(receipt) => {
+        match running.serve(&self.inbox, self.while_open(self.stop_requested(stop))).await {
+            Served::Idle => return ControlFlow::Break(()),
+            Served::Interrupted => {}
+            Served::Panicked(receipt) => {
                 self.activity().lock().started -= 1;
                 if let Some(actor) = actor.take() {
                     actor.kill().await;
@@ -284,50 +280,43 @@ impl Supervisor {
                 self.panicked(receipt);
             }
         }
+        ControlFlow::Continue(())
     }
 
-    async fn start_actor(&self, failing_since: &mut Option<Duration>) -> Option<Running> {
-        match Running::start(&self.kind.construct, &self.context, self.target.span(None)).await {
-            Some(Ok(actor)) => {
+    /// A failed start hook fails an ask. A tell has no caller who could retry it, so it waits for another start.
+    async fn start_actor(&self, failing_since: &mut Option<Duration>, stop: &CancellationToken) -> Option<Running> {
+        let started = Running::start(&self.kind.construct, &self.context, self.target.span(None)).await;
+        let is_tell = self.inbox.head().as_ref().is_some_and(|letter| letter.receipt.port.is_none());
+        let take_receipt = || self.inbox.head().take().map(|letter| letter.receipt);
+        let error = match started {
+            Ok(actor) => {
                 *failing_since = None;
                 self.activity().lock().started += 1;
                 return Some(actor);
             }
-            Some(Err(error)) => self.start_failed(&error, failing_since).await,
-            None => {
-                let letter = self.head.lock().take();
-                self.panicked(letter.map(|letter| letter.receipt));
+            Err(StartFailure::Hook(error)) => error,
+            Err(StartFailure::HookPanicked) if is_tell => "it panicked".into(),
+            Err(StartFailure::HookPanicked | StartFailure::ConstructorPanicked) => {
+                self.panicked(take_receipt());
+                return None;
             }
-        }
-        None
-    }
+        };
 
-    /// Fails an ask. A tell has no caller who could retry it, so it waits for another start.
-    async fn start_failed(&self, error: &HookError, failing_since: &mut Option<Duration>) {
         let Target { kind, key } = &self.target;
         let message = format!("the start hook of the actor {kind:?} with the key {key:?} failed: {error:#}");
         if failing_since.is_none() {
-            tracing::error!(%kind, %key, error = &**error, "the start hook of a keyed actor failed");
+            tracing::error!(%kind, %key, error = &*error, "the start hook of a keyed actor failed");
             self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.tenure.partition), &message);
         }
 
         let now = self.clock().monotonic();
-        let failing_for = now.saturating_sub(*failing_since.get_or_insert(now));
-        let gives_up = failing_for >= self.kind.options.idle;
-        let failed = self.head.lock().take_if(|letter| letter.receipt.port.is_some() || gives_up);
-        match failed {
-            Some(Letter { receipt, .. }) if receipt.port.is_some() => {
-                receipt.respond(Err(EngineError::Transport {
-                    backend: "actor",
-                    kind: BackendErrorKind::Other,
-                    message,
-                }));
-            }
-            Some(_) => tracing::warn!(%kind, %key, %error, "a message was dropped because its actor cannot start"),
-            None => {
-                self.while_open(self.clock().sleep(failing_for.clamp(LOOK_EVERY, START_PAUSE_MAX))).await;
-            }
+        let pause = now.saturating_sub(*failing_since.get_or_insert(now)).clamp(LOOK_EVERY, START_PAUSE_MAX);
+        if is_tell {
+            self.while_open(stop.run_until_cancelled(self.clock().sleep(pause))).await;
+        } else if let Some(receipt) = take_receipt() {
+            receipt.respond(Err(EngineError::Transport { backend: "actor", kind: BackendErrorKind::Other, message }));
         }
+        None
     }
 
     fn panicked(&self, receipt: Option<Receipt>) {
@@ -342,8 +331,7 @@ impl Supervisor {
     }
 
     /// Runs the stop hook, and waits until the application's value is dropped.
-    async fn stop(&self, actor: Option<Running>) {
-        let Some(actor) = actor else { return };
+    async fn stop(&self, actor: Running) {
         let result = tokio::select! {
             biased;
             result = actor.run_stop_hook(self.target.span(None)) => result,
@@ -360,21 +348,14 @@ impl Supervisor {
         state.failed_stop_hooks += u64::from(result.is_err());
     }
 
-    /// Closes the mailbox. Returns asks to their callers, and collects the tells for the next epoch in their order.
+    /// Closes the mailbox, and returns the tells for the next epoch.
     async fn close_queue(&self) -> Vec<Letter> {
         let has_moved = self.context.tenure.ended.is_cancelled();
         if has_moved {
             self.kind.retire(&self.context.key, &self.context.tenure, || false);
         }
 
-        let mut queue = self.queue.lock().await;
-        queue.close();
-        let mut tells = Vec::from_iter(self.head.lock().take().and_then(Letter::return_ask));
-        while let Some(letter) = queue.recv().await {
-            tells.extend(letter.return_ask());
-        }
-        drop(queue);
-
+        let tells = self.inbox.close().await;
         // Without a next owner the tells are dropped, and the shutdown logs their number.
         if has_moved { tells } else { Vec::new() }
     }

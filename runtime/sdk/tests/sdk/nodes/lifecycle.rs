@@ -36,7 +36,8 @@ impl ActorMessage for Message {
 #[derive(Default)]
 pub struct Database {
     rows: Mutex<BTreeMap<String, Vec<u32>>>,
-    is_down: AtomicBool,
+    pub is_down: AtomicBool,
+    panics: AtomicBool,
     hangs: AtomicBool,
     saves_slowly: AtomicBool,
 }
@@ -71,6 +72,7 @@ impl Database {
     }
 
     async fn connect(&self) -> Result<(), HookError> {
+        assert!(!self.panics.load(Ordering::SeqCst), "the database is down");
         if self.hangs.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
         }
@@ -323,6 +325,30 @@ async fn a_failed_start_fails_an_ask_and_is_retried_for_a_tell() {
     database.is_down.store(false, Ordering::SeqCst);
     assert_eq!(read(&rig.nodes[0], &key).await, up_to(3));
     log.has(1, &["start hook", "the database is down"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn tells_outlast_a_long_outage_of_the_start_hook_and_a_move_during_it() {
+    for panics in [false, true] {
+        let rig = Rig::start(2).await;
+        let database = Arc::<Database>::default();
+        let mut options = ActorOptions::default();
+        options.mailbox = 2;
+        options.idle = 5 * SECOND;
+        rig.nodes.iter().for_each(|node| database.register_with(node, options));
+        let key = rig.nodes[1].key();
+        let fault = if panics { &database.panics } else { &database.is_down };
+
+        fault.store(true, Ordering::SeqCst);
+        push(&rig.nodes[0], &key, 0..3).await;
+        pass(4 * options.idle).await;
+        assert_eq!(list(&rig.nodes[0], &key).tell(Push(9)).await.unwrap_err().code(), "resource_exhausted");
+        shut_down(&rig.nodes[1]).await;
+        pass(4 * options.idle).await;
+
+        fault.store(false, Ordering::SeqCst);
+        until("all have run", || database.row(&key) == up_to(3)).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,4 +9,5 @@ mod keyed_alone;
 mod lifecycle;
 mod rig;
 mod rollback;
+mod stop_hooks;
 mod submissions;

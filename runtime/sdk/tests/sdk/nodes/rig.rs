@@ -69,6 +69,8 @@ pub fn partition_of(name: &str) -> Partition {
 pub struct Rig {
     pub nodes: Vec<Node>,
     pub pipes: Pipes,
+    /// [`partition_of`] knows only the default.
+    pub partitions: PartitionConfig,
     store: MemoryStore,
     clock: Arc<PausedClock>,
 }
@@ -81,7 +83,8 @@ impl Rig {
 
     pub async fn on(store: MemoryStore, count: u64) -> Self {
         let clock = Arc::new(PausedClock(Instant::now()));
-        let mut rig = Self { nodes: Vec::new(), pipes: Pipes::new(clock.clone()), store, clock };
+        let mut rig =
+            Self { nodes: Vec::new(), pipes: Pipes::new(clock.clone()), partitions: PARTITIONS, store, clock };
         for _ in 0..count {
             rig.add_node(count > 1).await;
         }
@@ -99,7 +102,7 @@ impl Rig {
         let number = self.nodes.len() as u64;
         let backend = Arc::new(MemoryBackend::new(self.store.clone(), self.clock.clone()));
         let options = EngineOptions {
-            partitions: PARTITIONS,
+            partitions: self.partitions,
             node_lease: LEASE,
             heartbeat_every: LEASE / 3,
             ..EngineOptions::default()

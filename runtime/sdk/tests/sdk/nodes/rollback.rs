@@ -1,15 +1,20 @@
 //! Keys that move to a node with older code.
 
-use crate::nodes::lifecycle::Message::{self, Push, Relay};
+use crate::nodes::lifecycle::Message::{Push, Relay};
 use crate::nodes::lifecycle::{Database, SECOND, list, push, shut_down, up_to};
 use crate::nodes::rig::{PATIENCE, Rig, pass, until};
-use leasehold_sdk::{ActorAddress, ActorContext, ActorMessage, Actors, HookError, KeyedActor};
+use leasehold_core::partition::PartitionFamily;
+use leasehold_sdk::{ActorContext, ActorMessage, Actors, KeyedActor};
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// Starts two nodes. Node 1 takes node 0 for a 0.4.0 node.
-async fn mixed_cluster() -> Rig {
-    let mut rig = Rig::start(0).await;
+pub async fn mixed_cluster() -> Rig {
+    add_mixed_nodes(Rig::start(0).await).await
+}
+
+async fn add_mixed_nodes(mut rig: Rig) -> Rig {
     rig.add_node(true).await;
     pass(SECOND).await;
     rig.nodes[0].publish_older_card().await;
@@ -122,47 +127,87 @@ async fn a_message_that_outlasts_the_wait_overlaps_an_older_node_for_five_second
     assert!((4 * SECOND..=5 * SECOND).contains(&(cancelled - moved)), "{:?}", cancelled - moved);
 }
 
-/// Passes its messages on to a list when it stops.
-struct Buffer {
-    list: ActorAddress<Message>,
-    messages: Vec<Message>,
-}
-
-impl KeyedActor for Buffer {
-    type Message = Message;
-
-    async fn handle(&mut self, message: Message) -> Vec<u32> {
-        self.messages.push(message);
-        Vec::new()
-    }
-
-    async fn on_stop(&mut self) -> Result<(), HookError> {
-        for message in self.messages.drain(..) {
-            self.list.tell(message).await?;
+#[tokio::test(start_paused = true)]
+async fn a_tell_that_an_older_node_cannot_decode_runs_on_the_stopping_node() {
+    // The longer mailbox outlasts the wait before the move.
+    for (backlog, runs_before_the_move) in [(12, true), (19, false)] {
+        let rig = mixed_cluster().await;
+        let database = Database::serve(&rig.nodes[1..]);
+        let rows = database.clone();
+        let load = move |context: ActorContext| OlderList(rows.row(context.key()));
+        Actors::new(rig.nodes[0].engine.clone()).on("list", load).unwrap();
+        let key = rig.nodes[1].key();
+        let witness = rig.nodes[0].key();
+        push(&rig.nodes[1], &key, 0..backlog).await;
+        for _ in 0..3 {
+            list(&rig.nodes[1], &key).tell(Relay(1, witness.clone())).await.unwrap();
         }
-        self.list.ask(Message::Read, 10 * SECOND).await?;
-        Ok(())
+        push(&rig.nodes[1], &key, backlog..backlog + 1).await;
+
+        let moved = async {
+            until("the key moves", || rig.nodes[0].owns(&key)).await;
+            assert_eq!(database.row(&key), up_to(backlog + u32::from(runs_before_the_move)));
+        };
+        tokio::join!(moved, shut_down(&rig.nodes[1]));
+        assert_eq!(database.row(&key), up_to(backlog + 1));
+        assert_eq!(list(&rig.nodes[0], &witness).ask(Push(2), PATIENCE).await.unwrap(), [1, 1, 1, 2]);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_hook_can_ask_an_actor_of_its_partition_before_a_move_to_an_older_node() {
+async fn a_key_under_steady_tells_moves_to_an_older_node_with_an_empty_mailbox() {
     let rig = mixed_cluster().await;
     let database = Database::serve(&rig.nodes);
-    let node = &rig.nodes[1];
-    let key = node.key();
-    let client = node.client.clone();
-    let buffer =
-        move |context: ActorContext| Buffer { list: client.actor("list", context.key()), messages: Vec::new() };
-    Actors::new(node.engine.clone()).on("buffer", buffer).unwrap();
-    list(node, &key).ask(Push(0), PATIENCE).await.unwrap();
-    node.client.actor("buffer", &key).ask(Push(1), PATIENCE).await.unwrap();
-
-    let began = Instant::now();
-    let moved = async {
-        until("the key moves", || rig.nodes[0].owns(&key)).await;
-        assert_eq!(database.row(&key), up_to(2));
-        assert!(began.elapsed() < 10 * SECOND);
+    let key = rig.nodes[1].key();
+    let send = async {
+        for item in 0..200 {
+            push(&rig.nodes[0], &key, item..item + 1).await;
+            if rig.nodes[0].owns(&key) {
+                return assert_eq!(database.row(&key), up_to(item));
+            }
+            pass(SECOND / 2).await;
+        }
+        panic!("the key has not moved");
     };
-    tokio::join!(moved, rig.leave(1));
+    let leave = async {
+        pass(2 * SECOND).await;
+        rig.leave(1).await;
+    };
+    tokio::join!(send, leave);
+}
+
+#[tokio::test(start_paused = true)]
+async fn tells_of_an_actor_that_cannot_start_move_to_an_older_node() {
+    let rig = mixed_cluster().await;
+    let database = Database::serve(&rig.nodes);
+    let key = rig.nodes[1].key();
+    database.is_down.store(true, Ordering::SeqCst);
+    push(&rig.nodes[1], &key, 0..3).await;
+    shut_down(&rig.nodes[1]).await;
+
+    database.is_down.store(false, Ordering::SeqCst);
+    assert_eq!(list(&rig.nodes[0], &key).ask(Push(3), PATIENCE).await.unwrap(), up_to(4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_stop_hooks_of_many_partitions_all_finish_before_their_moves_to_an_older_node() {
+    let mut rig = Rig::start(0).await;
+    rig.partitions.num_flow_partitions = 96;
+    let rig = add_mixed_nodes(rig).await;
+    let database = Database::serve(&rig.nodes);
+    let node = &rig.nodes[1];
+    let is_here = |key: &String| {
+        node.engine.router().routes().get(rig.partitions.partition_of(PartitionFamily::Flow, key.as_bytes())).is_some()
+    };
+    let keys: Vec<_> = (0..300).map(|key| key.to_string()).filter(is_here).collect();
+    assert!(keys.len() > 100);
+    for key in &keys {
+        push(node, key, 0..1).await;
+    }
+
+    let moved = until("all keys move", || {
+        assert!(keys.iter().all(|key| is_here(key) || database.row(key) == [0]));
+        !keys.iter().any(is_here)
+    });
+    tokio::join!(moved, node.engine.leave_cluster(10 * SECOND)).1.unwrap();
 }
