@@ -5,6 +5,7 @@
 //! their order of appearance. Times are not compared, and waitpoint tokens never appear in the text.
 
 use crate::Fallible;
+use crate::report::line;
 use crate::rig::nodes::{Nodes, Seat};
 use crate::rig::time;
 use leasehold_client::HttpEngine;
@@ -20,8 +21,11 @@ use leasehold_tests::differential::answer::describe;
 use leasehold_tests::differential::transcript::{Transcript, compare};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
+use std::time::Duration;
 
 const HOUR_MS: u64 = 3_600_000;
+
+const REPORT_EVERY: Duration = Duration::from_secs(30);
 
 /// The digits of a time in milliseconds.
 const TIME_DIGITS: usize = 13;
@@ -202,8 +206,17 @@ impl Comparison {
     /// Sends calls to all seats in turn. Returns the seat and the partition of each command.
     pub async fn pass(&mut self, nodes: &Nodes, calls: usize) -> Fallible<Vec<(usize, Partition)>> {
         let engines: Vec<_> = nodes.seats.iter().map(Seat::engine).collect::<Fallible<_>>()?;
-        let (lone, mut commands) = (self.lone.engine()?, Vec::new());
-        for seat in (0..engines.len()).cycle().take(calls) {
+        let lone = self.lone.engine()?;
+        let mut commands = Vec::new();
+        let mut last_report = time::now();
+
+        for (sent, seat) in (0..engines.len()).cycle().take(calls).enumerate() {
+            // The calls run one at a time. Behind a load that saturates a node, a silent pass would look like a hang.
+            if time::since(last_report) > REPORT_EVERY {
+                line(&format!("compared {sent} of {calls} calls so far; on a slow machine, lower --rate"));
+                last_report = time::now();
+            }
+
             let (expected, call) =
                 (self.reference.next(self.profile, self.now), self.cluster.next(self.profile, self.now));
             commands.extend(call.command().map(|command| (seat, command.subject().partition(&nodes.config))));
