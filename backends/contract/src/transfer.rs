@@ -39,10 +39,24 @@ pub trait Transfer: Backend {
     /// Reads about `limit` kept records of all kinds, listed or not, in any order. A record may come twice.
     async fn scan_all_kept(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize) -> StoreResult<Turn>;
 
-    /// Gives a partition any epoch, even a lower one, so that commits can append events under their original ids.
+    /// Gives partitions any epochs, even lower ones, so that commits can append events under their original ids.
     ///
-    /// The partition's commits then count from 0 again. Does nothing unless `node` still owns it under `head`.
-    async fn set_epoch(&self, node: NodeId, head: Expected, epoch: u64) -> StoreResult<()>;
+    /// Their commits then count from 0 again. Skips a partition unless `node` still owns it under the given head.
+    async fn set_epochs(&self, node: NodeId, epochs: &[(Expected, u64)]) -> StoreResult<()>;
+
+    /// Lists the replicas that could replace the server which holds the mark.
+    async fn replicas(&self) -> StoreResult<Vec<Replica>>;
+}
+
+/// The progress of a replica, in bytes of its primary's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replica {
+    /// Describes it to an operator. The name outlasts a reconnect, but need not be unique.
+    pub name: String,
+    /// The position that it has confirmed.
+    pub position: u64,
+    /// The primary's position. It covers the last [`swap_mark`](Transfer::swap_mark) and all earlier writes.
+    pub primary_position: u64,
 }
 
 /// The values that the target of a move is created with.

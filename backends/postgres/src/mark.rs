@@ -16,7 +16,9 @@ use leasehold_backend::transfer::{INBOX_CLOSED, Mark, NewStore};
 const MARK: &str = "SELECT obj_description(p.oid, 'pg_proc') FROM pg_proc AS p \
     JOIN pg_namespace AS n ON n.oid = p.pronamespace WHERE n.nspname = ?::text AND p.proname = 'reject_during_move'";
 
-pub(crate) const UNMARK: &str = "DROP FUNCTION IF EXISTS @reject_during_move() CASCADE";
+/// The setting hides the notice that the triggers are dropped too.
+pub(crate) const UNMARK: &str =
+    "SET LOCAL client_min_messages = warning; DROP FUNCTION IF EXISTS @reject_during_move() CASCADE";
 
 /// A store's first format is that of the migrations with the earliest time, so the others get a later time.
 const ADOPT: &str = "WITH identity AS (UPDATE @meta SET store_id = ?) \

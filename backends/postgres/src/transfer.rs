@@ -2,10 +2,11 @@
 
 use crate::binds::Binds;
 use crate::mark::{UNMARK, current_mark, read_mark, write_mark};
+use crate::row::Row;
 use crate::write::number;
 use crate::{PostgresBackend, prepare};
-use leasehold_backend::sql::{page, parse};
-use leasehold_backend::transfer::{Mark, NewStore, Transfer};
+use leasehold_backend::sql::{Column, page, parse};
+use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
 use leasehold_backend::upgrade::Turn;
 use leasehold_backend::{Expected, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
@@ -17,7 +18,25 @@ const LOCK: &str = "LOCK TABLE @inbox, @nodes IN SHARE ROW EXCLUSIVE MODE";
 
 const ALL_KEPT: &str = "SELECT name, record FROM @kept WHERE partition = ? AND name > ? ORDER BY name LIMIT ?";
 
-const SET_EPOCH: &str = "UPDATE @partitions SET epoch = ? WHERE partition = ? AND owner = ? AND epoch = ?";
+const SET_EPOCHS: &str = "UPDATE @partitions AS p SET epoch = v.next \
+    FROM unnest(?::int4[], ?::int8[], ?::int8[]) AS v(partition, epoch, next) \
+    WHERE p.partition = v.partition AND p.epoch = v.epoch AND p.owner = ?";
+
+/// A mark must survive a crash, and lie before the position that standbys are compared with.
+const FLUSH_AT_COMMIT: &str =
+    "SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'";
+
+/// Lists the standbys that are connected or have a slot. A promotion replays all that a standby has flushed.
+///
+/// Every role can read the position of a slot, but that of a connection needs a grant. Logical subscribers and
+/// backup tools cannot be promoted. The tools are known by their state, or by never replaying what they write.
+const STANDBYS: &str = "SELECT \
+        coalesce('with the slot ' || s.slot_name, concat_ws(' at ', r.application_name, host(r.client_addr))), \
+        (coalesce(r.flush_lsn, s.restart_lsn, CASE WHEN r.state IS NOT NULL THEN '0/0'::pg_lsn END) - '0/0')::int8, \
+        (pg_current_wal_flush_lsn() - '0/0')::int8 \
+    FROM pg_stat_replication AS r FULL JOIN pg_replication_slots AS s ON s.active_pid = r.pid \
+    WHERE (r.pid IS NOT NULL OR s.restart_lsn IS NOT NULL) AND s.slot_type IS DISTINCT FROM 'logical' \
+        AND r.state IS DISTINCT FROM 'backup' AND (r.write_lsn IS NULL OR r.replay_lsn IS NOT NULL)";
 
 #[async_impl]
 impl Transfer for PostgresBackend {
@@ -40,6 +59,7 @@ impl Transfer for PostgresBackend {
             return transaction.commit().await.map(|()| false);
         }
 
+        transaction.run_plain(FLUSH_AT_COMMIT).await?;
         match new {
             Some(mark) => write_mark(self, &mut transaction, mark).await?,
             None => transaction.run_plain(&self.texts().get(UNMARK)).await.map(drop).map_err(explain_lock)?,
@@ -58,15 +78,18 @@ impl Transfer for PostgresBackend {
         parse::kept_rows(&rows.await?, partition, page(limit))
     }
 
-    async fn set_epoch(&self, node: NodeId, head: Expected, epoch: u64) -> StoreResult<()> {
-        let old = number("ownership epoch", head.epoch)?;
-        let new = number("ownership epoch", epoch)?;
-        let update = self.own_again(SET_EPOCH, || {
+    async fn set_epochs(&self, node: NodeId, epochs: &[(Expected, u64)]) -> StoreResult<()> {
+        let mut rows = Vec::new();
+        for (head, epoch) in epochs {
+            rows.push((head.partition, number("ownership epoch", head.epoch)?, number("ownership epoch", *epoch)?));
+        }
+
+        let update = self.own_again(SET_EPOCHS, || {
             let mut binds = Binds::default();
-            binds.int(new);
-            binds.partition(head.partition);
+            binds.partitions(rows.iter().map(|(partition, ..)| *partition));
+            binds.ints(rows.iter().map(|(_, old, _)| *old));
+            binds.ints(rows.iter().map(|(.., new)| *new));
             binds.uuid(node.as_uuid());
-            binds.int(old);
             binds
         });
 
@@ -74,6 +97,22 @@ impl Transfer for PostgresBackend {
         self.standings().forget();
         updated.map(drop)
     }
+
+    async fn replicas(&self) -> StoreResult<Vec<Replica>> {
+        self.own_again(STANDBYS, Binds::default).await?.iter().map(parse_standby).collect()
+    }
+}
+
+fn parse_standby(row: &Row) -> StoreResult<Replica> {
+    let column = Column::of(row, "pg_stat_replication", &"standby");
+    let name = column.text(0, "application_name")?.to_owned();
+    if column.maybe_int(1, "flush_lsn")?.is_none() {
+        return Err(StoreError::refused(format!(
+            "PostgreSQL does not show this role how far the standby {name} has got, so a failover could undo the \
+             move. Grant pg_read_all_stats to the role, or stop the standby."
+        )));
+    }
+    Ok(Replica { name, position: column.count(1, "flush_lsn")?, primary_position: column.count(2, "primary")? })
 }
 
 fn explain_lock(error: StoreError) -> StoreError {

@@ -8,9 +8,9 @@ use crate::prepare::MARK;
 use crate::values::{self, Place};
 use crate::wire::{Call, How, Lane, slot_of};
 use crate::{RedisBackend, nodes, prepare};
-use leasehold_backend::transfer::{Mark, NewStore, Transfer};
+use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
 use leasehold_backend::upgrade::Turn;
-use leasehold_backend::{Expected, Replication, StoreIdentity, StoreResult};
+use leasehold_backend::{Expected, Replication, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_macros::async_impl;
@@ -37,8 +37,9 @@ impl Transfer for RedisBackend {
         }
         let swapped = nodes::system(self, true, call).await?;
 
-        // A failover must not bring the old mark back. But a broken replica must not keep anybody from moving away.
-        if self.is_cluster()
+        // Nodes may change the other shards once the mark is gone, so a failover must not bring it back.
+        if new.is_none()
+            && self.is_cluster()
             && let Replication::Unconfirmed(reason) = self.wire.wait_for_replicas(slot_of(SYSTEM_TAG)).await?
         {
             tracing::warn!("{reason}, so a failover could undo this step of the move");
@@ -50,13 +51,43 @@ impl Transfer for RedisBackend {
         self.scan_hash(partition, Kind::Kept, b"*", cursor, limit).await
     }
 
-    async fn set_epoch(&self, node: NodeId, head: Expected, epoch: u64) -> StoreResult<()> {
-        let mut call = Function::Take.call(&[&self.keys.of(head.partition, Kind::Head)]);
-        call.arg(node.to_string()).arg(head.epoch);
-        call.arg(node.to_string()).arg(epoch).arg(head.nonce);
+    async fn set_epochs(&self, node: NodeId, epochs: &[(Expected, u64)]) -> StoreResult<()> {
+        let calls = epochs.iter().map(|(head, epoch)| {
+            let mut call = Function::Take.call(&[&self.keys.of(head.partition, Kind::Head)]);
+            call.arg(node.to_string()).arg(head.epoch);
+            call.arg(node.to_string()).arg(epoch).arg(head.nonce);
+            Call::new(&tag_of(head.partition), vec![call])
+        });
+        let calls = calls.collect();
 
         // The commit that follows waits until this is durable.
         let how = How { lane: Lane::Writes, repeatable: false, wait: None };
-        self.wire.call(&how, Call::new(&tag_of(head.partition), vec![call])).await.write().map(drop)
+        self.wire.calls(&how, calls).await.into_iter().try_for_each(|answer| answer.write().map(drop))
     }
+
+    async fn replicas(&self) -> StoreResult<Vec<Replica>> {
+        let info = nodes::read(self, redis::cmd("INFO").arg("replication").clone()).await?;
+        values::text(&info).as_deref().and_then(parse_replicas).ok_or_else(|| {
+            StoreError::refused(
+                "The server does not report its replicas' offsets in INFO, so a failover could undo the move. \
+                 Remove the replicas until the move has finished.",
+            )
+        })
+    }
+}
+
+/// Parses the lines of the form `slave0:ip=10.0.0.2,port=6379,state=online,offset=7,lag=0`.
+fn parse_replicas(info: &str) -> Option<Vec<Replica>> {
+    let parse = |line: &str| {
+        let value = |name| line.split(',').find_map(|pair| pair.strip_prefix(name));
+        // The primary's offset stays 0 until its first replica has begun to synchronise.
+        let is_online = value("state=")? == "online";
+        let primary_position: u64 = values::field(info, "master_repl_offset")?.parse().ok()?;
+        Some(Replica {
+            name: format!("{}:{}", value("ip=")?, value("port=")?),
+            position: value("offset=")?.parse().ok()?,
+            primary_position: if is_online { primary_position } else { primary_position.max(1) },
+        })
+    };
+    (0..=u16::MAX).map_while(|number| values::field(info, &format!("slave{number}"))).map(parse).collect()
 }

@@ -2,11 +2,11 @@
 
 use crate::binds::Binds;
 use crate::mark::{UNMARK, read_mark, write_mark};
+use crate::texts::Shape;
 use crate::write::number;
-use crate::writer::Step;
 use crate::{SqliteBackend, errors, prepare};
 use leasehold_backend::sql::{page, parse};
-use leasehold_backend::transfer::{Mark, NewStore, Transfer};
+use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
 use leasehold_backend::upgrade::Turn;
 use leasehold_backend::{Expected, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
@@ -15,7 +15,12 @@ use leasehold_macros::async_impl;
 
 const ALL_KEPT: &str = "SELECT name, record FROM kept WHERE partition = ? AND name > ? ORDER BY name LIMIT ?";
 
-const SET_EPOCH: &str = "UPDATE partitions SET epoch = ? WHERE partition = ? AND owner = ? AND epoch = ?";
+static SET_EPOCHS: Shape = Shape {
+    name: "set epochs",
+    head: "UPDATE partitions SET epoch = v.column4 FROM (VALUES ",
+    columns: 4,
+    tail: ") AS v WHERE partition = v.column1 AND owner = v.column2 AND epoch = v.column3",
+};
 
 #[async_impl]
 impl Transfer for SqliteBackend {
@@ -55,12 +60,26 @@ impl Transfer for SqliteBackend {
         parse::kept_rows(&self.read(ALL_KEPT.into(), binds).await?, partition, page(limit))
     }
 
-    async fn set_epoch(&self, node: NodeId, head: Expected, epoch: u64) -> StoreResult<()> {
-        let mut binds = Binds::default();
-        binds.int(number("ownership epoch", epoch)?);
-        binds.partition(head.partition);
-        binds.uuid(node.as_uuid());
-        binds.int(number("ownership epoch", head.epoch)?);
-        self.writer().await?.run_alone(Step::new(SET_EPOCH, binds)).await.map(drop)
+    async fn set_epochs(&self, node: NodeId, epochs: &[(Expected, u64)]) -> StoreResult<()> {
+        let mut rows = Vec::new();
+        for (head, epoch) in epochs {
+            rows.push((head.partition, number("ownership epoch", head.epoch)?, number("ownership epoch", *epoch)?));
+        }
+
+        let mut writer = self.writer().await?;
+        let steps = writer.steps(&SET_EPOCHS, rows, false, |(partition, old, new), binds| {
+            binds.partition(partition);
+            binds.uuid(node.as_uuid());
+            binds.int(old);
+            binds.int(new);
+        });
+        for step in steps {
+            writer.run_alone(step).await?;
+        }
+        Ok(())
+    }
+
+    async fn replicas(&self) -> StoreResult<Vec<Replica>> {
+        Ok(Vec::new())
     }
 }

@@ -143,7 +143,8 @@ fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
 async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateError> {
     let counts = partitions(config);
     let Some(target) = Target::of(config)? else { return Ok(Plan::default()) };
-    let plan = target.look(&counts).await?;
+    let if_in_use = "Stop that process first; it brings its file up to date by itself when it starts";
+    let plan = target.look(&counts, if_in_use).await?;
     if let Some(obstacle) = plan.obstacle.clone().or_else(|| plan.mark.as_ref().map(Mark::obstacle)) {
         return Err(StoreError::from(obstacle).into());
     }
@@ -203,7 +204,9 @@ impl Target {
     }
 
     /// Returns the pending steps, and the obstacle that prevents them, if any.
-    async fn look(&self, counts: &PartitionConfig) -> StoreResult<Plan> {
+    ///
+    /// `if_in_use` is the advice for a SQLite file that another process has open.
+    async fn look(&self, counts: &PartitionConfig, if_in_use: &str) -> StoreResult<Plan> {
         Ok(match self {
             Self::Sqlite(options) => {
                 let mut report = leasehold_sqlite::inspect(&options.path).await?;
@@ -211,7 +214,7 @@ impl Target {
                     name: format!("the file {}", report.path.display()),
                     mark: report.mark.take(),
                     steps: vec![of_sqlite(&report)],
-                    obstacle: report.obstacle(counts).or_else(|| in_use(&report)),
+                    obstacle: report.obstacle(counts).or_else(|| in_use(&report, if_in_use)),
                     triggers: Vec::new(),
                     upgrade: report.upgrade,
                 }
@@ -253,12 +256,9 @@ impl Target {
     }
 }
 
-fn in_use(report: &FileReport) -> Option<Obstacle> {
+fn in_use(report: &FileReport, advice: &str) -> Option<Obstacle> {
     let owner = report.owner.as_ref()?;
-    Some(Obstacle::new(
-        format!("The database {} is in use ({owner})", report.path.display()),
-        "Stop that process first; it brings its file up to date by itself when it starts",
-    ))
+    Some(Obstacle::new(format!("The database {} is in use ({owner})", report.path.display()), advice))
 }
 
 fn of_sqlite(report: &FileReport) -> Step {

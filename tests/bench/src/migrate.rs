@@ -8,6 +8,7 @@ use crate::report::Report;
 use leasehold_backend::{SystemClock, SystemEntropy};
 use leasehold_proofs::rig::site::{Site, Store};
 use leasehold_proofs::rig::{nodes, time};
+use leasehold_sqlite::{SqliteBackend, SqliteOptions, Synchronous};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -21,11 +22,17 @@ const ROUTE: [BackendName; 4] = [BackendName::Sqlite, BackendName::Postgres, Bac
 const GROWTH_MAX: f64 = 12.0;
 const PEAK_MIB_MAX: f64 = 256.0;
 
+/// Holds the pages of a whole commit of the filler, so that none is written twice.
+const FILL_CACHE_KIB: u32 = 64 << 10;
+
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Executions in the larger store. Four of five have ended, and the others are delayed.
     #[arg(long, default_value_t = 1_000_000)]
     executions: usize,
+    /// Stop after so many moves. The first is from SQLite to PostgreSQL.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=3))]
+    moves: u8,
     /// The `leasehold` program; by default the one beside this program.
     #[arg(long)]
     program: Option<PathBuf>,
@@ -41,11 +48,22 @@ struct Measured {
 
 pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let program = nodes::program(args.program.as_deref())?;
-    let small = round_trip(&program, args.executions / 10).await?;
-    let large = round_trip(&program, args.executions).await?;
+    let route = &ROUTE[..=args.moves.into()];
+    let small = Stores::fill(route, args.executions / 10).await?;
+    let large = Stores::fill(route, args.executions).await?;
 
     let mut report = Report::on("migrate", "all", args.json);
-    for (([from, to], small), large) in ROUTE.array_windows().zip(small).zip(large) {
+    for (step, [from, to]) in route.array_windows().enumerate() {
+        let small = measure(&program, &small, step).await?;
+        let large = measure(&program, &large, step).await?;
+        report.note(&format!(
+            "to {}: {:.1} s, then {:.1} s in {:.0} MiB",
+            to.as_str(),
+            small.seconds,
+            large.seconds,
+            large.peak_mib
+        ));
+
         let name = |metric: &str| format!("{}_to_{}_{metric}", from.as_str(), to.as_str());
         for (executions, one) in [(args.executions / 10, &small), (args.executions, &large)] {
             report.add(&name("time"), one.seconds, "s", &[("executions", json!(executions))]);
@@ -57,23 +75,42 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     report.verdict()
 }
 
-async fn round_trip(program: &Path, executions: usize) -> BenchResult<Vec<Measured>> {
-    let sites = ROUTE.into_iter().map(Site::for_one_node).collect::<BenchResult<Vec<_>>>()?;
-    let stores: Vec<_> = sites.iter().map(|site| site.store("moved")).collect();
-    let clock = Arc::new(SystemClock::default());
-    let delayed = executions / 5;
-    fill::fill(stores[0].open().await?, clock, Arc::new(SystemEntropy::default()), executions - delayed, delayed)
-        .await?;
-
-    let mut all = Vec::new();
-    for [source, target] in stores.array_windows() {
-        all.push(measure(program, source, target, executions).await?);
-    }
-    Ok(all)
+/// The places that one store moves through.
+struct Stores {
+    sites: Vec<Site>,
+    executions: usize,
 }
 
-async fn measure(program: &Path, source: &Store, target: &Store, executions: usize) -> BenchResult<Measured> {
-    let url = match target {
+impl Stores {
+    /// Starts the servers, and fills the first store.
+    async fn fill(route: &[BackendName], executions: usize) -> BenchResult<Self> {
+        let sites = route.iter().copied().map(Site::for_one_node).collect::<BenchResult<_>>()?;
+        let stores = Self { sites, executions };
+        let Store::Sqlite(path) = stores.at(0) else { return Err("the first store must be SQLite".into()) };
+
+        // Filling is not measured, so its commits need not wait for the disk.
+        let options = SqliteOptions {
+            synchronous: Synchronous::Normal,
+            writer_cache_kib: FILL_CACHE_KIB,
+            ..SqliteOptions::new(path)
+        };
+        let clock = Arc::new(SystemClock::default());
+        let first = Arc::new(SqliteBackend::open(options, clock.clone()).await?);
+        let delayed = executions / 5;
+        fill::fill(first, clock, Arc::new(SystemEntropy::default()), executions - delayed, delayed).await?;
+        Ok(stores)
+    }
+
+    fn at(&self, step: usize) -> Store {
+        self.sites[step].store("moved")
+    }
+}
+
+async fn measure(program: &Path, stores: &Stores, step: usize) -> BenchResult<Measured> {
+    let executions = stores.executions;
+    let source = stores.at(step);
+    let target = stores.at(step + 1);
+    let url = match &target {
         Store::Sqlite(path) => format!("sqlite:{}", path.display()),
         Store::Postgres { url, .. } => url.clone(),
         Store::Redis { urls, .. } => urls.join(","),

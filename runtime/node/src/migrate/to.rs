@@ -4,6 +4,7 @@ use super::{MigrateError, Target};
 use crate::config::{Config, StoreKind};
 use crate::options::partitions;
 use leasehold::store_move::{self, Counts, Move, Progress};
+use leasehold::{SqliteOptions, Synchronous};
 use leasehold_backend::transfer::{Stage, Transfer};
 use leasehold_backend::{Clock as _, StoreError, SystemClock};
 use leasehold_cli::output;
@@ -14,6 +15,9 @@ use std::time::Duration;
 /// The least time between two lines about the same phase.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 
+/// Enough for the inner pages of the indexes.
+const READER_CACHE_KIB: u32 = 2048;
+
 /// A place for a store, which this program is able to use.
 struct Place {
     options: Target,
@@ -23,10 +27,14 @@ struct Place {
 
 impl Place {
     async fn inspect(config: &Config) -> Result<Self, MigrateError> {
-        let Some(options) = Target::of(config)? else {
+        let Some(mut options) = Target::of(config)? else {
             return Err(StoreError::refused("A store in memory cannot be moved. Check store.kind.").into());
         };
-        let plan = options.look(&partitions(config)).await?;
+        if let Target::Sqlite(options) = &mut options {
+            adapt_to_move(options);
+        }
+
+        let plan = options.look(&partitions(config), "Stop all servers and embedded nodes that use it first").await?;
         if let Some(obstacle) = plan.obstacle {
             return Err(StoreError::from(obstacle).into());
         }
@@ -42,6 +50,18 @@ impl Place {
         }
         Ok(place)
     }
+}
+
+/// Overrides the tuning of a server.
+///
+/// A move gains little from caches or a reserved log, and its marks must survive a loss of power.
+fn adapt_to_move(options: &mut SqliteOptions) {
+    let defaults = SqliteOptions::new(&options.path);
+    options.readers = defaults.readers;
+    options.writer_cache_kib = defaults.writer_cache_kib;
+    options.reader_cache_kib = READER_CACHE_KIB;
+    options.wal_reserve_bytes = 0;
+    options.synchronous = Synchronous::Full;
 }
 
 /// Moves the configured store.
@@ -127,8 +147,7 @@ fn progress_printer(partitions: usize) -> impl FnMut(Progress) {
         }
         printed = Some((phase, now));
 
-        let so_far =
-            |counts: Counts| format!("partition {} of {partitions}, {}", counts.partitions + 1, totals(counts));
+        let so_far = |counts: Counts| format!("{} of {partitions} partitions, {}", counts.partitions, totals(counts));
         output::note(&match progress {
             Progress::Checked => "checked both stores".to_owned(),
             Progress::Frozen => "closed the source to servers and submits".to_owned(),
@@ -137,6 +156,7 @@ fn progress_printer(partitions: usize) -> impl FnMut(Progress) {
             Progress::Verifying(counts) => format!("verifying: {}", so_far(counts)),
             Progress::Verified => "verified the copy".to_owned(),
             Progress::Retired => "retired the source".to_owned(),
+            Progress::WaitingForReplicas => "waiting for replicas".to_owned(),
         });
     }
 }
@@ -145,12 +165,16 @@ fn totals(Counts { executions, records, events, .. }: Counts) -> String {
     format!("{executions} executions, {records} other records and {events} events")
 }
 
-/// Tells the operator how to go on if a failure has left the source frozen.
+/// Tells the operator how to go on if a failure has left the source marked.
 async fn explain_state(source: &dyn Transfer) {
     match source.mark().await {
         Ok(Some(mark)) if mark.stage == Stage::Frozen => output::note(
             "the source cannot be served until you run this command again, or run `leasehold migrate --abandon`",
         ),
+        Ok(Some(mark)) if mark.stage == Stage::Retired => output::note(&output::printable(&format!(
+            "the source is retired; if the move to {} has not finished, run it again",
+            mark.peer
+        ))),
         Ok(_) => {}
         Err(error) => output::note(&output::printable(&format!("the state of the source is unknown: {error}"))),
     }

@@ -1,8 +1,9 @@
 //! Decides whether a move may start, and tells the operator what to do if it may not.
 
 use super::Move;
+use super::scan::SMALL_ROWS;
 use leasehold_backend::transfer::{Mark, Stage, Transfer};
-use leasehold_backend::{NodeRow, PAGE_MAX, Setting, StoreError, StoreResult};
+use leasehold_backend::{NodeRow, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::record::{Execution, Holder};
@@ -98,7 +99,7 @@ async fn no_live_leases(source: &dyn Transfer, config: PartitionConfig, now: Tim
     for partition in config.flows() {
         let mut after = None;
         loop {
-            let page = source.scan_active(partition, after, PAGE_MAX).await?;
+            let page = source.scan_active(partition, after, SMALL_ROWS).await?;
             let Some(last) = page.last() else { break };
             after = Some(last.id.uuid());
             longest = page.iter().filter_map(|one| Some((leased_until(one)?, one.id))).chain(longest).max();

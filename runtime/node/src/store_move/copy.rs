@@ -1,29 +1,25 @@
 //! Writes what the target of a move lacks, through ordinary commits, so that the target builds its own indexes.
 
-use super::scan::{self, Page, Sink};
-use super::{Move, Progress, Report, nonce, overtaken, register_alone, take_all};
+use super::chunk::{Chunk, Rows};
+use super::{Move, Progress, Report, nonce, overtaken, register_alone, scan, take_all};
 use leasehold_backend::transfer::Transfer;
 use leasehold_backend::{Batch, Expected, LoggedEvent, Part, PartOutcome, Setting, StoreResult, Taken};
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
-
-/// Pending rows are committed once they reach either bound.
-const COMMIT_ROWS: usize = 2048;
-const COMMIT_BYTES: usize = 2 << 20;
+use std::mem::take;
 
 /// Copies the store. `source` has the epoch and the time of each of its partitions.
 pub(super) async fn run(job: &Move<'_>, node: NodeId, source: &[Taken], report: Report<'_>) -> StoreResult<()> {
     let epoch_floor = source.iter().map(|taken| taken.epoch).max().unwrap_or_default();
     register_alone(job.target, node).await?;
-    let mut writer = Writer { store: job.target, node, batches: 0, heads: BTreeMap::new(), pending: None };
+    let mut writer = Writer { store: job.target, node, batches: 0, heads: BTreeMap::new() };
     writer.note_taken(&take_all(job.target, job.config, node, epoch_floor).await?);
 
-    scan::run(job.source, job.config, &mut writer, &mut |counts| report(Progress::Copying(counts))).await?;
-    writer.flush().await?;
+    let write = async |chunk| writer.write(chunk).await;
+    scan::run(job.source, job.config, write, &mut |counts| report(Progress::Copying(counts))).await?;
 
     // The events were written under their old epochs. Epochs and partition times must continue from the source's.
     writer.note_taken(&take_all(job.target, job.config, node, epoch_floor).await?);
@@ -54,45 +50,6 @@ struct Writer<'a> {
     node: NodeId,
     batches: u64,
     heads: BTreeMap<Partition, Expected>,
-    pending: Option<(Partition, Pending)>,
-}
-
-/// Rows that wait for the next commit.
-#[derive(Default)]
-struct Pending {
-    /// A scan may return a record twice, and a commit must not.
-    records: BTreeMap<RecordKey, Record>,
-    blobs: Vec<BlobWrite>,
-    bytes: usize,
-}
-
-impl Sink for Writer<'_> {
-    async fn accept(&mut self, partition: Partition, page: Page) -> StoreResult<()> {
-        match page {
-            Page::Records(records, bytes) => {
-                let store = self.store;
-                let pending = self.pending(partition).await?;
-                let keys: Vec<_> = records.iter().map(Record::key).collect();
-                let stored = store.load(partition, &keys, &[]).await?.records;
-
-                let missing = keys.into_iter().zip(records).zip(stored).filter(|(_, stored)| stored.is_none());
-                pending.records.extend(missing.map(|(entry, _)| entry));
-                pending.bytes += bytes;
-            }
-            Page::Blobs(blobs) => {
-                let keys: Vec<_> = blobs.iter().map(|(key, _)| *key).collect();
-                let stored = self.store.load(partition, &[], &keys).await?.blobs;
-
-                for ((key, bytes), _) in blobs.into_iter().zip(stored).filter(|(_, stored)| stored.is_none()) {
-                    let pending = self.pending(partition).await?;
-                    pending.bytes += bytes.len();
-                    pending.blobs.push(BlobWrite { key, bytes: Some(bytes) });
-                }
-            }
-            Page::Events(events, _) => self.append(partition, events).await?,
-        }
-        Ok(())
-    }
 }
 
 impl Writer<'_> {
@@ -102,46 +59,68 @@ impl Writer<'_> {
         }
     }
 
-    /// Returns the partition's pending rows. Commits the earlier ones first if they leave no room.
-    async fn pending(&mut self, partition: Partition) -> StoreResult<&mut Pending> {
-        if let Some((owner, rows)) = &self.pending
-            && (*owner != partition
-                || rows.records.len() + rows.blobs.len() >= COMMIT_ROWS
-                || rows.bytes >= COMMIT_BYTES)
-        {
-            self.flush().await?;
-        }
-        Ok(&mut self.pending.get_or_insert_with(|| (partition, Pending::default())).1)
-    }
-
-    async fn flush(&mut self) -> StoreResult<()> {
-        let Some((partition, rows)) = self.pending.take() else { return Ok(()) };
-        let mut part = self.part(partition);
-        let create = |(key, record)| Change { key, old: None, new: Some(record) };
-        part.changes.changes = rows.records.into_iter().map(create).collect();
-        part.changes.blobs = rows.blobs;
-        if part.changes.is_empty() { Ok(()) } else { self.commit(vec![part]).await }
-    }
-
-    /// Appends the events that follow the target's last one, under their original ids.
-    async fn append(&mut self, partition: Partition, mut events: Vec<LoggedEvent>) -> StoreResult<()> {
-        let last = self.store.last_event_before(partition, u64::MAX).await?;
-        events.retain(|event| Some(event.id) > last);
-
-        // A commit numbers its events consecutively, under the partition's epoch.
-        for run in events.chunk_by(|one, next| next.id.epoch == one.id.epoch && next.id.number == one.id.number + 1) {
-            let first = run[0].id;
-            let head = self.heads[&partition];
-            if head.epoch != first.epoch {
-                self.store.set_epoch(self.node, head, first.epoch).await?;
-                self.heads.insert(partition, Expected { epoch: first.epoch, seq: 0, ..head });
+    /// Writes a chunk. A commit has one epoch for each partition, so events of several epochs need several commits.
+    async fn write(&mut self, chunk: Chunk) -> StoreResult<()> {
+        let mut missing = self.missing(chunk).await?;
+        loop {
+            missing.retain(|_, rows| !(rows.records.is_empty() && rows.blobs.is_empty() && rows.events.is_empty()));
+            if missing.is_empty() {
+                return Ok(());
             }
 
-            let mut part = Part { first_event: first.number, ..self.part(partition) };
-            part.changes.events = run.iter().map(|logged| logged.event.clone()).collect();
-            self.commit(vec![part]).await?;
+            self.set_epochs(&missing).await?;
+            let parts = missing.iter_mut().map(|(partition, rows)| self.take_part(*partition, rows)).collect();
+            self.commit(parts).await?;
+        }
+    }
+
+    /// Returns the rows that the target lacks.
+    async fn missing(&self, mut chunk: Chunk) -> StoreResult<BTreeMap<Partition, Rows>> {
+        let stored = chunk.load_from(self.store).await?;
+        for (partition, rows) in &mut chunk.partitions {
+            if let Some(stored) = stored.get(partition) {
+                rows.records.retain(|key, _| !stored.records.contains_key(key));
+                rows.blobs.retain(|key, _| !stored.blobs.contains_key(key));
+            }
+            if !rows.events.is_empty() {
+                let last = self.store.last_event_before(*partition, u64::MAX).await?;
+                rows.events.retain(|event| Some(event.id) > last);
+            }
+        }
+        Ok(chunk.partitions)
+    }
+
+    /// Gives each partition the epoch of its next event, so that the event keeps its id.
+    async fn set_epochs(&mut self, missing: &BTreeMap<Partition, Rows>) -> StoreResult<()> {
+        let epochs: Vec<_> = missing
+            .iter()
+            .filter_map(|(partition, rows)| Some((self.heads[partition], rows.events.first()?.id.epoch)))
+            .filter(|(head, epoch)| head.epoch != *epoch)
+            .collect();
+        if epochs.is_empty() {
+            return Ok(());
+        }
+
+        self.store.set_epochs(self.node, &epochs).await?;
+        for (head, epoch) in epochs {
+            self.heads.insert(head.partition, Expected { epoch, seq: 0, ..head });
         }
         Ok(())
+    }
+
+    /// Moves all records and blobs into a part, with the leading events whose ids are consecutive.
+    fn take_part(&self, partition: Partition, rows: &mut Rows) -> Part {
+        let mut part = self.part(partition);
+        let create = |(key, record)| Change { key, old: None, new: Some(record) };
+        part.changes.changes = take(&mut rows.records).into_iter().map(create).collect();
+        let put = |(key, bytes)| BlobWrite { key, bytes: Some(bytes) };
+        part.changes.blobs = take(&mut rows.blobs).into_iter().map(put).collect();
+
+        if let Some(length) = rows.events.chunk_by(are_consecutive).next().map(<[_]>::len) {
+            part.first_event = rows.events[0].id.number;
+            part.changes.events = rows.events.drain(..length).map(|logged| logged.event).collect();
+        }
+        part
     }
 
     /// Returns the partition's next part, without changes.
@@ -165,4 +144,8 @@ impl Writer<'_> {
         }
         Ok(())
     }
+}
+
+const fn are_consecutive(one: &LoggedEvent, next: &LoggedEvent) -> bool {
+    next.id.epoch == one.id.epoch && next.id.number == one.id.number + 1
 }

@@ -15,13 +15,19 @@
 //!
 //! Each run writes its own node id into both marks and takes the partitions. That fails the commits and the mark
 //! changes of an earlier run that is still alive.
+//!
+//! # Failovers
+//!
+//! The freeze, the copy and the retirement each reach the store's replicas before the next step begins.
 
 mod checks;
+mod chunk;
 mod copy;
+mod replicas;
 mod scan;
 mod verify;
 
-pub use scan::Counts;
+pub use chunk::Counts;
 
 use leasehold_backend::transfer::{Mark, NewStore, Stage, Transfer};
 use leasehold_backend::{
@@ -29,6 +35,7 @@ use leasehold_backend::{
 };
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::PartitionConfig;
+use replicas::Replicas;
 
 /// A move between two open stores.
 pub struct Move<'a> {
@@ -63,6 +70,8 @@ pub enum Progress {
     Verified,
     /// The source is retired, and only the target's mark remains to be removed.
     Retired,
+    /// A replica does not have the last step yet.
+    WaitingForReplicas,
 }
 
 /// Receives the progress of a move.
@@ -79,6 +88,10 @@ impl Move<'_> {
         }
         checks::pair(self, old_source.as_ref(), old_target.as_ref())?;
         checks::clocks(self.source, self.target).await?;
+        let mut source_replicas = Replicas::of(self.source, self.source_name, self.config);
+        let mut target_replicas = Replicas::of(self.target, self.target_name, self.config);
+        source_replicas.discover().await?;
+        target_replicas.discover().await?;
         let identity = self.upgrade_idle_source().await?;
         report(Progress::Checked);
 
@@ -93,7 +106,11 @@ impl Move<'_> {
         replace_mark(self.source, old_source.as_ref(), Some(&source_mark)).await?;
         report(Progress::Frozen);
 
-        let begun = self.begin(old_target.as_ref(), NewStore { identity: &identity, mark: &target_mark }).await;
+        let begin = async {
+            source_replicas.confirm(&source_mark, report).await?;
+            self.begin(old_target.as_ref(), NewStore { identity: &identity, mark: &target_mark }).await
+        };
+        let begun = begin.await;
         // Once the target may exist, the source must stay frozen, or the next run could not continue with that target.
         if begun.is_err() && old_source.is_none() && self.target.mark().await?.as_ref() != Some(&target_mark) {
             replace_mark(self.source, Some(&source_mark), None).await?;
@@ -102,11 +119,15 @@ impl Move<'_> {
         report(Progress::Created);
 
         copy::run(self, target_mark.node, &partitions, report).await?;
+        // Writing the mark again puts it behind the copy in the log. The verification notices an earlier failover.
+        replace_mark(self.target, Some(&target_mark), Some(&target_mark)).await?;
+        target_replicas.confirm(&target_mark, report).await?;
         let counts = verify::run(self, report).await?;
         report(Progress::Verified);
 
         let retired = Mark { stage: Stage::Retired, ..source_mark.clone() };
         replace_mark(self.source, Some(&source_mark), Some(&retired)).await?;
+        source_replicas.confirm(&retired, report).await?;
         report(Progress::Retired);
 
         replace_mark(self.target, Some(&target_mark), None).await?;
@@ -171,7 +192,8 @@ async fn replace_mark(store: &dyn Transfer, old: Option<&Mark>, new: Option<&Mar
 
 fn overtaken() -> StoreError {
     StoreError::refused(
-        "Another `leasehold migrate` has taken over or abandoned this move, or a store has lost writes in a restart.",
+        "Another `leasehold migrate` has taken over or abandoned this move, or a store has lost writes in a restart \
+         or a failover.",
     )
 }
 

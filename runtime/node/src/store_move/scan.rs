@@ -1,64 +1,50 @@
-//! Reads everything in a store, page by page. The copy and its verification both receive these pages.
+//! Reads everything in a store, page by page. The copy and its verification both receive the rows in chunks.
+//!
+//! The memory does not grow with the store. It holds one page of each kind of row, and three chunks: one is being
+//! filled, one waits, and the receiver works on the third.
 
+use super::chunk::{Chunk, Counts, Row, existing};
 use leasehold_backend::transfer::Transfer;
-use leasehold_backend::{LoggedEvent, PAGE_MAX, StoreError, StoreResult, kept_record};
-use leasehold_core::event::EventId;
+use leasehold_backend::{PAGE_MAX, StoreError, StoreResult, kept_record};
+use leasehold_core::codec::{self, Stored};
 use leasehold_core::ids::{AttemptIndex, LaneId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{AttemptKey, Blob, BlobKey, BlobKind, Execution, KeptKind, Record, RecordKey, ResultRef};
+use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, Execution, KeptKind, Record, RecordKey, ResultRef};
+use std::cell::Cell;
 use std::sync::Arc;
+use tokio::sync::{Mutex, mpsc};
 
-/// The length of a page of executions, attempts, idempotency keys or lanes.
-const SMALL_ROWS: usize = 256;
+/// The longest page of executions, attempts, idempotency keys or lanes.
+pub(super) const SMALL_ROWS: usize = 128;
 
-/// The longest page of blobs or kept records, and the size that it aims for. A single row may have 1 MiB.
+/// The longest page of blobs or kept records. Each may have 1 MiB.
 const LARGE_ROWS: usize = 32;
+
+/// The size that a page aims for.
 const PAGE_BYTES: usize = 2 << 20;
 
-/// Counts what has been read from a store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// The partitions that are complete.
-    pub partitions: usize,
-    /// Executions.
-    pub executions: usize,
-    /// All other records, with payloads and results.
-    pub records: usize,
-    /// Entries of the event log.
-    pub events: usize,
-}
-
-/// A part of one partition. It is never empty.
-pub(super) enum Page {
-    /// Records, with their size in bytes if they may be large.
-    Records(Vec<Record>, usize),
-    Blobs(Vec<(BlobKey, Blob)>),
-    /// Events, with the id of the event before them.
-    Events(Vec<LoggedEvent>, Option<EventId>),
-}
-
-/// Receives the pages of a store, one partition after the other.
-pub(super) trait Sink {
-    async fn accept(&mut self, partition: Partition, page: Page) -> StoreResult<()>;
-}
-
+/// Passes the whole store to `accept`, and reads ahead meanwhile.
 pub(super) async fn run(
     store: &dyn Transfer,
     config: PartitionConfig,
-    sink: &mut impl Sink,
+    mut accept: impl AsyncFnMut(Chunk) -> StoreResult<()>,
     report: &mut dyn FnMut(Counts),
 ) -> StoreResult<Counts> {
-    let lanes = lanes(store).await?;
-    let mut scan = Scan { store, sink, report, counts: Counts::default(), blob_rows: 1, kept_rows: 1 };
-    for partition in config.all() {
-        scan.executions(partition).await?;
-        scan.load(partition, lanes.iter().cloned().map(RecordKey::Lane)).await?;
-        scan.idempotency_keys(partition).await?;
-        scan.kept_records(partition).await?;
-        scan.events(partition).await?;
-        scan.counts.partitions += 1;
-    }
-    Ok(scan.counts)
+    let mut counts = Counts::default();
+    report(counts);
+
+    let (sender, mut receiver) = mpsc::channel(1);
+    let read = Scan::new(store, sender).all(config);
+    let receive = async {
+        while let Some(chunk) = receiver.recv().await {
+            counts = chunk.counts;
+            accept(chunk).await?;
+            report(counts);
+        }
+        Ok(())
+    };
+    futures::future::try_join(Box::pin(read), Box::pin(receive)).await?;
+    Ok(counts)
 }
 
 async fn lanes(store: &dyn Transfer) -> StoreResult<Vec<LaneId>> {
@@ -72,62 +58,122 @@ async fn lanes(store: &dyn Transfer) -> StoreResult<Vec<LaneId>> {
     }
 }
 
-struct Scan<'a, S> {
-    store: &'a dyn Transfer,
-    sink: &'a mut S,
-    report: &'a mut dyn FnMut(Counts),
-    counts: Counts,
-    /// The lengths of the next pages.
-    blob_rows: usize,
-    kept_rows: usize,
+/// Rows, each with its stored size in bytes.
+type Page = Vec<(Row, usize)>;
+
+/// Sizes are unknown before a read, so a page grows while its rows are small, and shrinks after a large one.
+struct PageLength {
+    next: Cell<usize>,
+    max: usize,
 }
 
-impl<S: Sink> Scan<'_, S> {
-    /// Reads the executions, with their blobs and their earlier attempts.
-    async fn executions(&mut self, partition: Partition) -> StoreResult<()> {
-        let mut after = None;
-        loop {
-            let page = self.store.list_executions(partition, after, SMALL_ROWS).await?;
-            let Some(last) = page.last() else { return Ok(()) };
-            after = Some(last.id.uuid());
+impl PageLength {
+    const fn up_to(max: usize) -> Self {
+        Self { next: Cell::new(1), max }
+    }
 
-            self.emit(partition, Page::Records(page.iter().cloned().map(Record::Execution).collect(), 0)).await?;
-            self.load(partition, page.iter().flat_map(attempt_keys)).await?;
-            self.blobs(partition, page.iter().flat_map(blob_keys)).await?;
+    const fn get(&self) -> usize {
+        self.next.get()
+    }
+
+    fn adapt(&self, page: &Page) {
+        let largest = page.iter().map(|(_, bytes)| *bytes).fold(1, usize::max);
+        self.next.set((PAGE_BYTES / largest).clamp(1, self.max.min(2 * self.get())));
+    }
+}
+
+struct Scan<'a> {
+    store: &'a dyn Transfer,
+    /// The lock is held while a chunk is sent, so that events stay in order.
+    chunk: Mutex<Chunk>,
+    sender: mpsc::Sender<Chunk>,
+    execution_rows: PageLength,
+    blob_rows: PageLength,
+    kept_rows: PageLength,
+    event_rows: PageLength,
+}
+
+impl<'a> Scan<'a> {
+    fn new(store: &'a dyn Transfer, sender: mpsc::Sender<Chunk>) -> Self {
+        Self {
+            store,
+            chunk: Mutex::default(),
+            sender,
+            execution_rows: PageLength::up_to(SMALL_ROWS),
+            blob_rows: PageLength::up_to(LARGE_ROWS),
+            kept_rows: PageLength::up_to(LARGE_ROWS),
+            event_rows: PageLength::up_to(PAGE_MAX),
         }
     }
 
-    async fn blobs(&mut self, partition: Partition, mut keys: impl Iterator<Item = BlobKey>) -> StoreResult<()> {
+    async fn all(self, config: PartitionConfig) -> StoreResult<()> {
+        let lanes = lanes(self.store).await?;
+        for partition in config.all() {
+            // The two kinds of large rows take turns, so that only one such page is in memory.
+            let large_rows = async {
+                self.executions(partition).await?;
+                self.kept_records(partition).await
+            };
+            let lanes = self.load(partition, lanes.iter().cloned().map(RecordKey::Lane));
+            futures::future::try_join4(large_rows, lanes, self.idempotency_keys(partition), self.events(partition))
+                .await?;
+            self.chunk.lock().await.counts.partitions += 1;
+        }
+        self.send(self.chunk.lock().await.take()).await
+    }
+
+    /// Reads the executions, with their blobs and their earlier attempts.
+    async fn executions(&self, partition: Partition) -> StoreResult<()> {
+        let mut after = None;
         loop {
-            let page: Vec<_> = keys.by_ref().take(self.blob_rows).collect();
-            if page.is_empty() {
+            let executions = self.store.list_executions(partition, after, self.execution_rows.get()).await?;
+            let Some(last) = executions.last() else { return Ok(()) };
+            after = Some(last.id.uuid());
+
+            let page = page_of(executions.iter().cloned().map(Record::Execution))?;
+            self.execution_rows.adapt(&page);
+            self.emit(partition, page).await?;
+
+            self.load(partition, executions.iter().flat_map(attempt_keys)).await?;
+            self.blobs(partition, executions.iter().flat_map(blob_keys)).await?;
+        }
+    }
+
+    async fn blobs(&self, partition: Partition, mut all: impl Iterator<Item = BlobKey>) -> StoreResult<()> {
+        loop {
+            let keys: Vec<_> = all.by_ref().take(self.blob_rows.get()).collect();
+            if keys.is_empty() {
                 return Ok(());
             }
-            let blobs = self.store.load(partition, &[], &page).await?.blobs;
-            self.blob_rows = next_length(self.blob_rows, blobs.iter().flatten().map(Blob::len));
+            let blobs = self.store.load(partition, &[], &keys).await?.blobs;
 
-            let found = page.into_iter().zip(blobs).filter_map(|(key, blob)| Some((key, blob?)));
-            self.emit(partition, Page::Blobs(found.collect())).await?;
+            let mut page = Page::new();
+            for (key, blob) in existing(keys, blobs) {
+                let bytes = blob.len();
+                page.push((Row::Blob(key, blob), bytes));
+            }
+            self.blob_rows.adapt(&page);
+            self.emit(partition, page).await?;
         }
     }
 
     /// Reads those of these records that exist.
-    async fn load(&mut self, partition: Partition, mut keys: impl Iterator<Item = RecordKey>) -> StoreResult<()> {
+    async fn load(&self, partition: Partition, mut all: impl Iterator<Item = RecordKey>) -> StoreResult<()> {
         loop {
-            let page: Vec<_> = keys.by_ref().take(SMALL_ROWS).collect();
-            if page.is_empty() {
+            let keys: Vec<_> = all.by_ref().take(SMALL_ROWS).collect();
+            if keys.is_empty() {
                 return Ok(());
             }
-            let records = self.store.load(partition, &page, &[]).await?.records;
-            self.emit(partition, Page::Records(records.into_iter().flatten().collect(), 0)).await?;
+            let records = self.store.load(partition, &keys, &[]).await?.records;
+            self.emit(partition, page_of(records.into_iter().flatten())?).await?;
         }
     }
 
-    async fn idempotency_keys(&mut self, partition: Partition) -> StoreResult<()> {
+    async fn idempotency_keys(&self, partition: Partition) -> StoreResult<()> {
         let mut cursor = None;
         loop {
             let (keys, next) = self.store.scan_idempotency(partition, cursor.as_deref(), SMALL_ROWS).await?;
-            self.emit(partition, Page::Records(keys.into_iter().map(Record::Idempotency).collect(), 0)).await?;
+            self.emit(partition, page_of(keys.into_iter().map(Record::Idempotency))?).await?;
             cursor = next;
             if cursor.is_none() {
                 return Ok(());
@@ -136,64 +182,73 @@ impl<S: Sink> Scan<'_, S> {
     }
 
     /// Reads every row that the store has, so a new kind of kept record needs no change here.
-    async fn kept_records(&mut self, partition: Partition) -> StoreResult<()> {
+    async fn kept_records(&self, partition: Partition) -> StoreResult<()> {
         let mut cursor = None;
         loop {
-            let page = self.store.scan_all_kept(partition, cursor.as_deref(), self.kept_rows).await?;
-            self.kept_rows = next_length(self.kept_rows, page.rows.iter().map(|(_, bytes)| bytes.len()));
+            let found = self.store.scan_all_kept(partition, cursor.as_deref(), self.kept_rows.get()).await?;
 
-            let size = page.rows.iter().map(|(_, bytes)| bytes.len()).sum();
-            let records = page.rows.into_iter().map(|(name, bytes)| decode_kept(partition, &name, &bytes));
-            self.emit(partition, Page::Records(records.collect::<StoreResult<_>>()?, size)).await?;
-            cursor = page.next;
+            let mut page = Page::new();
+            for (name, bytes) in found.rows {
+                page.push((Row::Record(decode_kept(partition, &name, &bytes)?), bytes.len()));
+            }
+            self.kept_rows.adapt(&page);
+            self.emit(partition, page).await?;
+
+            cursor = found.next;
             if cursor.is_none() {
                 return Ok(());
             }
         }
     }
 
-    async fn events(&mut self, partition: Partition) -> StoreResult<()> {
+    async fn events(&self, partition: Partition) -> StoreResult<()> {
         let mut after = None;
         loop {
-            let page = self.store.read_events(partition, after, PAGE_MAX).await?;
-            let Some(last) = page.last().map(|event| event.id) else { return Ok(()) };
-            self.emit(partition, Page::Events(page, after)).await?;
-            after = Some(last);
+            let events = self.store.read_events(partition, after, self.event_rows.get()).await?;
+            let Some(last) = events.last() else { return Ok(()) };
+            after = Some(last.id);
+
+            let mut page = Page::new();
+            for logged in events {
+                let bytes = stored_size(&logged.event)?;
+                page.push((Row::Event(logged), bytes));
+            }
+            self.event_rows.adapt(&page);
+            self.emit(partition, page).await?;
         }
     }
 
-    async fn emit(&mut self, partition: Partition, page: Page) -> StoreResult<()> {
-        let before = self.counts;
-        match &page {
-            Page::Records(records, _) => records.iter().for_each(|record| self.count(record)),
-            Page::Blobs(blobs) => self.counts.records += blobs.len(),
-            Page::Events(events, _) => self.counts.events += events.len(),
-        }
-
-        if self.counts != before {
-            self.sink.accept(partition, page).await?;
-            (self.report)(self.counts);
+    async fn emit(&self, partition: Partition, page: Page) -> StoreResult<()> {
+        let mut chunk = self.chunk.lock().await;
+        for (row, bytes) in page {
+            chunk.push(partition, row, bytes);
+            if chunk.is_full() {
+                self.send(chunk.take()).await?;
+            }
         }
         Ok(())
     }
 
-    /// The match has no wildcard on purpose: a new variant needs a scan of its own in [`run`].
-    fn count(&mut self, record: &Record) {
-        match record {
-            Record::Execution(_) => self.counts.executions += 1,
-            Record::Attempt(_)
-            | Record::Idempotency(_)
-            | Record::Lane(_)
-            | Record::Wait(_)
-            | Record::Flow(_)
-            | Record::Named(_) => self.counts.records += 1,
-        }
+    async fn send(&self, chunk: Chunk) -> StoreResult<()> {
+        self.sender.send(chunk).await.map_err(|_| StoreError::permanent("the receiver of the scan has stopped"))
     }
 }
 
-/// Sizes are unknown before a read, so a page grows while its rows are small, and shrinks after a large one.
-fn next_length(length: usize, sizes: impl Iterator<Item = usize>) -> usize {
-    (PAGE_BYTES / sizes.fold(1, usize::max)).clamp(1, LARGE_ROWS.min(2 * length))
+/// Measures records that the store has decoded. Lanes and idempotency keys are too small to count.
+fn page_of(records: impl Iterator<Item = Record>) -> StoreResult<Page> {
+    let measure = |record| {
+        let bytes = match &record {
+            Record::Execution(execution) => stored_size(&**execution)?,
+            Record::Attempt(attempt) => stored_size(&**attempt)?,
+            _ => 0,
+        };
+        Ok((Row::Record(record), bytes))
+    };
+    records.map(measure).collect()
+}
+
+fn stored_size(value: &impl Stored) -> StoreResult<usize> {
+    Ok(codec::encode(value)?.len())
 }
 
 /// The latest attempt is part of the execution's own record.

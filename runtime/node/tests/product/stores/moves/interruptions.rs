@@ -6,28 +6,35 @@ use super::{
 use crate::stores::PATIENCE;
 use crate::stores::fixtures::Site;
 use futures::FutureExt as _;
-use leasehold::store_move::Progress;
+use leasehold::store_move::{Counts, Progress};
 use leasehold_core::partition::PartitionConfig;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 type Point = fn(Progress) -> bool;
 
-const COPYING: Point = |at| matches!(at, Progress::Copying(counts) if counts.partitions >= 128);
+const COPYING: Point = |at| matches!(at, Progress::Copying(counts) if counts.executions > 0 && counts.partitions < 256);
 const RETIRED: Point = |at| at == Progress::Retired;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_move_can_be_finished_or_abandoned() {
     both_stores_stay_closed_until_the_move_is_abandoned().await;
     at_full_size(vec![
-        a_move_from_sqlite_to_postgres_resumes_from_each_phase().boxed_local(),
-        a_move_from_postgres_to_valkey_resumes_from_each_phase().boxed_local(),
-        a_move_from_valkey_to_sqlite_resumes_from_each_phase().boxed_local(),
         a_partition_of_many_pages_resumes_in_the_middle_of_its_log().boxed_local(),
         a_move_that_is_killed_again_and_again_finishes().boxed_local(),
         an_abandoned_source_works_and_its_stale_copy_is_never_used().boxed_local(),
         a_retired_source_enables_only_its_own_target().boxed_local(),
         a_run_that_is_abandoned_or_overtaken_cannot_enable_its_target().boxed_local(),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_resumes_from_each_phase() {
+    at_full_size(vec![
+        a_move_from_sqlite_to_postgres_resumes_from_each_phase().boxed_local(),
+        a_move_from_postgres_to_valkey_resumes_from_each_phase().boxed_local(),
+        a_move_from_valkey_to_sqlite_resumes_from_each_phase().boxed_local(),
     ])
     .await;
 }
@@ -88,6 +95,7 @@ async fn interrupt_each_phase(source: Site, new_target: fn() -> Site) {
         (|at| at == Progress::Verified, frozen, true),
         (RETIRED, Some("was moved to"), true),
     ];
+    let mut results = Vec::new();
     for (point, source_error, target_exists) in points {
         source.restore(RELEASED);
         let target = new_target();
@@ -99,10 +107,19 @@ async fn interrupt_each_phase(source: Site, new_target: fn() -> Site) {
             assert_closed(&target, "unfinished copy of Ann's \\ old").await;
         }
 
-        assert!(move_to(&source, &target).await.starts_with("moved "));
+        results.push(move_to(&source, &target).await.split_once(" events to ").unwrap().0.to_owned());
         assert!(move_to(&source, &target).await.contains("already moved"));
-        assert_moved(&source, &target).await;
+
+        // The fixture's check takes longer than all the rest, so it runs only on the copy that two runs have written.
+        if point(Progress::Copying(Counts { executions: 1, ..Counts::default() })) {
+            assert_moved(&source, &target).await;
+        } else {
+            assert_eq!(identity_and_log(&target).await, identity_and_log(&source).await);
+            assert_closed(&source, "was moved to").await;
+            target.configured().done(&["migrate"]).await;
+        }
     }
+    assert!(results.iter().all(|counts| *counts == results[0]), "{results:?}");
 }
 
 async fn a_move_from_sqlite_to_postgres_resumes_from_each_phase() {
@@ -119,9 +136,11 @@ async fn a_move_from_valkey_to_sqlite_resumes_from_each_phase() {
 
 async fn a_partition_of_many_pages_resumes_in_the_middle_of_its_log() {
     let sites = [Site::sqlite(), Site::postgres(), Site::valkey(), Site::sqlite()];
-    work::add(&sites[0], 1500).await;
+    // The log is longer than a chunk, so a commit ends inside it.
+    work::add(&sites[0], 2200).await;
     for [source, target] in sites.array_windows() {
-        interrupt(source, target, |at| matches!(at, Progress::Copying(counts) if counts.events >= 1000)).await;
+        interrupt(source, target, |at| matches!(at, Progress::Copying(counts) if (100..2200).contains(&counts.events)))
+            .await;
         move_to(source, target).await;
     }
 

@@ -2,6 +2,8 @@
 
 mod interruptions;
 mod rejections;
+mod replicas;
+mod tags;
 mod work;
 
 use crate::stores::fixtures::Site;
@@ -169,7 +171,25 @@ async fn every_row_survives_a_move_through_all_stores() {
     assert_same_rows(&first, &last).await;
     last.check(&fixture, last.serve_with_keys().await).await;
 
-    at_full_size(vec![stores_of_older_formats_move_and_finish_their_work().boxed_local()]).await;
+    at_full_size(vec![
+        stores_of_older_formats_move_and_finish_their_work().boxed_local(),
+        large_payloads_take_many_commits_and_small_partitions_share_one().boxed_local(),
+    ])
+    .await;
+}
+
+async fn large_payloads_take_many_commits_and_small_partitions_share_one() {
+    let large = Site::sqlite();
+    work::add_large(&large, 48).await;
+    for (source, expected) in [(large, 12..=16), (filled(Site::sqlite(), RELEASED), 1..=11)] {
+        let site = Site::sqlite();
+        let clock = Arc::new(SystemClock::default());
+        let target = SqliteBackend::open(SqliteOptions::new(site.address()), clock).await.unwrap();
+        run(&*open(&source).await, &target, drop).await.unwrap();
+
+        let commits = target.stats().commits;
+        assert!(expected.contains(&commits), "{commits} commits, expected {expected:?}");
+    }
 }
 
 async fn stores_of_older_formats_move_and_finish_their_work() {

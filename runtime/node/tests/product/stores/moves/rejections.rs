@@ -60,7 +60,7 @@ async fn a_running_server_and_a_live_lease_are_rejected() {
         let source = source();
         let target = Site::sqlite();
         let (mut server, address) = source.serve().await;
-        fails(&source.configured(), &["migrate", "--to", &url(&target)], "in use").await;
+        fails(&source.configured(), &["migrate", "--to", &url(&target)], "Stop all servers").await;
 
         let id = work::submit(&address).await;
         work::claim(&address).await;
@@ -174,7 +174,7 @@ async fn stranded_work_and_unconfirmed_replicas_stop_the_move() {
     };
     let args = ["migrate", "--to", &url(&target)];
     set_rule("-cluster|nodes");
-    fails(&site.configured(), &args, "could lose the copy").await;
+    fails(&site.configured(), &args, "does not list its replicas").await;
     set_rule("+cluster|nodes");
     site.configured().done(&args).await;
 }

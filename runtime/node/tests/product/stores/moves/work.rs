@@ -16,7 +16,8 @@ fn engine(address: &str) -> HttpEngine {
 }
 
 pub async fn submit(address: &str) -> ExecutionId {
-    RemoteClient::new(address, None).unwrap().submit_json("job", &1).lane(LANE).await.unwrap().execution_id
+    let client = RemoteClient::new(address, None).unwrap();
+    client.submit_json("job", &1).lane(LANE).tag("shop.order", "7").await.unwrap().execution_id
 }
 
 pub async fn claim(address: &str) -> Task {
@@ -33,7 +34,17 @@ pub async fn claim(address: &str) -> Task {
     engine(address).poll_tasks(poll).await.unwrap().remove(0)
 }
 
-/// Gives a SQLite store an execution with an earlier attempt, and a backlog with idempotency keys in one partition.
+/// Gives a store executions whose payloads have half a MiB.
+pub async fn add_large(site: &Site, count: usize) {
+    let (mut server, address) = site.serve().await;
+    let client = RemoteClient::new(&address, None).unwrap();
+    for _ in 0..count {
+        client.submit("job", vec![b'x'; 512 << 10]).await.unwrap();
+    }
+    terminate(&mut server).await;
+}
+
+/// Gives a SQLite store a tagged execution with an earlier attempt, and a backlog with idempotency keys in one partition.
 pub async fn add(site: &Site, backlog: usize) {
     let (mut server, address) = site.serve().await;
     let id = submit(&address).await;
