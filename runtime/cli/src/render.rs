@@ -117,10 +117,14 @@ fn table(items: &[Node]) -> String {
         }
     }
     let (mut columns, mut left_out, mut width) = (Vec::new(), Vec::new(), 0);
+    let last = names.last().copied();
     for name in names {
+        // An error often ends with what to do. In the last column it can be long without moving any other.
+        let is_whole = name == "error" && Some(name) == last;
         let cell = |item: &Node| {
             let text = item.fields().iter().find(|(own, _)| own == name).map(|(_, node)| node.inline(name));
-            output::shortened(&text.unwrap_or_default(), CELL_MAX)
+            let text = text.unwrap_or_default();
+            if is_whole { text } else { output::shortened(&text, CELL_MAX) }
         };
         let heading = label(name).trim_end_matches("_id").to_uppercase();
         let column: Vec<_> = std::iter::once(heading).chain(items.iter().map(cell)).collect();
@@ -128,7 +132,7 @@ fn table(items: &[Node]) -> String {
             continue;
         }
         width += 2 + column.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
-        if width <= WIDTH_MAX {
+        if is_whole || width <= WIDTH_MAX {
             columns.push(column);
         } else {
             left_out.push(printable(name));
@@ -186,6 +190,16 @@ pub(crate) fn continuation(option: &str, next: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_table_shows_the_whole_reason_of_a_refusal() {
+        let error = format!("{}; submit a new execution", "x".repeat(WIDTH_MAX));
+        let examples = format!(r#"[{{"execution_id": "a", "error": "{error}"}}]"#);
+        assert_eq!(
+            serde_json::from_str::<Node>(&examples).unwrap().block(),
+            format!("EXECUTION  ERROR\na          {error}")
+        );
+    }
 
     #[test]
     fn an_answer_keeps_its_order_and_commands_no_terminal() {

@@ -9,8 +9,8 @@ use crate::flows::graph;
 use crate::journal::{self, entries, kinds};
 use futures::future::join_all;
 use leasehold_contract::{
-    CreateExecution, CreateOutcome, ERASE_IDS_MAX, EngineResult, EraseExecutions, ErasedExecution, PollTasks,
-    ReplayFlow, STEPS_CAPABILITY,
+    CreateExecution, CreateOutcome, ERASE_IDS_MAX, EngineResult, EraseExecutions, ErasedExecution, ExplainExecution,
+    PollTasks, ReplayFlow, STEPS_CAPABILITY,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
@@ -58,6 +58,8 @@ pub async fn a_marker_is_in_no_answer_and_no_dump_and_a_neighbour_keeps_its_own(
         let refusal = case.other_refused(id, case.engine.replay_execution(act::replay(id)), "invalid_input").await;
         assert!(refusal.to_string().contains("was erased"), "{refusal}");
     }
+    let end = case.engine.explain_execution(ExplainExecution::new(third)).await.unwrap().blockers.remove(0);
+    assert!(end.command.is_none() && end.detail.contains("was erased and cannot be replayed"), "{end:?}");
     assert_eq!(outcomes(&case.changes_nothing(first, erase_as(case, &ids, None, false)).await), ["already_erased"; 3]);
 }
 

@@ -54,6 +54,9 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     } else if let Some(cancelled) = flow.and_then(|flow| flow.cancelled.as_ref()) {
         let blocker = Blocker::new(Cause::FlowCancelled, APPLICATION, "its flow is cancelled and cannot be replayed");
         found.push(blocker.because(Some(&cancelled.reason)));
+    } else if let Some(erased) = erased_work(execution, facts) {
+        let advice = format!("; {} was erased and cannot be replayed, so submit new work", erased.id.plain());
+        found[0].detail.push_str(&advice);
     } else if execution.counted_replays() >= execution.replay_cap() {
         let detail = format!("its policy allows {} replays; submit it anew", execution.replay_cap());
         found.push(Blocker::new(Cause::ReplaysExhausted, APPLICATION, detail));
@@ -65,6 +68,13 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
         return found.into_iter().map(help).chain(standing(execution, facts, "after a replay")).collect();
     }
     found
+}
+
+/// Returns an erased execution that a replay would have to run: this one, or an upstream that it needs.
+fn erased_work<'a>(execution: &'a Execution, facts: &'a Facts) -> Option<&'a Execution> {
+    let is_skipped = execution.vector().public_state() == PublicState::Skipped;
+    let upstreams = facts.upstreams.iter().filter(|_| is_skipped).map(|(_, upstream)| &**upstream);
+    std::iter::once(execution).chain(upstreams).find(|one| one.is_erased())
 }
 
 /// Returns the hold that its state does not show.

@@ -174,6 +174,10 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
 
 /// Offers `--from` before the plain replay, if that would keep steps that may build on undone work.
 fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
+    if execution.is_erased() {
+        return;
+    }
+
     let own = tree.review.stale(None);
     let replay =
         |blocker: Blocker, id: ExecutionId, from: &ReplayFrom| blocker.help(&["replay", &id.plain(), &from.option()]);
