@@ -16,7 +16,7 @@ use crate::workspace::{Workspace, execute};
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The pages whose whole programs are run, with the dependencies that each page names.
-const PAGES: [&str; 2] = ["README.md", "docs/embedding.md"];
+const PAGES: [&str; 3] = ["README.md", "docs/embedding.md", "docs/traces.md"];
 
 /// The source of `leasehold` on those pages.
 const BY_PATH: &str = r#"path = "../leasehold/runtime/node""#;
@@ -103,6 +103,13 @@ fn blocks<'p>(page: &'p str, fence: &'static str) -> impl Iterator<Item = &'p st
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_trace_bridge_is_a_whole_program_with_its_dependencies() {
+        let page = include_str!("../../docs/traces.md");
+        assert!(dependencies(page, "").unwrap().contains("tracing-opentelemetry"));
+        assert!(programs(page).any(|program| program.contains("impl TraceBridge")));
+    }
 
     #[test]
     fn a_program_keeps_the_features_of_its_page() {
