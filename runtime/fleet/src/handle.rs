@@ -3,7 +3,8 @@
 use crate::context::{HandlerContext, RunsHandlers};
 use crate::intensity::Intensity;
 use crate::options::{self, FleetOptions, FleetProfile};
-use crate::pool::{FleetStatus, Pool};
+use crate::places::FleetStatus;
+use crate::pool::Pool;
 use crate::{catalogue, intake, presence, renewals, run, starts, timeouts};
 use futures::FutureExt;
 use leasehold_contract::{EngineResult, RegisterWorker};

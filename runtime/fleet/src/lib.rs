@@ -78,6 +78,7 @@ mod registry;
 mod renew;
 mod renewals;
 mod repeat;
+mod report_batch;
 mod run;
 mod settle;
 mod starts;
@@ -93,8 +94,7 @@ pub use handle::{DrainReport, FleetHandle};
 pub use options::{FleetOptions, FleetProfile, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 pub use pausing::{Asking, Pause, Pausing, SuspendError};
-pub use places::FleetHealth;
-pub use pool::FleetStatus;
+pub use places::{FleetHealth, FleetStatus};
 pub use reclaims::is_suspect;
 pub use trace::{TraceBridge, set_trace_bridge};
 #[doc(hidden)]

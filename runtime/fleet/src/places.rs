@@ -30,6 +30,19 @@ pub enum FleetHealth {
     Stopped,
 }
 
+/// A snapshot of a fleet's state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FleetStatus {
+    /// The fleet's health.
+    pub health: FleetHealth,
+    /// Maximum concurrent executions.
+    pub slots: u32,
+    /// Number of handlers that have not ended.
+    pub running: u32,
+    /// Handlers that panicked since the start.
+    pub panics: u64,
+}
+
 /// The reasons for which a healthy fleet claims nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Halts {
@@ -189,11 +202,16 @@ impl State {
     }
 
     /// Frees the slot of a lease at this monotonic time, if it still has one.
-    pub fn vacate(&mut self, lease: &Lease, now: Duration) {
+    pub fn free_slot(&mut self, lease: &Lease, now: Duration) {
         if lease.has_slot.swap(false, Ordering::Relaxed) {
             self.handlers -= 1;
             self.earn(lease, now);
         }
+    }
+
+    /// Does the same, and offers the free places to the intake.
+    pub fn vacate(&mut self, lease: &Lease, now: Duration) {
+        self.free_slot(lease, now);
         self.offer();
     }
 

@@ -7,8 +7,9 @@ use crate::lateness::late_at;
 use crate::lease::Lease;
 use crate::options::{FleetOptions, FleetProfile};
 use crate::outcome::HandlerOutcome;
-use crate::places::{FleetHealth, Halts, State, count};
+use crate::places::{FleetHealth, FleetStatus, Halts, State, count};
 use crate::prefetch::{Held, Prefetched};
+use crate::report_batch::OpenBatch;
 use crate::suspects::Suspects;
 use crate::timing::Stage;
 use crate::{Host, Intake};
@@ -23,19 +24,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
-
-/// A snapshot of a fleet's state.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FleetStatus {
-    /// The fleet's health.
-    pub health: FleetHealth,
-    /// Maximum concurrent executions.
-    pub slots: u32,
-    /// Number of handlers that have not ended.
-    pub running: u32,
-    /// Handlers that panicked since the start.
-    pub panics: u64,
-}
 
 /// The requested mode of the intake loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +47,7 @@ pub(crate) struct Pool {
     pub(crate) profile: FleetProfile,
     pub(crate) suspects: Suspects,
     pub(crate) blocking: Blocking,
+    pub(crate) reports: OpenBatch,
     /// The runtime of the handlers.
     pub(crate) application: tokio::runtime::Handle,
     /// The runtime of the loops and the reports.
@@ -132,6 +121,7 @@ impl Pool {
             profile,
             suspects: Suspects::default(),
             blocking: Blocking::default(),
+            reports: OpenBatch::default(),
             application: tokio::runtime::Handle::current(),
             check_moved: Notify::new(),
             resized: Notify::new(),

@@ -28,6 +28,9 @@ use tracing::Instrument;
 /// The time between two looks at a handler that has used its grace period, but is still storing finished work.
 const STORING_PAUSE: Duration = Duration::from_secs(1);
 
+/// The longest that a report waits for those of the next handlers, which may block or take long.
+const BATCH_WAIT: Duration = Duration::from_millis(1);
+
 /// A longer grace period, such as `Duration::MAX`, would overflow the clock.
 pub(crate) const GRACE_MAX: Duration = Duration::from_hours(24 * 365);
 
@@ -61,10 +64,24 @@ enum Ended {
 /// Starts waiting tasks in the free slots, and gives back those that may no longer start.
 pub(crate) fn advance(pool: &Arc<Pool>) {
     let (started, unwanted) = pool.turns();
+    if started.len() > 1 && pool.background.handle().is_some() {
+        // Each spawn from another runtime can cost a thread switch, so the tasks cross together.
+        let starter = pool.clone();
+        pool.application.spawn(async move {
+            spawn_runs(&starter, started);
+            // Tokio runs the task that was spawned last ahead of the others. This one keeps the handlers in order.
+            starter.application.spawn(async {});
+        });
+    } else {
+        spawn_runs(pool, started);
+    }
+    give_back(pool, unwanted);
+}
+
+fn spawn_runs(pool: &Arc<Pool>, started: Vec<Held>) {
     for Held { lease, task } in started {
         pool.application.spawn(run(pool.clone(), lease, task));
     }
-    give_back(pool, unwanted);
 }
 
 /// Gives an earned prefetch back whenever its tasks have waited too long behind slow handlers. It never returns.
@@ -116,6 +133,9 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
         };
 
         // The next handler may block this thread, and must not make the report late.
+        if !matches!(outcome, Some(HandlerOutcome::Suspend(_))) && pool.background.elsewhere().is_some() {
+            return report_in_batch(&pool, slot, outcome);
+        }
         let Some(kept) = pool.background.run(Box::pin(report(slot, outcome))).await.flatten() else { return };
         slot = kept;
         task.claimed.kind = HandleKind::Resumed;
@@ -135,6 +155,24 @@ fn counts(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
         // The engine may still accept the report, and would blame the handler for the outage.
         Returned::InTime | Returned::Overdue(_) => !(has_failed && lease.is_cut_off.load(Ordering::Acquire)),
     }
+}
+
+/// Hands a final report to the background runtime. A prefetched task gets the slot without waiting for that runtime.
+fn report_in_batch(pool: &Arc<Pool>, slot: Slot, outcome: Option<HandlerOutcome>) {
+    let mut state = pool.lock();
+    state.free_slot(&slot.lease, pool.host.clock().monotonic());
+    let is_last = state.scheduled == 0 && state.waiting.len() == 0;
+    drop(state);
+
+    if let Some(batch) = pool.reports.add(report(slot, outcome).map(drop).boxed(), is_last) {
+        let reporter = pool.clone();
+        pool.spawn(async move {
+            for report in batch.collect(reporter.sleep(BATCH_WAIT)).await {
+                reporter.spawn(report);
+            }
+        });
+    }
+    advance(pool);
 }
 
 /// Reports an outcome, or gives the task back if there is none. Returns the slot if the handler must run again.
