@@ -31,7 +31,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 const LANES_MAX: usize = 16_384;
 
 /// A worker waits this long for all partitions, so that it gets the best work first.
-const ORDER_WAIT: Duration = Duration::from_millis(100);
+const ORDER_WAIT: Duration = Duration::from_secs(1);
 
 /// A worker is not answered "no work" for this long while its lane is being read.
 const EMPTY_WAIT: Duration = Duration::from_secs(10);

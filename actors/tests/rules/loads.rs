@@ -98,6 +98,35 @@ async fn a_backlog_is_read_once_in_few_statements_and_before_its_claims() {
 }
 
 #[tokio::test]
+async fn the_first_claims_after_a_restart_read_only_the_next_partitions_in_full() {
+    const RUN: usize = 192;
+    let mut fixture = joint(256).await;
+    let mut ids = Vec::new();
+    for partition in 0..24 {
+        let mut run = [(); RUN].map(|()| ExecutionId::from_parts(partition, fixture.entropy.uuid()));
+        let create = |id| CreateExecution { input_payload: payload(id).into(), ..fixture.create_args(id) };
+        fixture.engine.create_under_new_ids(run.into_iter().map(create).collect()).await.unwrap();
+        fixture.clock.advance(1);
+        run.sort_unstable();
+        ids.extend(run);
+    }
+    fixture.crash().await;
+
+    let mut claimed = work(&fixture).await;
+    settle().await;
+    let read = fixture.backend.executions_read() - fixture.backend.entries_read();
+    assert_eq!(read, 8 * RUN as u64 + 16 * 48);
+
+    let [_, waits] = fixture.engine.env().claims_and_waits();
+    while claimed.len() < 2 * RUN {
+        claimed.extend(work(&fixture).await);
+        settle().await;
+    }
+    assert_eq!(claimed, ids[..2 * RUN]);
+    assert_eq!(fixture.engine.env().claims_and_waits()[1], waits, "the second partition was prepared");
+}
+
+#[tokio::test]
 async fn a_full_cache_keeps_the_record_of_a_lane_that_has_work() {
     let mut fixture = joint(1).await;
     let lane = backlog(&mut fixture, 12).await.first().map(|id| fixture.create_args(*id).lane_id).unwrap();

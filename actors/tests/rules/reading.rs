@@ -76,6 +76,20 @@ async fn a_poll_that_does_not_wait_is_not_empty_while_its_lane_is_being_read() {
 }
 
 #[tokio::test]
+async fn the_first_poll_gets_the_best_work_although_its_partition_is_read_late() {
+    let mut fixture = filled(1).await;
+    fixture.crash().await;
+    (1..PARTITIONS).for_each(|_| fixture.plan.next_read(CallFault::Delay(0)));
+    fixture.plan.next_read(CallFault::Delay(500));
+
+    let engine = fixture.engine.clone();
+    let poll = fixture.poll(1, 5000);
+    let polled = spawn(async move { engine.poll_tasks(poll).await });
+    trips_until(&fixture, || polled.is_finished()).await;
+    assert_eq!(polled.await.unwrap().unwrap()[0].claimed.execution_id.partition(), PARTITIONS - 1);
+}
+
+#[tokio::test]
 async fn a_create_in_a_lane_that_was_not_read_hides_nothing_stored() {
     let mut fixture = Fixture::new().await;
     fixture.create().await;

@@ -129,6 +129,7 @@ impl State {
             PartitionMsg::Errand { news, life } => self.admission_ended(*news, life),
             PartitionMsg::Reconciled { report, child } => self.turn_ended(*report, child),
             PartitionMsg::SetAside(full) => self.set_aside(&full),
+            PartitionMsg::Upcoming(group, bytes) => self.prepare_for_claims(&group, bytes),
             PartitionMsg::Tick => self.tick(),
             PartitionMsg::Advance => self.reconcilers.flows.turn_came(),
             PartitionMsg::LeaseExpiresAt(id, port) => {

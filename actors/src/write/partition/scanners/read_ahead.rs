@@ -2,6 +2,7 @@
 
 use super::backlog::Read;
 use super::ready::group_of;
+use super::window::Window;
 use crate::write::partition::PartitionMsg;
 use crate::write::partition::commit::weight;
 use crate::write::partition::parked::Parked;
@@ -74,7 +75,23 @@ impl State {
         let Some(sample) = claimed.iter().find_map(|id| self.commit.hot.execution(*id)) else { return };
         let Ok(record) = codec::encode(&**sample) else { return };
         let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.commit.hot.payload(*id))).sum();
-        self.read_next(&group_of(sample), record.len() + payloads / claimed.len());
+        let group = group_of(sample);
+        let bytes = record.len() + payloads / claimed.len();
+        self.read_next(&group, bytes);
+
+        // The backlog has reached this partition, so others follow. A slow store gets only the reads that claims need.
+        let is_first_claim = self.scanners.ready.window_mut(&group).is_some_and(Window::note_use);
+        if is_first_claim && !self.env.loads.allowance.is_reduced() {
+            self.dispatcher.announce_upcoming(group, bytes);
+        }
+    }
+
+    /// Reads what the first claims of a group will need, if the partition has only its preview.
+    pub(crate) fn prepare_for_claims(&mut self, group: &ReadyGroup, bytes: usize) {
+        if self.serves() && self.scanners.ready.window_mut(group).is_some_and(Window::end_preview) {
+            self.want(&[RecordKey::Lane(group.lane_id.clone())]);
+            self.read_next(group, bytes);
+        }
     }
 
     /// Reads the next executions of a group, which have about so many bytes each.

@@ -3,6 +3,8 @@
 //! A window holds every key up to its *edge*. A *complete* window holds the whole index. Inserts beyond the
 //! edge are left out. When an incomplete window has room, the caller scans the store beyond the edge.
 //!
+//! The first scan can be a short *preview*. The window then reads no further until it loses a key or is told to.
+//!
 //! A scan returns only committed state. The window therefore keeps changes that are not yet durable or are
 //! newer than the scan. It replays them over the result.
 
@@ -18,12 +20,17 @@ struct Logged<K> {
 
 /// A bounded, ordered part of an index.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Window<K> {
     entries: BTreeSet<K>,
     /// The last key known to be covered; none while nothing was scanned.
     edge: Option<K>,
     complete: bool,
     capacity: usize,
+    /// The length of the preview, until the window may read beyond it.
+    preview: Option<usize>,
+    /// True from the start of a preview until [`Window::note_use`].
+    is_unused: bool,
     scanning: bool,
     /// True if the last scan failed.
     has_failed: bool,
@@ -38,10 +45,28 @@ impl<K: Ord + Copy> Window<K> {
             edge: None,
             complete: false,
             capacity: capacity.max(1),
+            preview: None,
+            is_unused: false,
             scanning: false,
             has_failed: false,
             log: VecDeque::new(),
         }
+    }
+
+    /// The same, with a first scan of at most `length` keys.
+    pub fn with_preview(capacity: usize, length: usize) -> Self {
+        let preview = (length < capacity).then_some(length);
+        Self { preview, is_unused: preview.is_some(), ..Self::unknown(capacity) }
+    }
+
+    /// Lets the window read beyond its preview. Returns false if it already could.
+    pub fn end_preview(&mut self) -> bool {
+        self.preview.take().is_some()
+    }
+
+    /// Returns true at the first call for a window that began with a preview.
+    pub fn note_use(&mut self) -> bool {
+        std::mem::take(&mut self.is_unused)
     }
 
     /// A window over an index that is known to be empty.
@@ -132,9 +157,16 @@ impl<K: Ord + Copy> Window<K> {
         if self.scanning || self.complete || self.entries.len() > self.capacity / 4 {
             return None;
         }
+        if !self.is_unread() {
+            if self.preview.is_some_and(|length| self.entries.len() >= length) {
+                return None;
+            }
+            self.end_preview();
+        }
+
         self.scanning = true;
         // A store cuts a longer page, which would look like the end of the index.
-        Some((self.edge, (self.capacity - self.entries.len()).min(PAGE_MAX)))
+        Some((self.edge, self.preview.unwrap_or(self.capacity - self.entries.len()).min(PAGE_MAX)))
     }
 
     /// Takes the result of the scan that [`Window::begin_scan`] asked for.
@@ -181,6 +213,25 @@ impl<K: Ord + Copy> Window<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_preview_is_extended_once_it_loses_a_key_or_is_told_to() {
+        let previewed = || {
+            let mut window = Window::with_preview(16, 2);
+            assert_eq!(window.begin_scan(), Some((None, 2)));
+            window.finish_scan(&[10, 20], 2);
+            assert_eq!(window.begin_scan(), None);
+            window
+        };
+
+        let mut claimed = previewed();
+        claimed.remove(10, 1);
+        assert_eq!(claimed.begin_scan(), Some((Some(20), 15)));
+
+        let mut told = previewed();
+        assert!(told.end_preview());
+        assert_eq!(told.begin_scan(), Some((Some(20), 14)));
+    }
 
     #[test]
     fn an_insert_beyond_the_edge_is_left_to_a_later_scan() {
