@@ -121,7 +121,7 @@ test("large payloads are prefetched up to 4 MiB", async () => {
 });
 
 /** Starts a worker of 2 slots whose handlers turn long after 40 short ones, and waits until it has a queue. */
-async function stalled(options?: SubmitOptions, onQueuedStart?: () => void) {
+async function stalled(options?: SubmitOptions, onQueuedStart?: () => unknown) {
   const made = await rig({ slots: 2 });
   await made.fill(200, null, options);
   const full = signal();
@@ -182,8 +182,9 @@ test("no renewal enforces the timeout of a queued task before it has run for tha
 
 test("a queued task that blocks does not make the one before it late, and sends the others back", async () => {
   const leases: { isOverdue: boolean }[] = [];
-  const { e, time, end, drained, seen, started } = await stalled(TIMED, () => {
+  const { e, time, end, drained, seen, started } = await stalled(TIMED, async () => {
     if (leases.push(current()!.lease) === 2) time.pass(61_000);
+    await Promise.resolve();
   });
   end.resolve();
   await drained();

@@ -6,7 +6,7 @@ use leasehold_core::record::band;
 /// The most ranks that a head names. One poll cannot take more.
 const RANKS_MAX: usize = CREDITS_MAX as usize;
 
-/// What an execution demands of the worker that claims it, in ascending order.
+/// The demands of an execution on the worker that claims it, in ascending order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Demand {
     /// Any worker may prefetch it.
