@@ -28,9 +28,14 @@ impl Heads {
     /// Returns the last rank that a turn with so many credits may take.
     pub fn horizon(&self, turn: &Turn, offered: &CapabilitySet, credits: u32) -> i64 {
         let Some(group) = self.group(&turn.group) else { return i64::MAX };
-        // Any number of executions may follow the last one that another partition has read.
+
+        // A partition that has more executions than this claim in the same span may have thousands unread behind them.
+        let is_denser = |other: &Partition| {
+            *other != turn.partition
+                && group.by_partition.get(other).is_some_and(|head| head.count() > credits as usize)
+        };
         let mut unread = group.unread.range((turn.rank, Partition::flow(0))..);
-        let read_until = unread.find(|(_, other)| *other != turn.partition).map_or(i64::MAX, |(rank, _)| *rank);
+        let read_until = unread.find(|(_, other)| is_denser(other)).map_or(i64::MAX, |(rank, _)| *rank);
 
         let is_valid = |known: &Horizon| known.credits_left > 0 && (known.first..=known.last).contains(&turn.rank);
         let known = group.horizon.get().filter(is_valid);
