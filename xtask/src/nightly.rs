@@ -36,6 +36,7 @@ const STAGES: &[Stage] = &[
     ("soak", sdks::run, "scenarios soak"),
     ("full-size", at_full_size, "--test access --test dashboard"),
     ("full-file", at_full_size, "--test product cli::files"),
+    ("full-tags", at_full_size, "--test rules tags::"),
     ("sim", sim::run, "--seeds 2000 --from SEED"),
     ("sim-users", sim::run, "--users --seeds 2000 --from SEED"),
     ("sim-handlers", sim::run, "--handlers --seeds 2000 --from SEED"),

@@ -23,6 +23,7 @@ const DUTIES: &[(Role, Loop)] = &[
     (Role::Ageing, |engine| crate::services::lanes::ageing::run(engine).boxed()),
     (Role::LaneOrders, |engine| crate::services::lanes::orders::complete(engine).boxed()),
     (Role::WorkerSweep, |engine| crate::services::workers::registry::sweep(engine).boxed()),
+    (Role::TagIndex, |engine| crate::services::tag_index::build::run(engine).boxed()),
     (Role::Retention, crate::services::retention::run),
 ];
 

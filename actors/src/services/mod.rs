@@ -24,5 +24,6 @@ pub(crate) mod stats;
 pub(crate) mod steps;
 pub(crate) mod streams;
 pub(crate) mod suspension;
+pub(crate) mod tag_index;
 pub(crate) mod upkeep;
 pub(crate) mod workers;

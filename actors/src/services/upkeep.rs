@@ -7,6 +7,7 @@ pub(crate) use super::flows::recount::reconcile_flow_counters;
 pub(crate) use super::schedules::reconcile_schedules;
 pub(crate) use super::steps::check::check_journals;
 
+use super::tag_index::check as tags;
 use crate::cluster::protocol::Reload;
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
@@ -38,36 +39,56 @@ pub(crate) async fn reconcile_execution_index(
     }
     let place = args.cursor.as_deref().map_or_else(|| Some(AuditPlace::default()), place_of);
     let mut place = place.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` of an earlier call"))?;
-    let (backend, mut outcome) = (&engine.env.backend, IndexReconciled::default());
+    let mut outcome = IndexReconciled::default();
     let mut reloads = Reloads(&engine.router, BTreeSet::new());
     while left > 0 && outcome.flaws.len() < FLAWS_MAX {
-        let page = backend.audit(&place).await.map_err(engine.store_failed(OP))?;
-        outcome.processed += page.checked as u32;
-        left = left.saturating_sub(PAGE_COST.max(page.checked as u32));
-        for flaw in page.flaws {
-            let kind = match flaw.kind {
-                FlawKind::Misindexed => IndexFlawKind::Misindexed,
-                FlawKind::Orphan => IndexFlawKind::Orphan,
-                FlawKind::Unreadable => IndexFlawKind::Unreadable,
-            };
-            let mut mended = false;
-            if !args.dry_run && flaw.kind != FlawKind::Unreadable {
-                reloads.1.insert(flaw.partition);
-                mended = backend.mend(&flaw).await.map_err(engine.store_failed(OP))?;
-            }
-            let id = flaw.execution.map(|id| ExecutionId::from_parts(flaw.partition.index, id));
-            let place = format!("{} {}", flaw.partition, flaw.table);
-            if mended {
-                tracing::warn!(?kind, place, execution = id.map(tracing::field::display), "a flaw was mended");
-            }
-            outcome.flaws.push(IndexFlaw::new(kind, place, id, mended));
-        }
-        let Some(next) = page.next else { return Ok(outcome) };
+        let processed = outcome.processed;
+        let next = if tags::covers(&place) {
+            tags::page(engine, &place, args.dry_run, &mut outcome).await?
+        } else {
+            let next = audit_page(engine, &place, args.dry_run, &mut outcome, &mut reloads).await?;
+            next.or_else(|| tags::start(engine))
+        };
+        left = left.saturating_sub(PAGE_COST.max(outcome.processed - processed));
+        let Some(next) = next else { return Ok(outcome) };
         place = next;
     }
     let numbers = [place.partition, place.pass.into()].into_iter().chain(place.after.into_iter().map(i32::from));
     outcome.next = Some(numbers.map(|number| number.to_string()).collect::<Vec<_>>().join("."));
     Ok(outcome)
+}
+
+/// Checks one page of the store's own indexes, and returns the next place.
+async fn audit_page(
+    engine: &EngineHandle,
+    place: &AuditPlace,
+    dry_run: bool,
+    outcome: &mut IndexReconciled,
+    reloads: &mut Reloads<'_>,
+) -> EngineResult<Option<AuditPlace>> {
+    let backend = &engine.env.backend;
+    let page = backend.audit(place).await.map_err(engine.store_failed(OP))?;
+    outcome.processed += page.checked as u32;
+
+    for flaw in page.flaws {
+        let kind = match flaw.kind {
+            FlawKind::Misindexed => IndexFlawKind::Misindexed,
+            FlawKind::Orphan => IndexFlawKind::Orphan,
+            FlawKind::Unreadable => IndexFlawKind::Unreadable,
+        };
+        let mut mended = false;
+        if !dry_run && flaw.kind != FlawKind::Unreadable {
+            reloads.1.insert(flaw.partition);
+            mended = backend.mend(&flaw).await.map_err(engine.store_failed(OP))?;
+        }
+        let id = flaw.execution.map(|id| ExecutionId::from_parts(flaw.partition.index, id));
+        let place = format!("{} {}", flaw.partition, flaw.table);
+        if mended {
+            tracing::warn!(?kind, place, execution = id.map(tracing::field::display), "a flaw was mended");
+        }
+        outcome.flaws.push(IndexFlaw::new(kind, place, id, mended));
+    }
+    Ok(page.next)
 }
 
 fn place_of(cursor: &str) -> Option<AuditPlace> {

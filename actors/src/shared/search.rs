@@ -2,8 +2,10 @@
 
 use leasehold_core::bulk::BulkRoll;
 use leasehold_core::decision::ChangeSet;
+use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
+use std::sync::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 /// The reads that searches have under way at once: half the readers of a default store.
@@ -15,11 +17,18 @@ pub(crate) struct SearchState {
     pub(crate) bulk_open: Notify,
     /// Wakes callers that wait for the end of a job.
     pub(crate) bulk_ended: Notify,
+    /// The life in which the node has seen a complete tag index. A restore or a failover may undo that, and ends the life.
+    pub(crate) tags_complete_in: Mutex<Option<NodeId>>,
 }
 
 impl Default for SearchState {
     fn default() -> Self {
-        Self { readers: Semaphore::new(READERS), bulk_open: Notify::new(), bulk_ended: Notify::new() }
+        Self {
+            readers: Semaphore::new(READERS),
+            bulk_open: Notify::new(),
+            bulk_ended: Notify::new(),
+            tags_complete_in: Mutex::default(),
+        }
     }
 }
 

@@ -44,6 +44,7 @@ roles! {
     Ageing "duty/ageing"
     LaneOrders "duty/lane_orders"
     WorkerSweep "duty/worker_sweep"
+    TagIndex "duty/tag_index"
     Retention "duty/retention"
     Dispatcher "dispatcher"
     Committer "committer"
@@ -65,8 +66,10 @@ roles! {
 impl Role {
     /// Returns true if commands, claims or timers wait for its reads. Those go before the reads of callers.
     pub const fn is_urgent(self) -> bool {
-        let is_upkeep =
-            matches!(self, Self::Bulk | Self::Ageing | Self::LaneOrders | Self::WorkerSweep | Self::Retention);
+        let is_upkeep = matches!(
+            self,
+            Self::Bulk | Self::Ageing | Self::LaneOrders | Self::WorkerSweep | Self::TagIndex | Self::Retention
+        );
         let serves_callers = matches!(self, Self::Census | Self::Findings | Self::Request | Self::KeyedActor);
         !is_upkeep && !serves_callers
     }

@@ -45,7 +45,9 @@ pub mod upgrade;
 pub mod urgency;
 
 pub use audit::{AUDIT_PAGE, AuditPage, AuditPlace, Flaw, FlawKind};
-pub use batch::{Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Replication, replaces_execution};
+pub use batch::{
+    Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Prerequisite, Replication, replaces_execution,
+};
 pub use clock::{Clock, ManualClock, Sleep, SystemClock};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use error::{StoreError, StoreResult};
@@ -260,6 +262,23 @@ pub trait Scans {
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>>;
+
+    /// Returns the pages of [`scan_kept`](Self::scan_kept) for several partitions, with their records in any order.
+    ///
+    /// `limit` applies to each partition. A store should take one round trip for it.
+    async fn scan_kept_many(
+        &self,
+        partitions: &[Partition],
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        let mut records = Vec::new();
+        for partition in partitions {
+            records.extend(self.scan_kept(*partition, range, after, limit).await?);
+        }
+        Ok(records)
+    }
 
     /// Returns about `limit` idempotency keys of creates, in any order. A key may come twice, and a page may be empty.
     async fn scan_idempotency(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize)

@@ -8,8 +8,8 @@ use crate::size::Measured;
 use crate::wire::Wire;
 use leasehold_backend::{
     Acknowledged, Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Membership, NodeRow,
-    Ownership, PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Replication, Scans, StoreError, StoreIdentity,
-    StoreResult, Taken, kept_bounds, key_cursor, split_key_cursor,
+    Ownership, PAGE_MAX, Part, PartOutcome, Prerequisite, Queues, ReadyGroup, Replication, Scans, StoreError,
+    StoreIdentity, StoreResult, Taken, kept_bounds, key_cursor, split_key_cursor,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
@@ -276,17 +276,21 @@ impl Commits for MemoryBackend {
     }
 
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-        self.apply(batch).await
+        self.apply(batch, &[]).await
+    }
+
+    async fn commit_if(
+        &self,
+        _: usize,
+        batch: &Batch,
+        prerequisites: &[Prerequisite],
+    ) -> StoreResult<Vec<PartOutcome>> {
+        self.apply(batch, prerequisites).await
     }
 
     /// Takes no fault of the plan, so that a scripted fault reaches the call that it is meant for.
     async fn find_lost(&self, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
-        self.store.with(|data| {
-            let is_lost = |part: &Acknowledged| {
-                data.partitions.get(&part.expected.partition).is_none_or(|partition| partition.has_lost(part))
-            };
-            Ok(parts.iter().map(is_lost).collect())
-        })
+        Ok(self.store.with(|data| parts.iter().map(|part| data.has_lost(part)).collect()))
     }
 
     fn is_sharded(&self) -> bool {
@@ -386,6 +390,24 @@ impl Scans for MemoryBackend {
             let keys: Vec<_> = keys.take(limit).collect();
             let next = keys.get(limit - 1).map(|last| key_cursor(&last.key));
             Ok((keys, next))
+        })
+        .await
+    }
+
+    async fn scan_kept_many(
+        &self,
+        partitions: &[Partition],
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        let names = kept_bounds(range, after)?;
+        self.read(|data| {
+            let known = partitions.iter().filter_map(|partition| data.partitions.get(partition));
+            let pages = known.flat_map(|partition| partition.listed.range(names.clone()).take(page(limit)));
+            let found: Vec<_> = pages.map(|(_, record)| record.clone()).collect();
+            self.records_read.fetch_add(found.len() as u64, Ordering::Relaxed);
+            Ok(found)
         })
         .await
     }

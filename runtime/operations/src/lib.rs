@@ -100,6 +100,7 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("note_loss"),
     Operation::internal("change_schedule"),
     Operation::internal("fire_schedule").grows().touches_flow(),
+    Operation::internal("index_tags"),
     Operation::internal("age"),
     Operation::internal("give_round"),
     // A flood of creates must not keep an operator from closing its lane.

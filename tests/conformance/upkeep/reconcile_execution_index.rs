@@ -2,9 +2,13 @@
 
 use crate::case::Case;
 use crate::damage::damage;
-use leasehold_contract::{IndexFlaw, IndexFlawKind, ReconcileIndex};
+use leasehold_contract::{IndexFlaw, IndexFlawKind, ReconcileIndex, SearchExecutions};
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
-use leasehold_core::record::{BlobKey, BlobKind, Record};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::record::tag_index::TagEntry;
+use leasehold_core::record::{BlobKey, BlobKind, Kinded, Named, Record};
+use leasehold_core::search::Place;
+use leasehold_core::tags::{MAX_TAG_KEY_BYTES, MAX_TAG_VALUE_BYTES};
 use std::sync::Arc;
 
 async fn walk(case: &Case, dry_run: bool) -> Vec<IndexFlaw> {
@@ -60,7 +64,52 @@ pub async fn flaws_are_reported_then_mended_and_no_caller_fails(case: &mut Case)
     }
 }
 
+pub async fn a_lost_and_a_leftover_tag_entry_are_mended(case: &mut Case) {
+    let key = format!("shop.{}", "k".repeat(MAX_TAG_KEY_BYTES - 5));
+    let value = "é".repeat(MAX_TAG_VALUE_BYTES / 2);
+    let ids = [3, 1, 1, 1, 0].map(|partition| case.id_in(partition));
+    for id in ids.into_iter().rev() {
+        let mut create = case.create(id);
+        create.tags.insert(key.clone(), value.clone());
+        case.engine.create_execution(create).await.unwrap();
+        case.advance(1);
+    }
+    let tag = format!("{key}={value}");
+    assert_eq!(tagged(case, &tag).await, ids);
+
+    let lost = TagEntry::stored(&*case.record(ids[0]).await).remove(0);
+    let gone = case.id_in(3);
+    let leftover = TagEntry { place: Place(case.now(), gone), ..lost.clone() };
+    let changes = vec![
+        Change { key: lost.key(), old: Some(Arc::new(lost).into_record()), new: None },
+        Change { key: leftover.key(), old: None, new: Some(Arc::new(leftover).into_record()) },
+    ];
+    damage(case, gone.home(), ChangeSet { changes, ..ChangeSet::default() }).await;
+
+    for dry_run in [true, false] {
+        assert_eq!(tagged(case, &tag).await, ids[1..]);
+        let flaws: Vec<_> = walk(case, dry_run).await.iter().map(|flaw| (flaw.kind, flaw.execution_id)).collect();
+        assert_eq!(flaws, [(IndexFlawKind::Misindexed, Some(ids[0])), (IndexFlawKind::Orphan, Some(gone))]);
+    }
+    assert_eq!(tagged(case, &tag).await, ids);
+}
+
+/// Returns the executions with a tag, in pages of one.
+async fn tagged(case: &Case, tag: &str) -> Vec<ExecutionId> {
+    let mut search = SearchExecutions { tag: Some(tag.to_owned()), limit: Some(1), ..SearchExecutions::default() };
+    let mut ids = Vec::new();
+    loop {
+        let page = case.engine.search_executions(search.clone()).await.unwrap();
+        ids.extend(page.items.iter().map(|item| item.execution_id));
+        search.cursor = page.next;
+        if search.cursor.is_none() {
+            return ids;
+        }
+    }
+}
+
 crate::suite::cases! {
     codes [invalid_input]
     flaws_are_reported_then_mended_and_no_caller_fails
+    a_lost_and_a_leftover_tag_entry_are_mended
 }

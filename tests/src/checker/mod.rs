@@ -26,6 +26,7 @@ mod retention;
 mod rule;
 mod schedules;
 mod streams;
+mod tags;
 #[cfg(test)]
 mod tests;
 mod thinned;
@@ -144,6 +145,7 @@ pub async fn check_store_assuming(backend: &dyn Backend, partitions: u16, assump
         mailboxes::check(backend, &contents, &timers, &mut report).await;
         history::check(&contents, &journals, assumptions, &mut report);
         streams::check(backend, &contents, &mut report).await;
+        tags::check(backend, &contents, &mut report).await;
         flows::check(backend, &contents, &mut report).await;
         waits::check(backend, &contents, assumptions, &mut report).await;
     }

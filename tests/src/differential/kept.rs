@@ -25,6 +25,7 @@ pub async fn describe(backend: &dyn Backend, partitions: u16) -> Vec<String> {
             KeptKind::Mailbox,
             KeptKind::StuckMailbox,
             KeptKind::Timer,
+            KeptKind::TagEntry,
         ] {
             for record in kept::scan(backend, partition, kind).await {
                 lines.push(format!("partition {partition} lists {record:?}"));

@@ -168,6 +168,12 @@ macro_rules! delegate_backend {
                 after: Option<&RecordKey>,
                 limit: usize
             ) -> StoreResult<Vec<Record>>;
+            scan_kept_many(
+                partitions: &[Partition],
+                range: KeptRange,
+                after: Option<&RecordKey>,
+                limit: usize
+            ) -> StoreResult<Vec<Record>>;
             scan_idempotency(partition: Partition, cursor: Option<&[u8]>, limit: usize)
                 -> StoreResult<leasehold_backend::KeyPage>;
         }

@@ -1,6 +1,9 @@
-//! Merges the store's lists of open and of ended executions, newest first, and filters them.
+//! Merges the lists of open and of ended executions, newest first, and filters them.
+//!
+//! The lists come from the tag index if that can serve the filter. Otherwise they hold every execution of the store.
 
 use crate::engine::EngineHandle;
+use crate::services::tag_index::TagLookup;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, SEARCH_READ_MAX};
 use leasehold_core::record::Execution;
@@ -19,9 +22,32 @@ pub(crate) struct Found<T> {
 struct List {
     ended: bool,
     before: Option<Place>,
-    read: VecDeque<Arc<Execution>>,
-    /// The length of the next read; 0 after the last.
-    chunk: usize,
+    read: VecDeque<(Place, Option<Arc<Execution>>)>,
+    /// The length of the next read; `None` after the last. With 0 the list goes on in the next page.
+    chunk: Option<usize>,
+}
+
+impl List {
+    async fn refill(
+        &mut self,
+        engine: &EngineHandle,
+        lookup: Option<&mut TagLookup<'_>>,
+        wanted: usize,
+    ) -> EngineResult<()> {
+        let is_exhausted = if let Some(lookup) = lookup {
+            self.read = lookup.read(self.ended, self.before, wanted).await?.into();
+            lookup.is_exhausted(self.ended)
+        } else {
+            let read = engine.env.backend.list_newest(self.ended, self.before.map(|Place(at, id)| (at, id)), wanted);
+            let page = engine.env.search.read(read).await.map_err(engine.store_failed("search_executions"))?;
+            self.read = page.into_iter().map(|execution| (Place::of(&execution), Some(execution))).collect();
+            false
+        };
+
+        self.before = self.read.back().map(|(place, _)| *place);
+        self.chunk = if is_exhausted { Some(0) } else { (self.read.len() >= wanted).then(|| PAGE_MAX.min(wanted * 8)) };
+        Ok(())
+    }
 }
 
 /// Converts at most `limit` executions below the cursor that fit the filter. Stops early after [`SEARCH_READ_MAX`] executions.
@@ -34,39 +60,39 @@ pub(crate) async fn scan<T>(
     convert: impl Fn(&Execution) -> Option<T>,
 ) -> EngineResult<Found<T>> {
     let before = cursor.into_iter().chain(filter.until.map(Place::first_at)).min();
+    let mut lookup = TagLookup::new(engine, filter, before).await?;
     // The open ones are read first, so one that ends between the first two reads is not missed.
     let mut lists = [false, true].map(|ended| {
-        let chunk = if filter.admits(ended) { PAGE_MAX.min(limit + 1) } else { 0 };
+        let chunk = filter.admits(ended).then(|| PAGE_MAX.min(limit + 1));
         List { ended, before, read: VecDeque::new(), chunk }
     });
-    let (mut found, mut seen) = (Found { items: Vec::new(), next: before, examined: 0 }, BTreeSet::new());
+
+    let mut found = Found { items: Vec::new(), next: before, examined: lookup.as_ref().map_or(0, TagLookup::examined) };
+    let examined_max = found.examined + SEARCH_READ_MAX;
+    let mut seen = BTreeSet::new();
     loop {
         for list in &mut lists {
-            if list.chunk == 0 || !list.read.is_empty() {
-                continue;
-            }
-            let wanted = list.chunk.min(SEARCH_READ_MAX.saturating_sub(found.examined));
+            let Some(chunk) = list.chunk.filter(|_| list.read.is_empty()) else { continue };
+            let wanted = chunk.min(examined_max.saturating_sub(found.examined));
             if wanted == 0 || found.items.len() == limit {
                 return Ok(found);
             }
-            let read = engine.env.backend.list_newest(list.ended, list.before.map(|Place(at, id)| (at, id)), wanted);
-            let page = engine.env.search.read(read).await.map_err(engine.store_failed("search_executions"))?;
-            found.examined += page.len();
-            list.chunk = if page.len() < wanted { 0 } else { PAGE_MAX.min(wanted * 8) };
-            list.before = page.last().map(|last| Place::of(last));
-            list.read = page.into();
+            list.refill(engine, lookup.as_mut(), wanted).await?;
+            found.examined += list.read.len();
         }
-        let newest = lists.iter_mut().max_by_key(|list| list.read.front().map(|first| Place::of(first)));
+
+        let newest = lists.iter_mut().max_by_key(|list| list.read.front().map(|(place, _)| *place));
         let next = newest.and_then(|list| list.read.pop_front());
-        let Some(execution) = next.filter(|next| filter.since.is_none_or(|since| Place::of(next).0 >= since)) else {
+        let Some((place, execution)) = next.filter(|(place, _)| filter.since.is_none_or(|since| place.0 >= since))
+        else {
             return Ok(Found { next: None, ..found });
         };
-        if fits(filter, &execution) && seen.insert(execution.id) {
+        if let Some(execution) = execution.filter(|execution| fits(filter, execution) && seen.insert(execution.id)) {
             if found.items.len() == limit {
                 return Ok(found);
             }
             found.items.extend(convert(&execution));
         }
-        found.next = Some(Place::of(&execution));
+        found.next = Some(place);
     }
 }

@@ -3,6 +3,7 @@
 mod access;
 mod bounds;
 mod events;
+mod failovers;
 mod far;
 mod figures;
 mod format;
@@ -17,6 +18,7 @@ mod schedules;
 mod scripted;
 mod slow;
 mod supervision;
+mod tags;
 mod work;
 
 use crate::fixture::{Fixture, START, completion, settle};

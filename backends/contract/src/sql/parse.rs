@@ -11,7 +11,7 @@ use crate::{
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, Lane, Record, RecordKey};
+use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, KeptKind, Lane, Record, RecordKey};
 use leasehold_core::state::LaneState;
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
@@ -184,4 +184,11 @@ pub fn kept_rows(rows: &[impl Cells], partition: Partition, limit: i64) -> Store
     }
     turn.next = turn.rows.last().filter(|_| rows.len() as i64 == limit).map(|(name, _)| name.clone());
     Ok(turn)
+}
+
+/// Parses a kept record from its name, its bytes and its partition.
+pub fn kept_with_partition(row: &dyn Cells, kind: KeptKind) -> StoreResult<Record> {
+    let partition = Column::of(row, "kept", &"?").partition(2, "partition")?;
+    let column = Column::of(row, "kept", &partition);
+    kept_record(partition, kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
 }

@@ -31,6 +31,11 @@ const ACTIVE: &str = concat!(
 const KEPT: &str =
     "SELECT name, record FROM @kept WHERE partition = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?";
 
+/// The same for several partitions, each with an index scan of its own.
+const KEPT_MANY: &str = "SELECT k.name, k.record, p.partition FROM unnest(?::int4[]) AS p (partition) \
+    CROSS JOIN LATERAL (SELECT name, record FROM @kept \
+        WHERE partition = p.partition AND name >= ? AND name < ? ORDER BY name LIMIT ?) AS k";
+
 /// Idempotency keys in order.
 const KEYS: &str = "SELECT namespace, key, execution_partition, execution, expires_at FROM @idempotency \
     WHERE partition = ? AND (namespace, key) > (?, ?) ORDER BY namespace, key LIMIT ?";
@@ -97,6 +102,27 @@ impl Scans for PostgresBackend {
             })
             .await?;
         parse::keys(&rows, partition, limit)
+    }
+
+    async fn scan_kept_many(
+        &self,
+        partitions: &[Partition],
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        let names = kept_bounds(range, after)?;
+        let rows = self
+            .read(KEPT_MANY, || {
+                let mut binds = Binds::default();
+                binds.partitions(partitions.iter().copied());
+                binds.bytes(&names.start);
+                binds.bytes(&names.end);
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter().map(|row| parse::kept_with_partition(row, range.kind)).collect()
     }
 
     async fn scan_kept(

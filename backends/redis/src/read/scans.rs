@@ -87,6 +87,27 @@ impl Scans for RedisBackend {
         Ok((keys, turn.next))
     }
 
+    async fn scan_kept_many(
+        &self,
+        partitions: &[Partition],
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        let names = kept_bounds(range, after)?;
+        let window = Window::between(&names.start, &names.end);
+        let call = |partition| scan_call(self, partition, (Kind::Listed, Kind::Kept), &window, page(limit), 0);
+        let answers = self.wire.calls(&How::READ, partitions.iter().copied().map(call).collect()).await;
+
+        let mut records = Vec::new();
+        for (&partition, answer) in partitions.iter().zip(answers) {
+            for (name, bytes) in scanned(partition, Kind::Listed, answer)? {
+                records.push(values::kept(partition, range.kind, &name, &bytes)?);
+            }
+        }
+        Ok(records)
+    }
+
     async fn scan_kept(
         &self,
         partition: Partition,

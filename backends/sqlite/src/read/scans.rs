@@ -23,6 +23,14 @@ pub(super) const ACTIVE: &str = "SELECT id, record FROM executions \
 pub(super) const KEPT: &str =
     "SELECT name, record FROM kept WHERE partition = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?";
 
+/// The same for several partitions. Their numbers arrive as one text, eight characters each, so one statement serves
+/// any number of them without the JSON functions that an older SQLite may lack.
+pub(super) const KEPT_MANY: &str = "WITH RECURSIVE p (at) AS ( \
+        SELECT 1 WHERE ?1 != '' UNION ALL SELECT at + 8 FROM p WHERE at + 8 < length(?1)) \
+    SELECT t.name, t.record, t.partition FROM p CROSS JOIN kept AS t WHERE t.rowid IN ( \
+        SELECT rowid FROM kept WHERE partition = CAST(substr(?1, p.at, 8) AS INTEGER) AND name >= ?2 AND name < ?3 \
+        ORDER BY name LIMIT ?4)";
+
 /// Idempotency keys in order.
 pub(super) const KEYS: &str = "SELECT namespace, key, execution_partition, execution, expires_at FROM idempotency \
     WHERE partition = ? AND (namespace, key) > (?, ?) ORDER BY namespace, key LIMIT ?";
@@ -76,6 +84,24 @@ impl Scans for SqliteBackend {
         binds.int(limit);
         let rows = self.read(KEYS.into(), binds).await?;
         parse::keys(&rows, partition, limit)
+    }
+
+    async fn scan_kept_many(
+        &self,
+        partitions: &[Partition],
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        let names = kept_bounds(range, after)?;
+        let numbers: Vec<_> = partitions.iter().map(|partition| format!("{:8}", partition.number())).collect();
+        let mut binds = Binds::with_capacity(4);
+        binds.text(&numbers.concat());
+        binds.bytes(names.start);
+        binds.bytes(names.end);
+        binds.int(page(limit));
+        let rows = self.read(KEPT_MANY.into(), binds).await?;
+        rows.iter().map(|row| parse::kept_with_partition(row, range.kind)).collect()
     }
 
     async fn scan_kept(

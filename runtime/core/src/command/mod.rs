@@ -42,6 +42,7 @@ mod grant_grace;
 mod grants;
 mod groups;
 mod hold_execution;
+mod index_tags;
 mod keep_losses;
 mod keyring;
 mod lane_shares;
@@ -53,6 +54,7 @@ mod mailbox;
 mod mark_lease_expired_if_due;
 mod name_limit;
 mod notices;
+mod occurrences;
 mod operation;
 mod posts;
 mod progress;
@@ -146,6 +148,8 @@ pub use grants::issue_grant_and_claim::{IssueGrantAndClaim, OPERATOR_IDENTITY};
 pub use grants::issue_reclaim_grant::{IssueReclaimGrant, IssueReclaimOutcome};
 pub use grants::reclaim_execution::{MAX_RECLAIMS_EXCEEDED, ReclaimExecution, ReclaimOutcome};
 pub use hold_execution::{HoldExecution, HoldOutcome};
+#[doc(hidden)]
+pub use index_tags::{IndexTags, RepairTagEntry};
 pub use keyring::{KeyringCommand, KeyringReply, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret};
 #[doc(hidden)]
 pub use lane_shares::{GiveRound, OrderShares};
@@ -329,6 +333,8 @@ commands! {
         EndUnrun => (), "tend_mailbox", SIX;
         NoteLoss => (), "note_loss", SIX;
         ForgetLoss => (), "note_loss", SIX;
+        IndexTags => (), "index_tags", SEVEN;
+        RepairTagEntry => bool, "index_tags", SEVEN;
         Age => bool, "age", THREE;
         SetLaneState => LaneOrdered, "set_lane_state", THREE;
         ApplyLaneOrder => bool, "apply_lane_order", THREE;
@@ -475,5 +481,6 @@ fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Resu
     limits::follow(&mut view.view)?;
     member_step::count(view, context)?;
     retention::follow(&mut view.view);
+    index_tags::follow(&mut view.view)?;
     Ok(view.view.keep_erased_blank()?)
 }

@@ -102,11 +102,13 @@ tags! {
     UsedAllowance = 233 since SEVEN,
     StartOptions = 240 since SEVEN,
     Seed = 250 since SEVEN,
-    Forgotten = 251 since SEVEN,
+    Occurrences = 251 since SEVEN,
     ReminderOrigins = 252 since SEVEN,
+    ErasedUndos = 253 since SEVEN,
     Arrival = 270 since SEVEN,
     ReplayProgress = 271 since SEVEN,
     ToldBy = 272 since SEVEN,
+    TagsIndexed = 290 since SEVEN,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.

@@ -231,4 +231,6 @@ kinds! {
     156 EndedCounts: crate::retention::EndedCounts, since(5).listed().uncached();
     157 Loss: super::Loss, since(6).listed().cold();
     230 GroupCancel: super::group::GroupCancel, since(6);
+    240 TagEntry: super::tag_index::TagEntry, since(7).listed().cold();
+    241 TagProgress: super::tag_index::TagProgress, since(7).listed().cold();
 }

@@ -34,6 +34,8 @@ mod start_deadline;
 mod stored_command;
 mod suspend_dedup;
 mod suspension;
+#[doc(hidden)]
+pub mod tag_index;
 mod timeout_on_call;
 mod timer;
 mod wait;

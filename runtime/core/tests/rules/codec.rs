@@ -7,6 +7,7 @@ use bytes::Bytes;
 use leasehold_core::codec::{RECORD_BYTES_MAX, RECORD_VERSION, Stored, decode, encode};
 use leasehold_core::command::{IssueGrantAndClaim, PromoteDelayed, REASON_BYTES_MAX, SetExecutionTag, UpdateProgress};
 use leasehold_core::error::EngineError;
+use leasehold_core::format::Format;
 use leasehold_core::ids::{AttemptId, LeaseId, Namespace, WorkerId};
 use leasehold_core::log::LogEntry;
 use leasehold_core::policy::POLICY_BYTES_MAX;
@@ -18,6 +19,8 @@ use uuid::Uuid;
 /// An execution with nearly every field in use: a running retry.
 fn rich() -> Execution {
     let mut world = World::new();
+    // From format 7 on, a tagged execution also gets the extension that marks it as indexed.
+    world.format = Format::SIX;
     let id = world.create_with(|args| {
         args.policy_json = Some(Bytes::from_static(
             br#"{"retry_policy":{"max_retries":3,"backoff":{"type":"fixed","delay_ms":10}},

@@ -29,7 +29,7 @@ operations! {
         StoreSchedule ChangeSchedule FireSchedule TriggerRun BackfillRuns DeclareSet
         StoreApiKey ChangeApiKey SeedSigningSecret BeginAudit EndAudit TrimAudit EndLogin
         ExpireRecords TendLimit RecountLimit RecountFlow ActInBulk KeepBulk Age SetLaneState ApplyLaneOrder
-        OrderShares GiveRound
+        OrderShares GiveRound IndexTags RepairTagEntry
         SettleLaneOrder EnlistWorker HeartbeatWorker MarkWorkerDead SweepWorkers ChangeRetention KeepFlow
         RemoveExecutions PurgeExecution RemoveFlow DismissReminders SaveSweep TrimLog Defer RunDeferred Flow Keyring
         ReceivePosts StartHook NameLimit GrantGrace

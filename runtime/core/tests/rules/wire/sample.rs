@@ -140,6 +140,9 @@ samples! {
         "outcome": "failed", "reason": "f", "category": draw.any::<Option<String>>(), "replays": 1, "undos_failed": 2,
     })).unwrap();
     record::Seed => Self { hash: draw.dice.uuid().into_bytes(), lacks_payload: draw.any() };
+    record::tag_index::TagProgress => draw.pick(Self::Reached(u128::MAX), &[Self::Started, Self::Complete]);
+    record::tag_index::TagList => Self::new("a.b", draw.any(), draw.any()).unwrap();
+    record::tag_index::TagEntry => Self { list: draw.any(), place: draw.any(), namespace: draw.any() };
     StateCounts, SweepProgress => Self::default();
     Rfc3339 => Self(TimestampMs(draw.dice.below(1 << 42) as i64));
     CapabilitySet => Self::parse_required(draw.pick(&["gpu"][..], &[&[], &["a\u{a0}", "b"]]).iter().copied()).unwrap();

@@ -22,6 +22,8 @@ structs! {
     }
     Erase { execution_id created_at part }
     EraseReasons { execution_ids keys }
+    IndexTags { partition ids from to }
+    RepairTagEntry { entry dry_run }
     NoteLoss { lost }
     ForgetLoss { key }
     StoreCutOff { partition cancel }

@@ -1,4 +1,4 @@
-//! Follows the pages of a search until a list is full or its time is over. Nothing indexes tags, errors or payloads.
+//! Follows the pages of a search until a list is full or its time is over. Nothing indexes errors or payloads.
 
 use super::filter::Filter;
 use crate::prelude::*;

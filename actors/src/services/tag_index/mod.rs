@@ -1,0 +1,8 @@
+//! Reads, builds and checks the index on tags (ADR 0098). The core writes its entries with each execution.
+
+pub(crate) mod build;
+pub(crate) mod check;
+mod lookup;
+mod messages;
+
+pub(crate) use lookup::TagLookup;
