@@ -4,7 +4,7 @@
 //! value. So a scan of the store finds all its other records, and the service sends them in pages.
 
 use super::flow::{FlowView, Halt, On};
-use super::{Step, Subject, mailbox, standing};
+use super::{Step, Subject, mailbox, standing, steps};
 use crate::erasure::{ERASED_TAG, Erasure};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -112,13 +112,14 @@ impl Step for Erase {
         vec![RecordKey::Execution(self.execution_id.uuid())]
     }
 
-    fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<EraseStage, Halt> {
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<EraseStage, Halt> {
         let (view, id) = (&mut view.view, self.execution_id);
         let found = view.execution(id).ok().filter(|found| found.spec.created_at == self.created_at);
         let Some(execution) = found else { return Ok(EraseStage::Absent) };
         Ok(match (&self.part, stage_of(view, &execution)?) {
             (ErasePart::Begin, EraseStage::Ready) => {
                 begin(view, Arc::unwrap_or_clone(execution))?;
+                steps::report_erasure(view, id, on.context.now)?;
                 EraseStage::Begun
             }
             (ErasePart::Records(records), EraseStage::Begun) => {

@@ -7,32 +7,24 @@
 //! the node that serves a claim.
 
 use super::create_execution::Writer;
+use super::occurrences::{Occurrences, has_seeds};
 use super::{CreateExecution, CreateOutcome};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{MARK, unkeyed_digest};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::mailbox::Mailbox;
-use crate::partition::fnv1a64;
 use crate::record::{Execution, Extension, Seed, Tag};
-use crate::steps::{ChildRole, EntryKind, NewEntry, StepEntry};
+use crate::steps::{EntryKind, NewEntry};
 use crate::time::TimestampMs;
 use crate::view::View;
 use bincode::{Decode, Encode};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The most forgotten names that an execution remembers. Only workers of 0.2.0 need them: later ones ask to adopt.
-const FORGOTTEN_NAMES_MAX: usize = 1024;
-
-fn are_enabled(view: &View<'_>) -> bool {
-    view.format() >= Format::SEVEN
-}
 
 /// Stores the seed of an execution that this decision has created.
 pub(super) fn assign(view: &mut View<'_>, id: ExecutionId, seed: Option<Seed>) -> Result<(), EngineError> {
-    let Some(seed) = seed.filter(|_| are_enabled(view)) else { return Ok(()) };
+    let Some(seed) = seed.filter(|_| has_seeds(view)) else { return Ok(()) };
     let mut execution = Arc::unwrap_or_clone(view.execution(id)?);
     execution.set_extension(&seed)?;
     view.put_execution(Arc::new(execution));
@@ -74,68 +66,53 @@ fn with_content(origin: Seed, create: &CreateExecution) -> Result<Seed, EngineEr
     Ok(Seed { lacks_payload, ..seed })
 }
 
-/// The steps that workers have forgotten since the last restart. A retry may spawn a second child under such a name.
-#[derive(Default, Encode, Decode)]
-struct Forgotten {
-    /// The number of `forget` entries.
-    count: u64,
-    /// The hashes of their names.
-    names: BTreeSet<u64>,
-    /// True if one of them covers a range of steps, whose names are unknown.
-    has_range: bool,
-}
-
-impl Extension for Forgotten {
-    const TAG: u16 = Tag::Forgotten as u16;
-}
-
 /// Takes in a worker's entry. A restart replaces the seed, and any other `forget` is counted.
 pub(super) fn note_entry(view: &View<'_>, execution: &mut Execution, entry: &NewEntry) -> Result<(), EngineError> {
-    if entry.kind != EntryKind::Forget || entry.of.is_some() || !are_enabled(view) {
+    if entry.kind != EntryKind::Forget || entry.of.is_some() || !has_seeds(view) {
         return Ok(());
     }
 
     if entry.floor.is_some() {
         // A restart changes all keys anyway, so an execution without a seed can safely get its first one.
         let earlier = of_creator(execution)?;
-        execution.remove_extension::<Forgotten>();
+        execution.remove_extension::<Occurrences>();
         return execution.set_extension(&Seed { hash: earlier.derive(&[b"restart"]).hash, ..earlier });
     }
 
-    let mut forgotten = execution.extension::<Forgotten>()?.unwrap_or_default();
-    let room = FORGOTTEN_NAMES_MAX.saturating_sub(forgotten.names.len());
-    forgotten.count += 1;
-    forgotten.names.extend(entry.names.iter().flatten().take(room).map(|name| fnv1a64(name.as_bytes())));
-    forgotten.has_range |= entry.from.is_some();
-    execution.set_extension(&forgotten)
+    Occurrences::update(view, execution, |all| all.note_forget(entry)).map(drop)
 }
 
-/// Returns 0 for the first child of a name, however often other steps have failed, and more for each replacement.
-fn replacement_number(parent: &Execution, name: &str, spawn: &StepEntry) -> Result<u64, EngineError> {
-    let forgotten = parent.extension::<Forgotten>()?.unwrap_or_default();
-    let replaces = spawn.of.is_some() || forgotten.has_range || forgotten.names.contains(&fnv1a64(name.as_bytes()));
-    Ok(if replaces { forgotten.count } else { 0 })
+/// The effect of a spawn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SpawnKind {
+    /// It creates a child, and names no earlier one.
+    New,
+    /// It creates a child, because the earlier one cannot be adopted.
+    Replacement,
+    /// It resumes a child, which keeps its seed. The new seed is used only if retention has removed a posted child.
+    Adoption,
+    Undo,
 }
 
-/// Returns the seed of a child, an ask or an undo. An adopted one keeps the seed that it has.
+/// Returns the seed of a child, an ask or an undo, and counts it in the parent.
 pub(super) fn of_child(
     view: &View<'_>,
-    parent: &Execution,
-    spawn: &StepEntry,
-    role: ChildRole,
+    parent: &mut Execution,
+    name: &str,
+    kind: SpawnKind,
     create: &CreateExecution,
 ) -> Result<Option<Seed>, EngineError> {
-    if !are_enabled(view) {
-        return Ok(None);
-    }
+    let replays = parent.replay_count;
+    let numbered = Occurrences::update(view, parent, |all| match kind {
+        SpawnKind::New | SpawnKind::Replacement => {
+            ("child", all.next_child(name, kind == SpawnKind::Replacement, replays))
+        }
+        SpawnKind::Adoption => ("adopted", all.uncounted(replays)),
+        SpawnKind::Undo => ("undo", all.next_undo(name, replays)),
+    })?;
+    let Some((role, occurrence)) = numbered else { return Ok(None) };
 
-    let name = spawn.name.as_deref().unwrap_or_default();
-    let (role, number) = match role {
-        ChildRole::Undo => ("undo", 0),
-        ChildRole::Attached | ChildRole::Detached => ("child", replacement_number(parent, name, spawn)?),
-    };
-    let replays = parent.replay_count.to_be_bytes();
-    let origin = of_creator(parent)?.derive(&[role.as_bytes(), &replays, name.as_bytes(), &number.to_be_bytes()]);
+    let origin = of_creator(parent)?.derive(&[role.as_bytes(), name.as_bytes(), &occurrence.to_bytes()]);
     with_content(origin, create).map(Some)
 }
 
@@ -146,18 +123,16 @@ pub(super) fn of_tell(
     index: usize,
     create: &CreateExecution,
 ) -> Result<Option<Seed>, EngineError> {
-    if !are_enabled(view) {
+    if !has_seeds(view) {
         return Ok(None);
     }
     with_content(of_creator(sender)?.derive(&[b"tell", &(index as u64).to_be_bytes()]), create).map(Some)
 }
 
 /// Returns the seed of a failure hook. The payload is left out, because it contains the failed execution's id.
-pub(super) fn of_hook(view: &View<'_>, failed: &Execution, kind: &str) -> Result<Option<Seed>, EngineError> {
-    if !are_enabled(view) {
-        return Ok(None);
-    }
-    Ok(Some(of_creator(failed)?.derive(&[b"hook", &failed.replay_count.to_be_bytes(), kind.as_bytes()])))
+pub(super) fn of_hook(view: &View<'_>, failed: &mut Execution, kind: &str) -> Result<Option<Seed>, EngineError> {
+    let Some(occurrence) = Occurrences::update(view, failed, Occurrences::next_hook)? else { return Ok(None) };
+    Ok(Some(of_creator(failed)?.derive(&[b"hook", &occurrence.to_bytes(), kind.as_bytes()])))
 }
 
 /// Returns the seed of a schedule's run, or of a member of it. Its id derives from the schedule and the time or key.
@@ -217,7 +192,7 @@ impl Mailbox {
         origin: Option<ReminderOrigin>,
     ) -> Result<(), EngineError> {
         let mut origins = self.extensions.get::<ReminderOrigins>()?.unwrap_or_default();
-        match origin.filter(|_| are_enabled(view)) {
+        match origin.filter(|_| has_seeds(view)) {
             Some(origin) => origins.0.insert(name.to_owned(), origin),
             None => origins.0.remove(name),
         };

@@ -83,7 +83,7 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
         let mut create = hook.create(Sender::Execution(&failed), id.plain()).map_err(|error| fault(&error))?;
         create.execution_id = failed.hook_id(replays);
         let uuid = create.execution_id.uuid();
-        let seed = seeds::of_hook(view, &failed, &create.execution_kind)?;
+        let seed = seeds::of_hook(view, &mut failed, &create.execution_kind)?;
         let command = StoredCommand::of(&StartHook { create, failure: Failure::of(&failed)?, seed })?;
         view.set_timer(Timer::new(AT_ONCE, &[uuid.as_bytes(), b"hook".as_slice()].concat(), command));
         failed.set_extension(&HookStarted(replays))?;

@@ -31,8 +31,21 @@ pub(crate) enum Remains {
     Nothing,
     /// It has no stored step.
     Execution,
-    /// It has stored steps.
+    /// It has stored steps, or has completed and was then erased. A new child would repeat those effects.
     Steps,
+    /// It was erased without having completed, so it can never run again. Stored from format 7 on.
+    Erased,
+}
+
+impl Remains {
+    /// Classifies a stored child.
+    pub fn of(child: &Execution) -> Result<Self, EngineError> {
+        if child.is_erased() {
+            return Ok(if child.is_result_erased() { Self::Steps } else { Self::Erased });
+        }
+        let has_steps = child.journal()?.is_some_and(|journal| journal.has_steps);
+        Ok(if has_steps { Self::Steps } else { Self::Execution })
+    }
 }
 
 /// All that a parent knows of a posted child. It is a tag of the spawn's record.

@@ -1,30 +1,69 @@
 //! Runs an earlier child or undo again under a new spawn, so that it keeps its finished steps and its keys.
 
+use super::follow;
 use super::ledger::Ledger;
 use crate::command::replay_choice::{Selection, StepChoice};
 use crate::command::{CreateExecution, ReplayExecution, groups, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{Likeness, compare};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::full_policy::Policy;
 use crate::ids::ExecutionId;
-use crate::record::{BlobKey, BlobKind, Execution};
+use crate::record::{BlobKey, BlobKind, Execution, Extension, Tag};
 use crate::state::PublicState;
 use crate::steps::{ChildRole, EntryKind, Parent, PostedSpawn, Remains, StepEntry, StoredStep};
+use crate::time::TimestampMs;
 use crate::view::View;
+use bincode::{Decode, Encode};
 use std::sync::Arc;
+
+/// Returns the reason why an ended child must be replaced, wherever it lies.
+const fn obstacle_after_end(remains: Remains, failed_with_other_options: bool) -> Option<&'static str> {
+    match remains {
+        Remains::Nothing => Some("could not be started"),
+        Remains::Erased => Some("was erased"),
+        // A corrected lane, quota or time limit must take effect, unless that would repeat finished steps.
+        Remains::Execution if failed_with_other_options => Some("had other options"),
+        Remains::Execution | Remains::Steps => None,
+    }
+}
 
 /// Returns the reason why a spawn cannot adopt the posted child of an earlier one.
 fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, likeness: Likeness) -> Option<&'static str> {
     match earlier.end {
         _ if earlier.is_superseded => Some("was undone or has a later spawn"),
         _ if likeness == Likeness::Different => Some("had another kind, payload or mailbox"),
-        Some((_, Remains::Nothing)) => Some("could not be started"),
-        Some((outcome, Remains::Execution)) if outcome != PublicState::Completed => {
-            (earlier.options != wanted.options).then_some("had other options")
+        Some((outcome, remains)) => {
+            obstacle_after_end(remains, outcome != PublicState::Completed && earlier.options != wanted.options)
         }
-        _ => None,
+        None => None,
     }
+}
+
+/// The posted undos of kept steps that have been erased.
+#[derive(Default, Encode, Decode)]
+struct ErasedUndos(Vec<ExecutionId>);
+
+impl Extension for ErasedUndos {
+    const TAG: u16 = Tag::ErasedUndos as u16;
+}
+
+/// Tells the parent of a posted child that it can no longer resume that child, since it cannot read the child itself.
+pub(in crate::command) fn report_erasure(
+    view: &mut View<'_>,
+    id: ExecutionId,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
+    let child = view.execution(id)?;
+    if view.format() >= Format::SEVEN
+        && child.is_posted()
+        && Remains::of(&child)? == Remains::Erased
+        && let Some(link) = child.parent()?
+    {
+        follow::post_end(view, &child, link, now)?;
+    }
+    Ok(())
 }
 
 impl Ledger {
@@ -33,6 +72,32 @@ impl Ledger {
         let Ok(child) = view.execution(id) else { return Ok(None) };
         let is_own = |link: Parent| link.id == self.execution.id && link.is_heard_by(&self.execution, &self.journal);
         Ok(child.parent()?.is_some_and(is_own).then_some(child))
+    }
+
+    /// Stores what [`report_erasure`] has sent.
+    pub(super) fn note_erasure(&mut self, view: &mut View<'_>, spawn: &StoredStep) -> Result<(), EngineError> {
+        // An unwinding knows only the id of a failed undo, and not its spawn.
+        let is_kept = |id: &ExecutionId| self.marks.kept.iter().any(|kept| kept.undo_id == *id);
+        if let Some(undo) = spawn.entry.child_id.filter(is_kept) {
+            let mut erased = self.execution.extension::<ErasedUndos>()?.unwrap_or_default();
+            erased.0.retain(|id| *id != undo && is_kept(id));
+            erased.0.push(undo);
+            self.execution.set_extension(&erased)?;
+        }
+        self.retag(view, spawn, |tag| tag.end = tag.end.map(|(outcome, _)| (outcome, Remains::Erased)))
+    }
+
+    /// Returns true if a new undo must replace the failed undo of a kept step.
+    pub(super) fn is_undo_erased(
+        &self,
+        view: &mut View<'_>,
+        id: ExecutionId,
+        is_posted: bool,
+    ) -> Result<bool, EngineError> {
+        if is_posted {
+            return Ok(self.execution.extension::<ErasedUndos>()?.is_some_and(|erased| erased.0.contains(&id)));
+        }
+        self.own(view, id)?.map_or(Ok(false), |undo| Ok(Remains::of(&undo)? == Remains::Erased))
     }
 
     /// Resumes the child of the spawn `of`, and returns it. Otherwise returns the reason why `wanted` must be created.
@@ -67,10 +132,6 @@ impl Ledger {
             _ => return anew("had other options"),
         }
         let Some(child) = self.own(view, id)? else { return anew("was removed") };
-        // A new child would repeat the effects of a completed one. The parent gets an error in place of the result.
-        if child.is_erased() && !child.is_result_erased() {
-            return anew("was erased");
-        }
         let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return anew("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
         // Payloads that cannot be compared pass, because a new child would repeat the effects of the earlier one.
@@ -80,10 +141,8 @@ impl Ledger {
         }
         if child.is_lost() && child.is_settled()? {
             let wanted = wanted.preview_in(view.format(), context.now)?;
-            // A mended lane, quota or time limit must take effect, unless that would repeat finished steps.
-            let has_changed = Policy::replaces_local(&child, &wanted)?;
-            if has_changed && !child.journal()?.is_some_and(|journal| journal.has_steps) {
-                return anew("had other options");
+            if let Some(why) = obstacle_after_end(Remains::of(&child)?, Policy::replaces_local(&child, &wanted)?) {
+                return anew(why);
             }
             if child.flow_id.is_some() {
                 return anew("has joined a flow");

@@ -138,6 +138,10 @@ fn start_undo(
     let undo = result.undo.as_deref().ok_or_else(|| fault("missing on a kept step"))?;
     let entry = StepEntry { name: result.name.clone(), undoes: Some(result.seq), ..StepEntry::new(EntryKind::Spawn) };
     let is_posted = undo.routing().is_ok_and(|routing| routing.is_posted());
+    let earlier = match earlier {
+        Some(id) if ledger.is_undo_erased(view, id, is_posted)? => None,
+        other => other,
+    };
     let near = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| ledger.own(view, id))?;
     let started = if let Some(near) = near.filter(|near| near.flow_id.is_none()) {
         let (id, keeps_steps) = (ledger.execution.id, ledger.execution.keeps_steps());

@@ -3,7 +3,7 @@
 use super::ledger::{self, Ledger};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
 use crate::command::mailbox::yields;
-use crate::command::{fitted, groups, promote_delayed};
+use crate::command::{fitted, groups, occurrences, promote_delayed};
 use crate::decision::Context;
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
@@ -142,8 +142,7 @@ pub(super) fn post_end(
     link: Parent,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    let has_steps = child.journal()?.is_some_and(|journal| journal.has_steps);
-    let remains = if has_steps { Remains::Steps } else { Remains::Execution };
+    let remains = Remains::of(child)?;
     let entry = Box::new(ended(view, child, &link));
     view.post(link.id, now, PostBody::Ended { link, entry, remains });
     Ok(())
@@ -164,7 +163,11 @@ pub(super) fn append_end(
         && role != ChildRole::Undo
         && !ledger.execution.vector().is_active()
         && groups::cancel_of(view, &ledger.execution)?.is_some();
-    ledger.append(view, StepEntry { by_parent: end.by_parent || is_cancelled_along, ..end.clone() }, now);
+    let by_parent = end.by_parent || is_cancelled_along;
+    ledger.append(view, StepEntry { by_parent, ..end.clone() }, now);
+    if let Some(spawn) = end.of.filter(|_| by_parent) {
+        occurrences::note_cancelled_child(view, &mut ledger.execution, spawn)?;
+    }
     if role == ChildRole::Attached && end.category.as_deref() == Some(DEADLOCK) {
         yields::note_deadlock(view, &mut ledger.execution)?;
     }

@@ -1,6 +1,7 @@
 //! Appends entries and keeps the head in step with them.
 
 use crate::capability::CapabilitySet;
+use crate::command::occurrences;
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
 use crate::ids::ExecutionId;
@@ -103,6 +104,8 @@ pub(in crate::command) fn forget_from(
         return Ok(());
     }
     let mut ledger = Ledger::open(execution)?;
+    let forgotten = from.max(ledger.journal.restarted_at + 1)..=ledger.journal.length;
+    occurrences::note_forgotten_range(view, &mut ledger.execution, forgotten)?;
     ledger.append(view, StepEntry { from: Some(from), ..StepEntry::new(EntryKind::Forget) }, now);
     ledger.close(view)
 }

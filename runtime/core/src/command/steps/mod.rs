@@ -25,6 +25,7 @@ pub(super) mod stranded;
 pub(super) mod succession;
 mod write;
 
+pub(super) use adopt::report_erasure;
 pub(super) use advance::cancel_child;
 pub(super) use check::size as check_size;
 pub(super) use follow::{follow, settle_all};

@@ -215,9 +215,16 @@ pub(in crate::command) fn hear(
     remains: Remains,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    let is_open =
-        |(_, spawn, tag): &(_, Arc<StoredStep>, PostedSpawn)| tag.is_open() && spawn.entry.child_id == entry.child_id;
-    let Some((mut parent, spawn, tag)) = spawn_of(view, link)?.filter(is_open) else { return Ok(()) };
+    let found = spawn_of(view, link)?.filter(|(_, spawn, _)| spawn.entry.child_id == entry.child_id);
+    let Some((mut parent, spawn, tag)) = found else { return Ok(()) };
+    if !tag.is_open() {
+        if remains != Remains::Erased {
+            return Ok(());
+        }
+        parent.note_erasure(view, &spawn)?;
+        return parent.close(view);
+    }
+
     parent.retag(view, &spawn, |tag| tag.end = entry.outcome.map(|outcome| (outcome, remains)))?;
     follow::append_end(view, &mut parent, entry, tag.role, now)?;
     if remains == Remains::Nothing {

@@ -2,6 +2,7 @@
 
 use super::check;
 use super::ledger::Ledger;
+use crate::command::seeds::SpawnKind;
 use crate::command::{CreateExecution, CreateOutcome, Sender, groups, seeds};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
@@ -12,7 +13,7 @@ use crate::mailbox::{OnFailure, patient_retries};
 use crate::policy::{POLICY_BYTES_MAX, RetryPolicy};
 use crate::record::{Execution, PRIORITY_MAX, Seed};
 use crate::steps::{
-    BlocksMailbox, ChildRequest, ChildRole, DEPTH_MAX, Parent, Posted, PostedSpawn, STEPS_2_CAPABILITY, Span,
+    BlocksMailbox, ChildRequest, ChildRole, DEPTH_MAX, Parent, Posted, PostedSpawn, Remains, STEPS_2_CAPABILITY, Span,
     StepEntry, Tie, UNDO_TAG,
 };
 use crate::tags::MAX_TAGS;
@@ -130,7 +131,7 @@ impl Tie {
     /// Stages the child with its tags.
     pub(super) fn apply(&self, view: &mut View<'_>, child_id: ExecutionId) -> Result<(), EngineError> {
         let mut child = Arc::unwrap_or_clone(view.execution(child_id)?);
-        if !child.is_result_erased() {
+        if Remains::of(&child)? == Remains::Erased {
             child.check_not_erased()?;
         }
         child.set_extension(&self.link)?;
@@ -177,16 +178,25 @@ impl Ledger {
             wanted.tags.insert(UNDO_TAG.0.to_owned(), UNDO_TAG.1.to_owned());
         }
         let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, view.format(), context.now)).transpose()?;
-        let seed = seeds::of_child(view, &self.execution, &entry, role, &wanted)?;
+
+        let mut kind = if role == ChildRole::Undo { SpawnKind::Undo } else { SpawnKind::New };
         if let Some(of) = entry.of {
             match self.adopt(view, context, (entry.name.as_deref(), of), (&wanted, posted.as_ref()))? {
                 Ok(id) => {
                     self.require(STEPS_2_CAPABILITY)?;
                     wanted.execution_id = id;
+                    kind = SpawnKind::Adoption;
                 }
-                Err(reason) => (entry.of, entry.reason) = (None, Some(reason)),
+                Err(reason) => {
+                    entry.of = None;
+                    entry.reason = Some(reason);
+                    kind = SpawnKind::Replacement;
+                }
             }
         }
+
+        let name = entry.name.as_deref().unwrap_or_default();
+        let seed = seeds::of_child(view, &mut self.execution, name, kind, &wanted)?;
         if let Some(tag) = posted {
             return Ok(self.post_child(view, entry, (&wanted, tag), seed, context.now)?);
         }

@@ -6,6 +6,7 @@ mod erased;
 mod once;
 mod options;
 mod payloads;
+mod restores;
 mod seeds;
 mod tries;
 mod undos;

@@ -3,6 +3,7 @@
 use super::{adopting, ask, call, spread};
 use crate::fixture::{START, World};
 use crate::steps::fixture::{running, spawn, undoable};
+use leasehold_core::command::ReplaySteps;
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Record, Seed};
@@ -53,6 +54,8 @@ struct Workload {
     /// Every seed that has occurred, with its execution and the position of that execution's last restart.
     seeds: BTreeMap<[u8; 16], (ExecutionId, u64)>,
     restarts: BTreeMap<ExecutionId, u64>,
+    /// The steps that a worker would find in the journal, and so must forget before it runs them again.
+    stored: BTreeSet<(ExecutionId, &'static str)>,
 }
 
 impl Workload {
@@ -71,16 +74,26 @@ impl Workload {
             is_restored,
             seeds: BTreeMap::new(),
             restarts: BTreeMap::new(),
+            stored: BTreeSet::new(),
         };
         for root in roots {
             this.world.take(root);
             this.handle(root, 2);
             this.fail(root);
-            this.world.take_again(root);
+            this.replay(root);
             this.handle(root, 1);
             this.fail(root);
         }
         this
+    }
+
+    fn replay(&mut self, id: ExecutionId) {
+        if self.dice.one_in(2) {
+            return self.world.take_again(id);
+        }
+        self.world.run(ReplaySteps::new(id, 1)).unwrap();
+        self.stored.retain(|(owner, _)| *owner != id);
+        self.world.take(id);
     }
 
     fn collect_seeds(&mut self) {
@@ -96,7 +109,6 @@ impl Workload {
     }
 
     fn handle(&mut self, id: ExecutionId, depth: u32) {
-        let mut used = BTreeSet::new();
         for _ in 0..2 * depth {
             if self.is_restored {
                 self.world.message(id, None).unwrap();
@@ -105,11 +117,11 @@ impl Workload {
                 self.collect_seeds();
                 self.world.restart_and_take(id);
                 self.restarts.insert(id, self.world.head(id).length);
-                used.clear();
+                self.stored.retain(|(owner, _)| *owner != id);
             }
 
             let name = self.dice.pick(&["a", "b"]);
-            if !used.insert(name) {
+            if !self.stored.insert((id, name)) {
                 self.world.write(id, [forget(name)]);
             }
             self.step(id, name, depth);
