@@ -3,7 +3,8 @@
 -- Keys:
 --   1    the partition's head
 --   2    its executions
---   3..  the other keys that the change set writes, all of one partition
+--   3..  the other keys that the change set writes, all of one partition,
+--        and then the heads that NEED groups name
 -- Arguments:
 --   1    ownership epoch, 2 nonce, 3 seq as the writer believes them
 --   4    seq afterwards
@@ -14,20 +15,21 @@
 --   ...  groups to the end: command, number of its key, number of arguments,
 --        arguments. Commands are HSET, HDEL, ZADD, ZREM, XADD, XTRIM and ZTRIM; arguments
 --        of XADD are one entry's id and the letter e and an event, repeated. ZTRIM
---        removes the members of a sorted set between two bounds.
+--        removes the members of a sorted set between two bounds. NEED writes
+--        nothing: its key is a head that must have the commit with this epoch, nonce and seq.
 -- Returns:
 --   1 when it was applied, 0 when the head differs.
 -- Errors, nothing having been written:
 --   SHAPE the arguments do not add up, EXISTS n: the nth created execution is
 --   there already, MISSING n: the nth that must exist is not, EVENT the event numbers are
---   taken, BROKEN an earlier call was left half done.
+--   taken, BROKEN an earlier call was left half done, LOST a needed commit is gone.
 -- Errors, something having been written:
 --   HALFDONE a write failed after another one. The head carries the mark
 --   `broken` from then on, and nothing is written to the partition any more.
 
 -- How many arguments belong together, and how many come before them.
-local WIDTH = { HSET = 2, HDEL = 1, ZADD = 2, ZREM = 1, XADD = 2, XTRIM = 2, ZTRIM = 2 }
-local BEFORE = { HSET = 0, HDEL = 0, ZADD = 0, ZREM = 0, XADD = 1, XTRIM = 0, ZTRIM = 0 }
+local WIDTH = { HSET = 2, HDEL = 1, ZADD = 2, ZREM = 1, XADD = 2, XTRIM = 2, ZTRIM = 2, NEED = 3 }
+local BEFORE = { HSET = 0, HDEL = 0, ZADD = 0, ZREM = 0, XADD = 1, XTRIM = 0, ZTRIM = 0, NEED = 0 }
 
 -- Where the groups begin, or why the executions do not allow the write. One
 -- read of all of them costs less than a question for each.
@@ -52,6 +54,18 @@ local function check_executions(keys, args)
   return at
 end
 
+-- Whether a head proves a commit. It knows only the last two epochs, so the
+-- sender of an older one has to try again.
+local function has_commit(key, epoch, nonce, seq)
+  local marks = call('HMGET', key, 'epoch', 'nonce', 'seq', 'previous_epoch', 'previous_nonce', 'previous_seq')
+  for at = 1, 4, 3 do
+    if marks[at] == epoch and marks[at + 1] == nonce then
+      return greater(marks[at + 2], seq)
+    end
+  end
+  return false
+end
+
 -- Why the groups cannot be written, if they cannot.
 local function check_groups(keys, args, at)
   local size = #args
@@ -64,6 +78,9 @@ local function check_groups(keys, args, at)
     local whole = before == 0 or count <= CHUNK
     if count < before + width or (count - before) % width ~= 0 or at + 2 + count > size or not whole then
       return 'SHAPE length of the group at argument ' .. at
+    end
+    if args[at] == 'NEED' and not has_commit(keys[number(args[at + 1])], spread(args, at + 3, at + 5)) then
+      return 'LOST the commit at argument ' .. at
     end
     at = at + 3 + count
   end
@@ -78,7 +95,7 @@ local function write(keys, args, groups)
       for _, member in ipairs(call('ZRANGEBYLEX', key, args[at + 3], args[at + 4])) do
         call('ZREM', key, member)
       end
-    else
+    elseif command ~= 'NEED' then
       for first = at + 3, last, CHUNK do
         call(command, key, spread(args, first, least(first + CHUNK - 1, last)))
       end

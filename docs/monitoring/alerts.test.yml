@@ -61,11 +61,18 @@ tests:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="LeaseholdRunOverdue"}', value: 1}]}
       - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdRunOverdue"}', value: 1}]}
 
-  - name: a failover loses commits
+  - name: two failovers lose commits
     interval: 1m
     input_series:
-      - {series: 'leasehold_findings{job="j", instance="a", code="commits_lost", level="failure"}', values: '3+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="commits_lost", level="failure"}', values: '1+0x9 2+0x4 1+0x5'}
+      - {series: 'leasehold_commit_losses{job="j", instance="a", noticed_at="first"}', values: '1+0x14 stale'}
+      - {series: 'leasehold_commit_losses{job="j", instance="a", noticed_at="second"}', values: '_x10 1+0x10'}
+      - {series: 'leasehold_commit_losses{job="j", instance="b", noticed_at="second"}', values: '_x11 1+0x9'}
     promql_expr_test:
+      - expr: count by (noticed_at) (ALERTS)
+        eval_time: 12m
+        exp_samples: [{labels: '{noticed_at="first"}', value: 1}, {labels: '{noticed_at="second"}', value: 1}]
+      - {expr: count by (noticed_at) (ALERTS), eval_time: 17m, exp_samples: [{labels: '{noticed_at="second"}', value: 1}]}
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="LeaseholdCommitsLost"}', value: 1}]}
       - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdCommitsLost"}', value: 1}]}
 

@@ -43,7 +43,7 @@ groups:
           summary: '{{ $value }} runs of {{ $labels.kind }} in lane {{ $labels.lane }} are taking far longer than usual'
           description: '`leasehold findings` names the oldest. If it hangs, run `leasehold restart ID` and give the task a timeout.'
       - alert: LeaseholdCommitsLost
-        expr: 'sum by (job) (leasehold_findings{code="commits_lost"}) > 0'
+        expr: 'max by (job, noticed_at) (leasehold_commit_losses) > 0'
         for: 0m
         labels:
           severity: critical

@@ -1,6 +1,7 @@
 //! Answers the requests of other nodes.
 
 use super::callers::NOT_A_MEMBER;
+use super::caused::{self, CAUSED_ROUTE};
 use super::member::Member;
 use super::peer::cut;
 use super::protocol::{
@@ -61,8 +62,8 @@ async fn answer_unknown(
 
 /// Refuses a request in the form that every program reads as "not decided, try again".
 fn refusal(route: &str, body: &[u8]) -> EngineResult<Answer> {
-    let refusal = if route == COMMANDS_ROUTE {
-        let commands = leasehold_protocol::decode_commands(body)?.commands;
+    let refusal = if matches!(route, COMMANDS_ROUTE | CAUSED_ROUTE) {
+        let commands = caused::decode(route, body)?.0.commands;
         leasehold_protocol::encode_outcomes(&commands.iter().map(|_| Outcome::Elsewhere(None)).collect::<Vec<_>>())?
     } else {
         encoded_error(cut(NOT_A_MEMBER))?
@@ -99,8 +100,9 @@ fn text(error: EngineError) -> String {
 fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> EngineResult<Answer> {
     let (engine, router) = (&member.engine, member.engine.router.clone());
     match route {
-        COMMANDS_ROUTE => {
-            let commands = leasehold_protocol::decode_commands(body)?;
+        COMMANDS_ROUTE | CAUSED_ROUTE => {
+            let (commands, cause) = caused::decode(route, body)?;
+            let router = cause.map(|cause| router.caused_by(cause)).unwrap_or(router);
             let decide = async move {
                 // A refusal would count as "not decided". An unreadable answer leaves the outcome open.
                 let outcomes = router.decide_forwarded(&member.cluster, commands).await;

@@ -1,9 +1,8 @@
 //! Carries commands and questions to the owner of their partition, and holds callers while it has none.
 
-use super::Cluster;
 use super::patience::Patience;
 use super::peer::{Peer, unanswered};
-use super::protocol::COMMANDS_ROUTE;
+use super::{Cluster, caused};
 use crate::env::Env;
 use crate::supervision::Role;
 use crate::write::messages::Submit;
@@ -80,7 +79,7 @@ fn fail(submits: Vec<Submit>, error: impl Fn(&Command) -> EngineError) {
     }
 }
 
-/// Returns the number of leading commands that one request takes. It is at least one.
+/// Returns the number of leading commands that one request takes. It is at least one, and all have one cause.
 fn count_for_request(submits: &[Submit]) -> usize {
     let mut bytes = 0;
     let leaves_room = |submit: &&Submit| {
@@ -89,7 +88,8 @@ fn count_for_request(submits: &[Submit]) -> usize {
             leasehold_protocol::encode_commands(TimestampMs(0), &[&submit.command]).map_or(0, |encoded| encoded.len());
         bytes < REQUEST_BYTES
     };
-    1 + submits[..submits.len() - 1].iter().take_while(leaves_room).count()
+    let of_one_cause = submits.iter().take_while(|submit| submit.cause == submits[0].cause).count();
+    1 + submits[..of_one_cause - 1].iter().take_while(leaves_room).count()
 }
 
 impl Router {
@@ -174,13 +174,15 @@ impl Router {
         let time_left = submits[0].deadline.saturating_sub(sent);
         let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
         let renews = commands.iter().all(|command| matches!(command, Command::RenewLease(_)));
-        let answer = match leasehold_protocol::encode_commands(
-            env.time.now().plus(time_left.as_millis() as u64),
-            &commands,
-        ) {
-            Ok(body) => tokio::select! {
+        let deadline = env.time.now().plus(time_left.as_millis() as u64);
+        let request = match leasehold_protocol::encode_commands(deadline, &commands) {
+            Ok(body) => caused::request(env, body, submits[0].cause.as_deref()).await,
+            Err(error) => Err(error),
+        };
+        let answer = match request {
+            Ok((route, body)) => tokio::select! {
                 biased;
-                answer = peer.link.call(if renews { Lane::Control } else { Lane::Data }, COMMANDS_ROUTE, body) => answer,
+                answer = peer.link.call(if renews { Lane::Control } else { Lane::Data }, route, body) => answer,
                 () = env.clock.sleep(time_left + Duration::from_millis(TOLERANCE_MS)) => {
                     Err(Failure::Broken("the deadline has passed".to_owned()))
                 }

@@ -23,6 +23,7 @@
 mod answer;
 mod callers;
 mod card;
+mod caused;
 pub(crate) mod demand;
 mod departures;
 pub(crate) mod describe;

@@ -77,6 +77,8 @@ impl Incidents {
         if let Some(same) = self.losses.pop_if(is_same) {
             loss.from = loss.from.min(same.from);
             loss.until = loss.until.max(same.until);
+            // This time identifies the alert, so another node's report must not change it.
+            loss.noticed_at = same.noticed_at;
         }
 
         self.losses.push(loss);

@@ -29,7 +29,7 @@ pub(super) struct LossCheck {
 impl Env {
     /// Notes a part that the store has applied.
     pub(crate) fn note_acknowledged(self: &Arc<Self>, part: Acknowledged, at: TimestampMs) {
-        if self.commit_history.of(part.expected.partition).add(part, at, self.clock.monotonic()) {
+        if self.commit_history.of(part.expected.partition).add(part, at) {
             self.schedule_loss_check(Duration::ZERO);
         }
     }

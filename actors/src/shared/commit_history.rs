@@ -5,7 +5,6 @@ use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 /// The length of a new span, and so the precision of a report about recent commits.
 const SPAN_MS: u64 = 1000;
@@ -25,8 +24,6 @@ pub(crate) struct Span {
 #[derive(Default)]
 struct Commits {
     spans: Vec<Span>,
-    /// The monotonic time at which the store last had the newest commit.
-    confirmed_at: Duration,
 }
 
 impl Commits {
@@ -48,8 +45,6 @@ impl Commits {
 #[derive(Default)]
 pub(crate) struct PartitionHistory {
     commits: Mutex<Commits>,
-    /// Held while the newest commit is looked up in the store, so that all deliveries share one read.
-    pub confirming: tokio::sync::Mutex<()>,
 }
 
 impl PartitionHistory {
@@ -58,9 +53,8 @@ impl PartitionHistory {
     }
 
     /// Adds a commit. Returns true if the one before it had another epoch.
-    pub fn add(&self, last: Acknowledged, at: TimestampMs, monotonic: Duration) -> bool {
+    pub fn add(&self, last: Acknowledged, at: TimestampMs) -> bool {
         let mut commits = self.lock();
-        commits.confirmed_at = monotonic;
         let is_new_epoch = commits.spans.last().is_some_and(|span| span.last.expected.epoch != last.expected.epoch);
 
         let extended = commits.spans.pop_if(|span| !is_new_epoch && at.since(span.from) < SPAN_MS);
@@ -71,15 +65,9 @@ impl PartitionHistory {
         is_new_epoch
     }
 
-    /// Returns the newest commit if it has this epoch, with the time at which the store last had it.
-    pub fn newest(&self, epoch: u64) -> Option<(Acknowledged, Duration)> {
-        let commits = self.lock();
-        let newest = commits.spans.last()?.last;
-        (newest.expected.epoch == epoch).then_some((newest, commits.confirmed_at))
-    }
-
-    pub fn confirm(&self, monotonic: Duration) {
-        self.lock().confirmed_at = monotonic;
+    /// Returns the newest commit if it has this epoch.
+    pub fn newest(&self, epoch: u64) -> Option<Acknowledged> {
+        self.lock().spans.last().map(|span| span.last).filter(|newest| newest.expected.epoch == epoch)
     }
 }
 

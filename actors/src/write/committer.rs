@@ -28,7 +28,7 @@ use crate::env::store_error::engine_error;
 use crate::write::commit_queue::{Blame, Client, CommitQueue, Settled};
 use crate::write::gather::Gather;
 use crate::write::slot::size_of;
-use leasehold_backend::{Acknowledged, Batch, Part, PartOutcome, StoreError};
+use leasehold_backend::{Acknowledged, Batch, Part, PartOutcome, Prerequisite, StoreError};
 use leasehold_core::error::{ContentionKind, EngineError};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -74,6 +74,7 @@ struct Job {
     commit: u64,
     client: Client,
     part: Part,
+    causes: Vec<Acknowledged>,
 }
 
 impl Committer {
@@ -91,8 +92,8 @@ impl Committer {
             let allowance = self.env.commit_allowance.size();
             for (partition, client) in queue.take(self.index, self.env.options.commit_parts.max(1), allowance) {
                 partitions.push(partition);
-                let Some((commit, part)) = client.slot.take(client.turn) else { continue };
-                jobs.insert(partition, Job { partition, commit, client, part });
+                let Some((commit, part, causes)) = client.slot.take(client.turn) else { continue };
+                jobs.insert(partition, Job { partition, commit, client, part, causes });
             }
             if !jobs.is_empty() {
                 let in_flight = env.stalls.begin(env.clock.monotonic(), env.pace.call_time());
@@ -112,8 +113,9 @@ impl Committer {
         while let Some(Round { mut jobs, tries }) = stack.pop() {
             let parts = jobs.iter_mut().map(Job::lend).collect();
             let batch = Batch { node: self.node, seq: self.seq, parts };
+            let prerequisites: Vec<_> = jobs.iter().flat_map(Job::prerequisites).collect();
             let sent = self.env.clock.monotonic();
-            let answer = self.env.backend.commit_as(self.index, &batch).await;
+            let answer = self.env.backend.commit_if(self.index, &batch, &prerequisites).await;
             let took = self.env.clock.monotonic().saturating_sub(sent);
             self.env.meters.totals().committed(&answer, batch.parts.iter().map(|part| part.changes.rows()).sum(), took);
             let size = batch.parts.iter().map(|part| size_of(&part.changes)).sum();
@@ -290,6 +292,10 @@ fn failure_of(answer: &Result<Vec<PartOutcome>, StoreError>) -> Option<&StoreErr
 }
 
 impl Job {
+    fn prerequisites(&self) -> impl Iterator<Item = Prerequisite> {
+        self.causes.iter().map(|commit| Prerequisite { of: self.partition, commit: *commit })
+    }
+
     /// The part, to be sent. What it changes is too much to be copied for
     /// every commit; it comes back with the answer.
     fn lend(&mut self) -> Part {

@@ -4,25 +4,22 @@
 //! |---|---|
 //! | The sender's shard loses the cause | The delivery waits for the sender's replicas |
 //! | The target's shard loses the effect | The intent is deleted only once the target's replicas have it |
-//! | The sender remembers an intent that the store has lost | A slow delivery keeps checking the sender's last commit |
+//! | The sender remembers an intent that the store has lost | The target's commit requires the sender's last commit |
 //! | The target remembers an effect that the store has lost | The target commits even for a duplicate |
 
 use super::deferred;
-use super::router::Router;
+use super::router::{Router, unserved};
 use crate::env::Env;
 use crate::env::incidents::{Incidents, ReplicaLag};
 use crate::env::store_error::engine_error;
-use leasehold_backend::{Replication, StoreError, StoreResult};
+use leasehold_backend::{Acknowledged, Prerequisite, Replication, StoreResult};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::Command;
+use leasehold_core::command::limits::ApplyEffects;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Intent, Named};
-use std::pin::pin;
+use leasehold_core::record::Intent;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The time for which a commit is assumed to be still stored. A failover takes longer.
-const TRUSTED_FOR: Duration = Duration::from_millis(250);
 
 const REPORT_LAG_EVERY: Duration = Duration::from_secs(60);
 
@@ -34,54 +31,60 @@ pub(crate) async fn deliver(
     intents: &[Arc<Intent>],
 ) -> EngineResult<()> {
     let env = router.env();
-    let failed = |error| engine_error("deliver", env.backend.tag(), error);
-    wait_for_replicas(env, sender).await.map_err(failed)?;
+    let cause = last_commit(router, sender, epoch).await?;
 
-    // The delivery stands still during a check. Otherwise the router could carry it across the failover.
-    let mut delivery = pin!(deferred::deliver(router, sender, target, intents));
-    loop {
-        check_sender(env, sender, epoch, intents).await.map_err(failed)?;
-        tokio::select! {
-            biased;
-            () = env.clock.sleep(TRUSTED_FOR) => {}
-            result = &mut delivery => break result?,
-        }
+    // One shard cannot read the head of another. But a failover keeps a commit that all replicas have.
+    if env.backend.is_sharded() {
+        let failed = |error| engine_error("deliver", env.backend.tag(), error);
+        wait_for_replicas(env, sender).await.map_err(failed)?;
+        check_stored(env, cause).await?;
+        deferred::deliver(router, sender, target, intents).await?;
+        return wait_for_replicas(env, target).await.map_err(failed);
     }
 
-    wait_for_replicas(env, target).await.map_err(failed)
+    let delivered = deferred::deliver(&router.caused_by(cause), sender, target, intents).await;
+    if delivered.is_err() && is_lost(env, cause).await? {
+        // Each retry would fail a commit of the target. The store rejects this one, so the sender drops its memory.
+        commit_nothing(router, sender).await?;
+    }
+    delivered
 }
 
 /// Returns true for a delivery that must not be acknowledged from memory. A commit fails if that memory is stale.
 pub(crate) fn needs_commit(env: &Env, command: &Command) -> bool {
     match command {
         Command::ReceivePosts(_) => true,
+        Command::ApplyEffects(apply) if apply.effects.is_empty() => true,
         Command::ApplyEffects(_) | Command::StopLease(_) | Command::RunDeferred(_) => env.backend.is_sharded(),
         _ => false,
     }
 }
 
-/// Fails unless the store has just had the sender's last commit.
-async fn check_sender(env: &Env, sender: Partition, epoch: u64, intents: &[Arc<Intent>]) -> StoreResult<()> {
-    let lost = || StoreError::busy(format!("the store has lost commits of partition {sender}"));
-    let history = env.commit_history.of(sender);
+/// Makes a partition commit without changing a record.
+async fn commit_nothing(router: &Router, home: Partition) -> EngineResult<()> {
+    router.submit(ApplyEffects { home, effects: Vec::new() }).await
+}
 
-    // A new owner has no commit yet that would vouch for the intents that it has inherited.
-    if let (None, Some(last)) = (history.newest(epoch), intents.last()) {
-        let stored = env.backend.load(sender, &[last.key()], &[]).await?;
-        return if stored.records.iter().all(Option::is_some) { Ok(()) } else { Err(lost()) };
+/// Returns a commit that is no older than the sender's intents. A store that has this commit has them too.
+async fn last_commit(router: &Router, sender: Partition, epoch: u64) -> EngineResult<Acknowledged> {
+    let history = router.env().commit_history.of(sender);
+    if history.newest(epoch).is_none() {
+        // A new owner has inherited the intents.
+        commit_nothing(router, sender).await?;
     }
+    history.newest(epoch).ok_or(unserved(sender))
+}
 
-    let doubtful = || history.newest(epoch).filter(|(_, seen_at)| *seen_at + TRUSTED_FOR <= env.clock.monotonic());
-    if doubtful().is_none() {
-        return Ok(());
-    }
+async fn is_lost(env: &Env, commit: Acknowledged) -> EngineResult<bool> {
+    let verdicts = env.backend.find_lost(&[commit]).await;
+    Ok(verdicts.map_err(|error| engine_error("deliver", env.backend.tag(), error))?.contains(&true))
+}
 
-    let _confirming = history.confirming.lock().await;
-    let Some((commit, _)) = doubtful() else { return Ok(()) };
-    if env.backend.find_lost(&[commit]).await?.contains(&true) {
-        return Err(lost());
+/// Fails if the store has lost a commit.
+pub(crate) async fn check_stored(env: &Env, commit: Acknowledged) -> EngineResult<()> {
+    if is_lost(env, commit).await? {
+        return Err(engine_error("deliver", env.backend.tag(), Prerequisite::lost()));
     }
-    history.confirm(env.clock.monotonic());
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use crate::env::throttle::new_work;
 use crate::write::messages::{PartitionHandle, PartitionMsg, Submit};
 use crate::write::permits::{self, NamespacePermits, Permit};
 use crate::write::routes::Routes;
-use leasehold_backend::StoreError;
+use leasehold_backend::{Acknowledged, StoreError};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{Command, Operation, Reply};
 use leasehold_core::error::{BugKind, EngineError};
@@ -34,6 +34,8 @@ pub(crate) const fn unserved(partition: Partition) -> EngineError {
 #[derive(Clone)]
 pub struct Router {
     inner: Arc<Inner>,
+    /// The cause of all commands that are submitted through this handle.
+    cause: Option<Box<Acknowledged>>,
 }
 
 struct Inner {
@@ -68,7 +70,12 @@ impl Router {
             quiet: Notify::new(),
             namespaces,
         };
-        Self { inner: Arc::new(inner) }
+        Self { inner: Arc::new(inner), cause: None }
+    }
+
+    /// Returns a handle whose commands change something only if the store still has this commit.
+    pub(crate) fn caused_by(&self, commit: Acknowledged) -> Self {
+        Self { inner: Arc::clone(&self.inner), cause: Some(Box::new(commit)) }
     }
 
     /// The route table.
@@ -135,7 +142,8 @@ impl Router {
         let (_under_way, op, (port, reply)) = (self.enter(), command.name(), oneshot::channel());
         {
             let cleared = self.clear(&command, std::iter::once(&command)).await?;
-            let submit = Submit { command, minted, deadline: self.deadline(), port, permit: None };
+            let submit =
+                Submit { command, minted, deadline: self.deadline(), port, permit: None, cause: self.cause.clone() };
             match cleared {
                 Some((handle, permit)) => self.hand(&handle, vec![Submit { permit, ..submit }]),
                 None => Box::pin(self.carry(vec![submit])).await,
@@ -246,7 +254,7 @@ impl Router {
             let (port, reply) = oneshot::channel();
             let op = command.name();
             // The first command carries the permits of all of them.
-            submits.push(Submit { command, minted, deadline, port, permit: permit.take() });
+            submits.push(Submit { command, minted, deadline, port, permit: permit.take(), cause: self.cause.clone() });
             waiting.push(Waiting { op, reply, under_way });
         }
         match handle {

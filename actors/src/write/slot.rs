@@ -8,7 +8,7 @@
 
 use crate::env::allowance::ROW;
 use bytes::Bytes;
-use leasehold_backend::{Expected, Part};
+use leasehold_backend::{Acknowledged, Expected, Part};
 use leasehold_core::decision::{ChangeSet, Merged};
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
@@ -47,6 +47,10 @@ struct Inner {
     commit: u64,
     time: TimestampMs,
     staged: Merged,
+    /// The commits that have caused the staged changes.
+    causes: Vec<Acknowledged>,
+    /// The cause of the command that is being decided.
+    current_cause: Option<Acknowledged>,
     blob_bytes: usize,
     queued: bool,
     poisoned: bool,
@@ -80,6 +84,8 @@ impl Slot {
                 commit: 1,
                 time: TimestampMs::default(),
                 staged: Merged::default(),
+                causes: Vec::new(),
+                current_cause: None,
                 blob_bytes: 0,
                 queued: false,
                 poisoned: false,
@@ -98,9 +104,16 @@ impl Slot {
         inner.time = inner.time.max(time);
         inner.blob_bytes += blob_bytes(&changes);
         inner.staged.absorb(changes);
+        let cause = inner.current_cause;
+        inner.causes.extend(cause);
         let announce = !inner.queued;
         inner.queued = true;
         Staged { commit: inner.commit, announce, turn: inner.turn, rows: inner.staged.rows() }
+    }
+
+    /// Sets the cause of all changes that are staged from now on. The committer can then never take them without it.
+    pub(crate) fn set_cause(&self, cause: Option<Acknowledged>) {
+        self.lock().current_cause = cause;
     }
 
     /// The commit that would take changes staged now.
@@ -124,10 +137,10 @@ impl Slot {
         self.lock().epoch
     }
 
-    /// Takes what is staged, with its number. Nothing after a failure, and
+    /// Takes what is staged, with its number and its causes. Nothing after a failure, and
     /// nothing for whoever was told before the slot was started over: the one
     /// who listens there is not the one who waits for what is staged now.
-    pub fn take(&self, turn: u64) -> Option<(u64, Part)> {
+    pub fn take(&self, turn: u64) -> Option<(u64, Part, Vec<Acknowledged>)> {
         let mut inner = self.lock();
         if inner.turn != turn {
             return None;
@@ -148,7 +161,7 @@ impl Slot {
         inner.commit += 1;
         inner.seq += 1;
         inner.next_event += part.changes.events.len() as u64;
-        Some((commit, part))
+        Some((commit, part, std::mem::take(&mut inner.causes)))
     }
 
     /// A commit failed: nothing leaves any more.
@@ -173,6 +186,8 @@ impl Slot {
         inner.next_event = 1;
         inner.commit += 1;
         inner.staged.take();
+        inner.causes.clear();
+        inner.current_cause = None;
         inner.blob_bytes = 0;
         inner.queued = false;
         inner.poisoned = false;
@@ -199,7 +214,7 @@ mod tests {
         let after = slot.stage(changes(3), TimestampMs(2));
         assert!(unheard.announce && after.announce);
         assert!(slot.take(unheard.turn).is_none());
-        let (commit, part) = slot.take(after.turn).unwrap();
+        let (commit, part, _) = slot.take(after.turn).unwrap();
         assert_eq!((commit, part.expected.epoch), (after.commit, 11));
     }
 }

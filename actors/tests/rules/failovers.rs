@@ -21,8 +21,11 @@ const CHILDREN: usize = 8;
 
 /// Returns a node on two shards, and a running parent in `HOME`.
 async fn sharded() -> (Fixture, Assignment) {
-    let mut node =
-        Fixture::over(MemoryStore::new().sharded(), |options| options.partitions.num_flow_partitions = 2).await;
+    two_partitions(MemoryStore::new().sharded()).await
+}
+
+async fn two_partitions(store: MemoryStore) -> (Fixture, Assignment) {
+    let mut node = Fixture::over(store, |options| options.partitions.num_flow_partitions = 2).await;
     // Only a partition with an earlier owner reads its marks, and so can be held up by failing reads.
     node.crash().await;
     node.create().await;
@@ -247,4 +250,45 @@ async fn a_new_owner_does_not_deliver_inherited_spawns_that_are_lost() {
     node.store.set_lagging(None);
     node.pass(3).await;
     assert_eq!(children(&node), 0);
+}
+
+#[tokio::test]
+async fn a_failover_just_before_the_targets_commit_delivers_no_lost_spawn() {
+    for is_lost in [false, true] {
+        let (node, parent) = two_partitions(MemoryStore::new()).await;
+        let fail_over = node.store.back_up();
+        node.plan.pass_commits(1);
+        node.plan.next_commit(CommitFault::DelayBefore(1));
+        spawn_children(&node, &parent).await;
+        assert_eq!(children(&node), 0);
+
+        if is_lost {
+            fail_over();
+        }
+        node.clock.advance(1);
+        settle().await;
+        node.pass(7).await;
+        assert_eq!(children(&node), if is_lost { 0 } else { CHILDREN });
+    }
+}
+
+#[tokio::test]
+async fn each_loss_has_a_series_of_its_own() {
+    let node = Fixture::new().await;
+    let mut known = Vec::new();
+    for count in 1..=2 {
+        let restore = node.store.back_up();
+        node.create().await;
+        restore();
+        begin_new_life(&node).await;
+        node.engine.metrics().await;
+        node.pass(70).await;
+
+        let text = node.engine.metrics().await;
+        let series: Vec<_> =
+            text.lines().filter(|line| line.starts_with("leasehold_commit_losses{")).map(str::to_owned).collect();
+        assert_eq!(series.len(), count, "{series:?}");
+        assert!(series.starts_with(&known), "{series:?}");
+        known = series;
+    }
 }

@@ -74,6 +74,20 @@ pub trait Commits {
         self.commit(batch).await
     }
 
+    /// Acts as [`commit_as`](Self::commit_as), but applies no part whose prerequisites the store has lost.
+    ///
+    /// The check and the write are atomic, so no failover can come between them. Such a part, or its whole batch, fails
+    /// with [`Prerequisite::lost`]. A [sharded](Self::is_sharded) store gets no prerequisites, and one that cannot lose
+    /// commits under a running node may ignore them.
+    async fn commit_if(
+        &self,
+        committer: usize,
+        batch: &Batch,
+        _prerequisites: &[Prerequisite],
+    ) -> StoreResult<Vec<PartOutcome>> {
+        self.commit_as(committer, batch).await
+    }
+
     /// Answers as [`landed`](Self::landed) does, for a batch of [`commit_as`](Self::commit_as).
     async fn landed_as(&self, _committer: usize, batch: &Batch) -> StoreResult<Vec<bool>> {
         self.landed(batch).await
@@ -191,6 +205,22 @@ impl Acknowledged {
             Some(head) => head.seq <= seq,
             None => previous.is_none_or(|head| head.epoch <= epoch),
         }
+    }
+}
+
+/// An earlier commit, of any partition and any node, that has caused changes in a part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Prerequisite {
+    /// The partition of that part.
+    pub of: Partition,
+    /// The commit that the store must still have.
+    pub commit: Acknowledged,
+}
+
+impl Prerequisite {
+    /// Returns the error for a commit that the store no longer has.
+    pub fn lost() -> StoreError {
+        StoreError::permanent("the store has lost the commit that caused this change")
     }
 }
 

@@ -5,7 +5,7 @@ use crate::data::Data;
 use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, HeartbeatFault, PartFault};
 use crate::size::{Measured, Size};
 use crate::wire::Pool;
-use leasehold_backend::{Batch, Part, PartOutcome, StoreError, StoreResult};
+use leasehold_backend::{Batch, Part, PartOutcome, Prerequisite, StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use std::sync::atomic::Ordering;
@@ -121,14 +121,14 @@ impl MemoryBackend {
         self.send_small(Pool::Heartbeats, renew).await
     }
 
-    pub(crate) async fn apply(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-        self.send(Pool::Commits, batch.size(), |_| Size::default(), self.apply_on_arrival(batch)).await
+    pub(crate) async fn apply(&self, batch: &Batch, prerequisites: &[Prerequisite]) -> StoreResult<Vec<PartOutcome>> {
+        self.send(Pool::Commits, batch.size(), |_| Size::default(), self.apply_on_arrival(batch, prerequisites)).await
     }
 
-    async fn apply_on_arrival(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+    async fn apply_on_arrival(&self, batch: &Batch, prerequisites: &[Prerequisite]) -> StoreResult<Vec<PartOutcome>> {
         self.unless_crashed().await;
         let Some(fault) = self.faults.on_commit(batch) else {
-            return self.visit(|data| data.commit(batch)).await;
+            return self.visit(|data| data.commit_if(batch, prerequisites)).await;
         };
         match fault {
             CommitFault::Busy => Err(StoreError::busy("injected")),
@@ -139,7 +139,7 @@ impl MemoryBackend {
                     let is_it = |part: &Part| part.expected.partition == partition;
                     let mut sent = batch.clone();
                     sent.parts.retain(|part| !is_it(part) || fault == PartFault::Lost);
-                    let mut answers = data.commit(&sent)?.into_iter().peekable();
+                    let mut answers = data.commit_if(&sent, prerequisites)?.into_iter().peekable();
                     let mut answer = |part: &Part| {
                         if is_it(part) {
                             answers.next_if(|_| fault == PartFault::Lost);
@@ -153,7 +153,7 @@ impl MemoryBackend {
             }
             CommitFault::Lost => {
                 // Whatever the store said, nobody heard it.
-                drop(self.visit(|data| data.commit(batch)).await);
+                drop(self.visit(|data| data.commit_if(batch, prerequisites)).await);
                 Err(StoreError::unknown("injected"))
             }
             CommitFault::Late(after) => {
@@ -162,17 +162,17 @@ impl MemoryBackend {
             }
             CommitFault::DelayBefore(ms) => {
                 self.wait(ms).await;
-                self.visit(|data| data.commit(batch)).await
+                self.visit(|data| data.commit_if(batch, prerequisites)).await
             }
             CommitFault::DelayAfter(ms) => {
-                let outcome = self.visit(|data| data.commit(batch)).await;
+                let outcome = self.visit(|data| data.commit_if(batch, prerequisites)).await;
                 self.wait(ms).await;
                 self.unless_crashed().await;
                 outcome
             }
             CommitFault::Crash(point) => {
                 if point == CrashPoint::AfterCommit {
-                    drop(self.visit(|data| data.commit(batch)).await);
+                    drop(self.visit(|data| data.commit_if(batch, prerequisites)).await);
                 }
                 self.crashed.store(true, Ordering::SeqCst);
                 self.faults.report(Crash { node: batch.node, point });

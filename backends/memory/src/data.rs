@@ -5,7 +5,10 @@ use crate::inbox::InboxRows;
 use crate::nodes::Nodes;
 use crate::partition::PartitionData;
 use leasehold_backend::upgrade::{FORMAT, FORMAT_BEFORE_SWITCH};
-use leasehold_backend::{Batch, Clock, NodeRow, Part, PartOutcome, Setting, StoreError, StoreIdentity, StoreResult};
+use leasehold_backend::{
+    Acknowledged, Batch, Clock, NodeRow, Part, PartOutcome, Prerequisite, Setting, StoreError, StoreIdentity,
+    StoreResult,
+};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{BlobKey, RecordKey};
@@ -215,6 +218,17 @@ impl Default for MemoryStore {
 }
 
 impl Data {
+    pub fn has_lost(&self, part: &Acknowledged) -> bool {
+        self.partitions.get(&part.expected.partition).is_none_or(|partition| partition.has_lost(part))
+    }
+
+    pub fn commit_if(&mut self, batch: &Batch, prerequisites: &[Prerequisite]) -> StoreResult<Vec<PartOutcome>> {
+        if prerequisites.iter().any(|needed| self.has_lost(&needed.commit)) {
+            return Err(Prerequisite::lost());
+        }
+        self.commit(batch)
+    }
+
     pub fn prepare(&mut self, config: PartitionConfig) -> StoreResult<StoreIdentity> {
         config.validate().map_err(|error| StoreError::refused(error.to_string()))?;
         match &self.config {

@@ -1,8 +1,9 @@
 //! Tests the effects of applied and refused batches.
 
+use crate::engine::engine_node;
 use crate::{Engine, Place, TTL_MS};
 use leasehold_backend::prelude::*;
-use leasehold_backend::{Acknowledged, PartOutcome, StoreError};
+use leasehold_backend::{Acknowledged, PartOutcome, Prerequisite, StoreError};
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::partition::Partition;
 
@@ -72,6 +73,37 @@ pub async fn an_empty_part_is_a_commit_and_takeovers_do_not_make_it_look_lost<P:
         engine.take(&[1]).await;
         engine.created([1]).await;
     }
+}
+
+pub async fn a_part_is_applied_only_if_the_store_has_its_prerequisite<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    if engine.store.membership().is_none() || engine.store.is_sharded() {
+        return;
+    }
+
+    let create = engine.create(engine.id(1));
+    let cause = engine.batch(vec![create]);
+    engine.send(&cause).await.unwrap();
+    let stored = Acknowledged { node: cause.node, committer: 0, batch: cause.seq, expected: cause.parts[0].expected };
+    let mut next = Acknowledged { batch: stored.batch + 1, ..stored };
+    next.expected.seq += 1;
+    let mut of_lost_node = Acknowledged { node: engine_node(77), ..stored };
+    of_lost_node.expected.nonce ^= 1;
+
+    // The sender may have a new owner by the time its intent arrives.
+    engine.take(&[1]).await;
+    let id = engine.id(2);
+    let create = engine.create(id);
+    let effect = engine.batch(vec![create]);
+    let needing = |commit| [stored, commit].map(|commit| Prerequisite { of: id.home(), commit });
+    for lost in [next, of_lost_node] {
+        assert_eq!(engine.store.commit_if(0, &effect, &needing(lost)).await, Err(Prerequisite::lost()));
+        assert!(!engine.exists(id).await);
+    }
+
+    assert_eq!(engine.store.commit_if(0, &effect, &needing(stored)).await.unwrap(), [PartOutcome::Applied]);
+    assert!(engine.exists(id).await);
 }
 
 pub async fn what_was_refused_unnoticed_can_be_sent_again_under_the_new_epoch<P: Place>() {

@@ -151,6 +151,7 @@ macro_rules! every_store {
             a_batch_sent_twice_is_applied_once,
             a_batch_that_never_arrived_has_not_landed,
             an_empty_part_is_a_commit_and_takeovers_do_not_make_it_look_lost,
+            a_part_is_applied_only_if_the_store_has_its_prerequisite,
             what_was_refused_unnoticed_can_be_sent_again_under_the_new_epoch,
             an_event_number_that_exists_is_refused_for_good,
             a_thousand_changes_fit_into_one_batch,

@@ -34,6 +34,9 @@ impl EngineHandle {
         for (labels, count) in &*lock(&meters.findings) {
             sheet.count(Metric::Findings, &labels.each_ref().map(String::as_str), *count);
         }
+        for noticed_at in &*lock(&meters.commit_losses) {
+            sheet.count(Metric::CommitLosses, &[noticed_at], 1);
+        }
         sheet.longest(Metric::StartTime, &[], meters.started.1.0 as u64);
         sheet.count(Metric::BuildInfo, &[env!("CARGO_PKG_VERSION"), self.tag().as_str()], 1);
         sheet.into_text()

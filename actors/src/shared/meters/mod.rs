@@ -95,6 +95,8 @@ pub(crate) struct Meters {
     pub scraped: Notify,
     /// Its last counts, by code, severity, lane and kind.
     pub findings: Mutex<BTreeMap<[String; 4], u64>>,
+    /// The time at which each listed loss of commits was noticed. Each has a series, and so an alert, of its own.
+    pub commit_losses: Mutex<Vec<String>>,
 }
 
 impl Meters {
@@ -112,6 +114,7 @@ impl Meters {
             progress: Notify::new(),
             scraped: Notify::new(),
             findings: Mutex::default(),
+            commit_losses: Mutex::default(),
         }
     }
 

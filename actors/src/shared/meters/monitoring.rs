@@ -70,7 +70,7 @@ const ALERTS: [[&str; 6]; 21] = [
         "CommitsLost",
         "critical",
         "0m",
-        "sum by (job) (@findings{code=\"commits_lost\"}) > 0",
+        "max by (job, noticed_at) (@commit_losses) > 0",
         "The store has lost commits, so finished work may run again",
         "`leasehold findings` has the details. docs/backup.md says what to check after a failover or a restore.",
     ],
@@ -246,7 +246,7 @@ const OVERVIEW: [(Metric, &str); 8] = [
 const SECTIONS: [(Metric, &str); 4] = [
     (Metric::OldestRunnable, "Tasks and workers"),
     (Metric::Suspended, "Workflows and schedules"),
-    (Metric::StoreTime, "Store and HTTP"),
+    (Metric::CommitLosses, "Store and HTTP"),
     (Metric::Partitions, "Cluster"),
 ];
 

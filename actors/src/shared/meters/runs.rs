@@ -32,13 +32,10 @@ pub(crate) struct OpenRuns(BTreeMap<ExecutionId, Running>);
 
 struct Running {
     execution: Arc<Execution>,
+    /// The length of its journal, or `None` if that is unreadable.
+    journal_length: Option<u64>,
     /// The last time at which its journal grew. The record does not keep it.
     stepped_at: Option<TimestampMs>,
-}
-
-/// An unreadable journal counts as none here. The execution's own commands report that error.
-fn journal_length(execution: &Execution) -> u64 {
-    execution.journal().ok().flatten().map_or(0, |journal| journal.length)
 }
 
 impl OpenRuns {
@@ -50,16 +47,27 @@ impl OpenRuns {
             return;
         };
 
-        let stepped_at = match self.0.get(&id) {
-            Some(known) if journal_length(&known.execution) == journal_length(execution) => known.stepped_at,
-            _ => (journal_length(execution) > 0).then_some(execution.last_mutation_at),
+        let known = self.0.get(&id);
+        let journal_length = match execution.journal() {
+            Ok(journal) => Some(journal.map_or(0, |journal| journal.length)),
+            Err(error) => {
+                // Each renewal comes here, so only the first one logs.
+                if known.is_none_or(|known| known.journal_length.is_some()) {
+                    tracing::error!(execution_id = %id, %error, "the journal of a running execution cannot be read");
+                }
+                None
+            }
         };
-        self.0.insert(id, Running { execution: execution.clone(), stepped_at });
+
+        let has_grown = journal_length > known.and_then(|known| known.journal_length).or(Some(0));
+        let stepped_at =
+            if has_grown { Some(execution.last_mutation_at) } else { known.and_then(|known| known.stepped_at) };
+        self.0.insert(id, Running { execution: execution.clone(), journal_length, stepped_at });
     }
 
     /// Returns the runs that have been silent for at least `least_ms`.
     pub fn silent_for(&self, least_ms: u64, now: TimestampMs) -> impl Iterator<Item = OpenRun> {
-        self.0.values().filter_map(move |Running { execution, stepped_at }| {
+        self.0.values().filter_map(move |Running { execution, stepped_at, .. }| {
             let claimed_at = execution.lease.as_ref()?.acquired_at;
             let progressed_at = execution.progress.updated_at.max(*stepped_at);
             let silent_ms = now.since(progressed_at.map_or(claimed_at, |at| at.max(claimed_at)));

@@ -55,6 +55,7 @@ metrics! {
     ScheduleLag "schedule_lag_seconds" Histogram(WORK) [] "The time from a schedule's due time to the creation of its run"
     Stuck "stuck_executions" Gauge [reason] "Executions that the watchdog reports; must be 0"
     Findings "findings" Gauge [code level lane kind] "Executions, mailboxes, schedules or keys that need a person, as `leasehold findings` lists them"
+    CommitLosses "commit_losses" Gauge [noticed_at] "1 for each time in the last day that the store has lost commits"
     StoreTime "store_seconds" Gauge [call] "The usual time of a call to the store in the last minute, or 0 after too few: commit, heartbeat"
     CommitTime "commit_seconds" Histogram(CALL) [result] "The time of one commit"
     Commits "commits" Counter [result] "Commits sent: ok, busy, full, unknown, fenced, failed"

@@ -5,9 +5,9 @@
 
 use super::rows::number;
 use crate::binds::Binds;
-use leasehold_backend::{Batch, Part, StoreResult};
+use leasehold_backend::{Acknowledged, Batch, Part, StoreResult};
 use leasehold_core::partition::Partition;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most committers of a node.
 pub(crate) const COMMITTERS: usize = 4;
@@ -15,13 +15,15 @@ pub(crate) const COMMITTERS: usize = 4;
 /// The heads of a node, as the schema makes them. The last is that of `unpack`.
 pub(super) const HEADS: usize = COMMITTERS + 1;
 
-/// Opens the statement. A batch may rest on the commits of other committers, and a failover may have lost those
+/// Opens the statement. A batch may rest on the commits of other committers or nodes, and a failover may have lost those
 /// alone. So no head may be behind what was acknowledged.
 const ADVANCE: &str = "\
     head AS (UPDATE @heads AS h SET seq = h.seq + 1, time = greatest(h.time, ?::int8), refused = ?::int4[] \
     WHERE h.node = ?::uuid AND h.seq = ?::int8 AND h.fence = ?::int8 AND h.committer = ?::int4 \
-    AND NOT EXISTS (SELECT FROM (SELECT unnest(?::int4[]) AS committer, unnest(?::int8[]) AS seq) AS r WHERE r.seq > \
-        (SELECT o.seq FROM @heads AS o WHERE o.node = $3 AND o.committer = r.committer ORDER BY o.seq DESC LIMIT 1)) \
+    AND NOT EXISTS (SELECT FROM \
+        (SELECT unnest(?::uuid[]) AS node, unnest(?::int4[]) AS committer, unnest(?::int8[]) AS seq) AS r \
+        WHERE r.seq > coalesce((SELECT o.seq FROM @heads AS o WHERE o.node = r.node AND o.committer = r.committer \
+            ORDER BY o.seq DESC LIMIT 1), 0)) \
     RETURNING 1)";
 
 /// Opens the statement before format 5.
@@ -40,6 +42,8 @@ pub(super) struct Advance<'b> {
     pub(super) fence: i64,
     /// The least number of each head, or `None` before format 5.
     pub(super) reached: Option<[i64; HEADS]>,
+    /// The commits that have caused changes in the batch.
+    pub(super) causes: &'b [Acknowledged],
 }
 
 impl Advance<'_> {
@@ -62,10 +66,18 @@ impl Advance<'_> {
         binds.int(number("commit sequence", self.batch.seq)?);
         binds.int(self.fence);
         if let Some(reached) = self.reached {
-            let others = || (0..HEADS).filter(|other| *other != self.committer && reached[*other] > 0);
+            let own = self.batch.node.as_uuid();
+            let others = (0..HEADS).filter(|other| *other != self.committer && reached[*other] > 0);
+            let mut least: BTreeMap<_, _> = others.map(|other| ((own, other), reached[other])).collect();
+            for cause in self.causes {
+                let seq = least.entry((cause.node.as_uuid(), cause.committer)).or_default();
+                *seq = number("commit sequence", cause.batch.saturating_add(1))?.max(*seq);
+            }
+
             binds.small_int(self.committer as i32);
-            binds.small_ints(others().map(|other| other as i32));
-            binds.ints(others().map(|other| reached[other]));
+            binds.uuids(least.keys().map(|(node, _)| *node));
+            binds.small_ints(least.keys().map(|(_, committer)| *committer as i32));
+            binds.ints(least.into_values());
         }
         Ok(())
     }

@@ -49,7 +49,7 @@ use crate::binds::Binds;
 use crate::errors::is_lock_timeout;
 use crate::stats::{Counters, RecordedCommit};
 use head::Advance;
-use leasehold_backend::{Acknowledged, Batch, Commits, PartOutcome, StoreError, StoreResult};
+use leasehold_backend::{Acknowledged, Batch, Commits, PartOutcome, Prerequisite, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
 use rows::Rows;
@@ -89,6 +89,15 @@ impl Commits for PostgresBackend {
     }
 
     async fn commit_as(&self, committer: usize, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+        self.commit_if(committer, batch, &[]).await
+    }
+
+    async fn commit_if(
+        &self,
+        committer: usize,
+        batch: &Batch,
+        prerequisites: &[Prerequisite],
+    ) -> StoreResult<Vec<PartOutcome>> {
         if committer >= COMMITTERS {
             return Err(StoreError::permanent(format!("there is no committer {committer}")));
         }
@@ -100,6 +109,7 @@ impl Commits for PostgresBackend {
         if standing.as_ref().is_some_and(|stands| stands.has_heads) {
             planned = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
         }
+        let causes: Vec<_> = prerequisites.iter().map(|needed| needed.commit).collect();
         let mut alone = None;
         for _ in 0..TRIES_MAX {
             let Some(stands) = standing.clone() else {
@@ -112,7 +122,8 @@ impl Commits for PostgresBackend {
                 refused.extend(lost);
             }
             let reached = stands.has_heads.then(|| self.standings().reached(batch.node));
-            let advance = Advance { committer, batch, refused: &refused, fence: stands.fence, reached };
+            let advance =
+                Advance { committer, batch, refused: &refused, fence: stands.fence, reached, causes: &causes };
             let Err(error) = send(self, &advance, &rows).await else {
                 if refused.len() < batch.parts.len() {
                     self.standings().note_applied(committer, batch);
@@ -137,7 +148,8 @@ impl Commits for PostgresBackend {
             // What the store holds is no fault of a batch that came too late.
             standing = self.standings().anew(self, committer, batch).await?;
             if standing.as_ref().is_some_and(|now| now.fence == stands.fence) {
-                return Err(error);
+                let is_lost = !causes.is_empty() && lost::find_lost(self, &causes).await?.contains(&true);
+                return Err(if is_lost { Prerequisite::lost() } else { error });
             }
         }
         Err(StoreError::busy("the partitions of the batch are being taken over all the time"))

@@ -211,7 +211,14 @@ mod tests {
         let batch = Batch { node: NodeId::from_uuid(Uuid::nil()), seq: 0, parts: Vec::new() };
         for (deleted, inbox) in [(0, 0), (1, 0), (0, 1), (4, 1), (5, 1), (4, 2)] {
             let (refused, rows) = (BTreeSet::new(), kept(deleted, inbox));
-            let advance = Advance { committer: 0, batch: &batch, refused: &refused, fence: 1, reached: Some([1; _]) };
+            let advance = Advance {
+                committer: 0,
+                batch: &batch,
+                refused: &refused,
+                fence: 1,
+                reached: Some([1; _]),
+                causes: &[],
+            };
             for shape in [Shape::of(&rows), Shape::of(&rows).with(Shape(u32::MAX))] {
                 let mut binds = Binds::default();
                 shape.bind(&advance, &rows, &mut binds).unwrap();

@@ -33,7 +33,7 @@ use crate::stats::Counters;
 use crate::wire::{Answer, Call, How, Lane, slot_of};
 use groups::Groups;
 use leasehold_backend::{
-    Acknowledged, Batch, Capacity, Commits, Part, PartOutcome, Replication, StoreError, StoreResult,
+    Acknowledged, Batch, Capacity, Commits, Part, PartOutcome, Prerequisite, Replication, StoreError, StoreResult,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
@@ -76,6 +76,15 @@ impl Commits for RedisBackend {
 
     /// Applies a batch.
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+        self.commit_if(0, batch, &[]).await
+    }
+
+    async fn commit_if(
+        &self,
+        _: usize,
+        batch: &Batch,
+        prerequisites: &[Prerequisite],
+    ) -> StoreResult<Vec<PartOutcome>> {
         let ascending = batch.parts.array_windows().all(|[one, two]| one.expected.partition < two.expected.partition);
         if !ascending {
             return Err(StoreError::permanent("the parts of a batch are not in ascending order of partition"));
@@ -86,7 +95,9 @@ impl Commits for RedisBackend {
         for part in &batch.parts {
             groups.clear();
             let one = Operations::of(part, &mut groups)?;
-            let call = one.call(part, &self.keys, &groups);
+            let own = prerequisites.iter().filter(|needed| needed.of == part.expected.partition);
+            let needed: Vec<_> = own.map(|needed| needed.commit.expected).collect();
+            let call = one.call(part, &self.keys, &groups, &needed);
             calls.push(Call::new(&tag_of(part.expected.partition), vec![call]));
             operations.push(one);
         }
@@ -154,6 +165,7 @@ fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreEr
             "record",
             "known to the engine and missing in the store",
         ),
+        "LOST" => Prerequisite::lost(),
         "BROKEN" | "HALFDONE" => errors::half_written(partition, &errors::text(error)),
         _ => errors::of_server(error),
     }

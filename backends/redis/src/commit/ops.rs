@@ -3,7 +3,7 @@
 use super::groups::{Groups, Verb};
 use crate::keys::{self, Keys, Kind};
 use crate::library::Function;
-use leasehold_backend::{Part, StoreError, StoreResult};
+use leasehold_backend::{Expected, Part, StoreError, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::decision::{BlobWrite, Change};
 use leasehold_core::record::{Execution, Record, RecordKey};
@@ -70,7 +70,7 @@ impl Operations {
     }
 
     /// The call that applies the part.
-    pub(super) fn call(&self, part: &Part, keys: &Keys, groups: &Groups) -> Cmd {
+    pub(super) fn call(&self, part: &Part, keys: &Keys, groups: &Groups, needed: &[Expected]) -> Cmd {
         let expected = &part.expected;
         let mut kinds = Vec::with_capacity(Kind::ALL.len());
         kinds.extend([Kind::Head, Kind::Execution]);
@@ -79,9 +79,12 @@ impl Operations {
         let ids = self.created.len() + self.known.len();
         let (arguments, bytes) = groups.size();
         let mut call = Cmd::with_capacity(32 + ids + arguments, 512 + ids * 16 + bytes);
-        function.begin(&mut call, kinds.len());
+        function.begin(&mut call, kinds.len() + needed.len());
         for kind in &kinds {
             call.arg(keys.of(expected.partition, *kind));
+        }
+        for head in needed {
+            call.arg(keys.of(head.partition, Kind::Head));
         }
         call.arg(expected.epoch).arg(expected.nonce).arg(expected.seq);
         call.arg(expected.seq.saturating_add(1)).arg(part.time.0);
@@ -96,6 +99,9 @@ impl Operations {
             }
         }
         groups.write(&mut call, |kind| 1 + kinds.iter().position(|other| *other == kind).unwrap_or_default());
+        for (key, head) in (kinds.len() + 1..).zip(needed) {
+            call.arg("NEED").arg(key).arg(3).arg(head.epoch).arg(head.nonce).arg(head.seq);
+        }
         call
     }
 }

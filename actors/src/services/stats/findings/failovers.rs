@@ -2,12 +2,15 @@
 
 use super::words::finding;
 use super::{OP, Scope};
+use crate::engine::EngineHandle;
 use crate::env::incidents::{Incidents, LostCommits, ReplicaLag};
 use crate::services::steps::stranded::waiting_parent;
+use crate::shared::meters::lock;
 use futures::future::try_join_all;
+use leasehold_backend::urgency;
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
 use leasehold_core::record::Execution;
-use leasehold_core::time::Rfc3339;
+use leasehold_core::time::{Rfc3339, TimestampMs};
 
 /// The time for which lost commits are listed.
 const LOSS_LISTED_MS: u64 = 86_400_000;
@@ -21,7 +24,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let parents = try_join_all(incidents.stranded.iter().map(|spawn| waiting_parent(engine, *spawn))).await?;
 
     let now = engine.env.time.now();
-    let losses = incidents.losses.iter().filter(|loss| now.since(loss.noticed_at) < LOSS_LISTED_MS);
+    let losses = listed(&incidents.losses, now);
     let lag = incidents.replica_lag.filter(|lag| now.since(lag.at) < LAG_LISTED_MS);
     let parents = parents.iter().flatten().filter(|parent| scope.covers(&parent.spec.namespace));
 
@@ -34,6 +37,22 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
             .push("Some executions could not be checked for lost children. The log names the cause.".to_owned());
     }
     Ok(page)
+}
+
+fn listed(losses: &[LostCommits], now: TimestampMs) -> impl Iterator<Item = &LostCommits> {
+    losses.iter().filter(move |loss| now.since(loss.noticed_at) < LOSS_LISTED_MS)
+}
+
+/// Updates the metric `commit_losses`. It keeps its series while the store fails, so that no loss alerts twice.
+pub(super) async fn update_metric(engine: &EngineHandle) {
+    let env = &engine.env;
+    match urgency::needed(Incidents::read(&*env.backend)).await {
+        Ok(incidents) => {
+            let times = listed(&incidents.losses, env.time.now()).map(|loss| Rfc3339(loss.noticed_at).to_string());
+            *lock(&env.meters.commit_losses) = times.collect();
+        }
+        Err(error) => env.store_health.note(&error),
+    }
 }
 
 fn of_loss(loss: &LostCommits) -> Finding {

@@ -221,6 +221,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
                 }
             }
             *lock(&meters.findings) = counts;
+            failovers::update_metric(&engine).await;
             clock.sleep(REST).await;
         }
     })

@@ -200,7 +200,7 @@ impl State {
         if submit.command.mints() {
             self.ensure_key();
         }
-        let Tried::Decided(outcome, commit) = self.decide(&submit.command) else {
+        let Tried::Decided(outcome, commit) = self.decide_submitted(&submit) else {
             self.parked.push_back(Parked::Command(Box::new(submit)));
             return;
         };
@@ -208,6 +208,14 @@ impl State {
         // Without the node's lease, another owner may have changed what is in memory.
         let uncertain = commit <= self.commit.durable && !self.node_lease.holds();
         self.hold(submit, if uncertain { Err(self.unavailable()) } else { outcome }, commit);
+    }
+
+    fn decide_submitted(&mut self, submit: &Submit) -> Tried {
+        let Some(cause) = &submit.cause else { return self.decide(&submit.command) };
+        self.commit.slot.set_cause(Some(**cause));
+        let tried = self.decide(&submit.command);
+        self.commit.slot.set_cause(None);
+        tried
     }
 
     /// The command that goes alone is decided; the next one goes after its

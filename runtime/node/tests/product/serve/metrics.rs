@@ -26,8 +26,8 @@ async fn metrics_need_the_token_and_have_every_series_of_the_alerts() {
         let series = rest.split([')', '[', ' ', '!']).next().unwrap();
         let series = series.trim_end_matches("{result").trim_end_matches("{reason");
         // A finding has its series only while it stands. The tests of the overview read those.
-        if series.starts_with("findings{") {
-            assert!(text.contains("# TYPE leasehold_findings gauge"), "{text}");
+        if let Some(name) = ["findings", "commit_losses"].into_iter().find(|name| series.starts_with(name)) {
+            assert!(text.contains(&format!("# TYPE leasehold_{name} gauge")), "{text}");
             continue;
         }
         let of_a_cluster = ["held_callers", "takeovers_total", "link_up"].contains(&series);

@@ -1,0 +1,57 @@
+//! Forwards commands together with the commit that has caused them (ADR 0096).
+
+use super::protocol::COMMANDS_ROUTE;
+use crate::env::Env;
+use crate::write::failover;
+use bytes::Bytes;
+use leasehold_backend::{Acknowledged, Expected};
+use leasehold_contract::EngineResult;
+use leasehold_core::format::Format;
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use leasehold_core::wire::{self, Commands};
+use serde::{Deserialize, Serialize};
+
+/// The route of such commands, from format 7 on. Its response is that of [`COMMANDS_ROUTE`].
+pub(super) const CAUSED_ROUTE: &str = "caused-commands";
+
+#[derive(Serialize, Deserialize)]
+struct CausedCommands {
+    node: NodeId,
+    committer: usize,
+    batch: u64,
+    partition: Partition,
+    epoch: u64,
+    nonce: u64,
+    seq: u64,
+    commands: Bytes,
+}
+
+/// Returns the route and the body of the request for encoded commands.
+pub(super) async fn request(
+    env: &Env,
+    commands: Bytes,
+    cause: Option<&Acknowledged>,
+) -> EngineResult<(&'static str, Bytes)> {
+    let Some(&cause) = cause else { return Ok((COMMANDS_ROUTE, commands)) };
+    if env.format.in_force() < Format::SEVEN {
+        // The owner may be too old to check the cause, so this is the last chance.
+        failover::check_stored(env, cause).await?;
+        return Ok((COMMANDS_ROUTE, commands));
+    }
+
+    let Acknowledged { node, committer, batch, expected: Expected { partition, epoch, nonce, seq } } = cause;
+    let body = wire::encode(&CausedCommands { node, committer, batch, partition, epoch, nonce, seq, commands })?;
+    Ok((CAUSED_ROUTE, body))
+}
+
+/// Reverses [`request`].
+pub(super) fn decode(route: &str, body: &[u8]) -> EngineResult<(Commands, Option<Acknowledged>)> {
+    if route == COMMANDS_ROUTE {
+        return Ok((leasehold_protocol::decode_commands(body)?, None));
+    }
+
+    let CausedCommands { node, committer, batch, partition, epoch, nonce, seq, commands } = wire::decode_request(body)?;
+    let cause = Acknowledged { node, committer, batch, expected: Expected { partition, epoch, nonce, seq } };
+    Ok((leasehold_protocol::decode_commands(&commands)?, Some(cause)))
+}
