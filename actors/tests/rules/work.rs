@@ -332,7 +332,8 @@ async fn a_poll_waits_for_what_is_being_claimed_for_it_besides() {
 #[tokio::test]
 async fn a_poll_does_not_wait_long_for_what_is_being_claimed_besides_and_gives_it_back() {
     let (fixture, polling) = polled_while_one_of_two_loads_for(5000).await;
-    fixture.clock.advance(100);
+    // The first poll of a lane waits this long for the queues of all partitions.
+    fixture.clock.advance(1000);
     assert_eq!(polling.await.unwrap().unwrap().len(), 1);
     fixture.pass(6).await;
     assert_eq!(fixture.claim().await.lease_reclaim_count, 0);
