@@ -102,7 +102,7 @@ impl Target {
     /// Their senders were told that they arrived, so they are retried for as long as this node runs. All but the one
     /// being sent still count toward `messages_max`.
     ///
-    /// If the next owner cannot decode a tell, returns that one and those behind it.
+    /// Returns the tells that the next owner cannot decode.
     ///
     /// The future is boxed because a supervisor both awaits it and is spawned by it.
     fn forward<'a>(
@@ -114,9 +114,8 @@ impl Target {
         async move {
             let mut lost = 0;
             let mut failure = None;
-            let mut rejected = None;
-            let mut tells = tells.into_iter();
-            for Letter { message, span, is_urgent, mut receipt } in tells.by_ref() {
+            let mut rejected = Vec::new();
+            for Letter { message, span, is_urgent, mut receipt } in tells {
                 // The next epoch may be on this node, and takes a permit of its own.
                 receipt.permit = None;
                 let mut unsent = Some(message);
@@ -126,9 +125,10 @@ impl Target {
                     continue;
                 };
 
-                if let Some(message) = unsent.filter(|_| error.code() == "invalid_input" && tenure.has_kept_lease()) {
-                    rejected = Some(Letter { message, span, is_urgent, receipt });
-                    break;
+                if let Some(message) = unsent.filter(|_| error.code() == "invalid_input") {
+                    receipt.permit = engine.node.kinds.get(&self.kind).and_then(|kind| kind.admit().ok());
+                    rejected.push(Letter { message, span, is_urgent, receipt });
+                    continue;
                 }
                 lost += 1;
                 failure = Some(error);
@@ -138,7 +138,7 @@ impl Target {
                 let Self { kind, key } = self;
                 tracing::warn!(kind = &**kind, key = &**key, lost, %error, "messages did not reach an actor's next owner");
             }
-            rejected.into_iter().chain(tells).collect()
+            rejected
         }
         .boxed()
     }

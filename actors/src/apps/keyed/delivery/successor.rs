@@ -94,7 +94,8 @@ impl Target {
         }
     }
 
-    async fn is_alone(&self, engine: &EngineHandle, tenure: &Tenure) -> bool {
+    /// Returns true if the key's owner cannot start an actor now: it waits for this node, or lacks the kind.
+    pub(super) async fn is_alone(&self, engine: &EngineHandle, tenure: &Tenure) -> bool {
         match engine.env.cluster.as_ref().and_then(|cluster| cluster.owner_of(tenure.partition)) {
             Some(owner) if !owner.awaits_actors => self.lacks_kind(&owner).await.is_ok_and(|lacks| lacks),
             // When a whole cluster stops, the next owner may be gone before this node.

@@ -25,6 +25,10 @@ use tokio_util::sync::CancellationToken;
 const AFTER_GRACE: Duration = Duration::from_secs(2);
 /// The longest pause before a failed start hook is retried.
 const START_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Replaces [`START_PAUSE_MAX`] while a move waits for the mailbox.
+const MOVING_START_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The longest pause before rejected tells are offered again.
+const OFFER_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The supervisor of one key in one epoch.
 struct Supervisor {
@@ -34,6 +38,8 @@ struct Supervisor {
     context: ActorContext,
     inbox: Arc<Inbox>,
     registration: Registration,
+    /// True once the key has moved and this node runs the tells that it kept.
+    is_extended: bool,
 }
 
 /// Starts the supervisor of a new mailbox. Returns false if the tenure has ended.
@@ -53,6 +59,7 @@ pub(super) fn start(
         context,
         inbox: Inbox::new(queue, engine.env.clock.clone(), kind.options.idle),
         registration,
+        is_extended: false,
     };
     engine.env.tasks.spawn(Role::KeyedActor, supervisor.run(seat));
     true
@@ -71,9 +78,9 @@ impl Supervisor {
     async fn run(mut self, seat: OwnedSemaphorePermit) {
         let stopped = self.engine.node.stopped.clone();
         let run = async {
-            let mut kept = self.run_tenure(Some(seat)).await;
-            while !kept.is_empty() {
-                kept = Box::pin(self.run_kept(kept)).await;
+            let kept = self.run_tenure(Some(seat)).await;
+            if !kept.is_empty() {
+                Box::pin(self.run_kept(kept)).await;
             }
         };
         tokio::select! {
@@ -83,7 +90,7 @@ impl Supervisor {
         }
     }
 
-    /// Serves the mailbox, and then hands it over. Returns the tells if the next owner cannot run them.
+    /// Serves the mailbox, and then hands it over. Returns the tells if this node must run them, at most once.
     async fn run_tenure(&self, seat: Option<OwnedSemaphorePermit>) -> Vec<Letter> {
         let progress = &self.registration.progress;
         let served = CancellationToken::new();
@@ -98,7 +105,7 @@ impl Supervisor {
         let hand_over = async {
             self.while_open(served.cancelled()).await;
             let mut tells = self.close_queue().await;
-            if Box::pin(self.must_keep(&mut tells)).await {
+            if !self.is_extended && Box::pin(self.must_keep(&mut tells)).await {
                 progress.forwarded.cancel();
                 return tells;
             }
@@ -106,15 +113,34 @@ impl Supervisor {
             let forward = async {
                 let rejected = self.target.forward(&self.engine, tells, &self.context.tenure).await;
                 progress.forwarded.cancel();
-                rejected
+                Box::pin(self.offer_again(rejected)).await;
             };
             let stop = async {
                 served.cancelled().await;
                 progress.stopped.cancel();
             };
-            join(forward, stop).await.0
+            join(forward, stop).await;
+            Vec::new()
         };
         join(serve, hand_over).await.1
+    }
+
+    /// Retries rejected tells until an owner accepts them. At the end of a shutdown, the rest counts as dropped.
+    ///
+    /// They cannot run here: the next actor may have started, and the hooks of a second one would overwrite its state.
+    async fn offer_again(&self, mut tells: Vec<Letter>) {
+        if tells.is_empty() {
+            return;
+        }
+        let Target { kind, key } = &self.target;
+        tracing::warn!(%kind, %key, count = tells.len(), "an actor's next owner cannot read some messages; the node keeps retrying");
+
+        let expired = &self.activity().phases.expired;
+        let mut pause = LOOK_EVERY;
+        while !tells.is_empty() && expired.run_until_cancelled(self.clock().sleep(pause)).await.is_some() {
+            tells = self.target.forward(&self.engine, tells, &self.context.tenure).await;
+            pause = (pause * 2).min(OFFER_PAUSE_MAX);
+        }
     }
 
     /// The borrow is mutable only because a message need not be `Sync`.
@@ -127,7 +153,7 @@ impl Supervisor {
     }
 
     /// Runs tells after their key has moved. If a later actor may be running, the rest is soon offered to it again.
-    async fn run_kept(&mut self, tells: Vec<Letter>) -> Vec<Letter> {
+    async fn run_kept(&mut self, tells: Vec<Letter>) {
         let Target { kind, key } = &self.target;
         tracing::info!(%kind, %key, count = tells.len(), "an actor's next owner cannot read its messages, so they run here");
         let (sender, queue) = mpsc::channel(tells.len());
@@ -137,18 +163,16 @@ impl Supervisor {
         drop(sender);
         self.inbox = Inbox::new(queue, self.engine.env.clock.clone(), self.kind.options.idle);
         self.context.tenure = self.context.tenure.extended();
+        self.is_extended = true;
 
         let tenure = &self.context.tenure;
         let mut run = std::pin::pin!(self.run_tenure(None));
         tokio::select! {
             biased;
-            kept = &mut run => {
-                tenure.ended.cancel();
-                kept
-            }
+            _ = &mut run => tenure.ended.cancel(),
             () = self.target.overlapped(&self.engine, tenure) => {
                 tenure.ended.cancel();
-                run.await
+                run.await;
             }
         }
     }
@@ -265,9 +289,10 @@ impl Supervisor {
         stop: &CancellationToken,
     ) -> ControlFlow<()> {
         let Some(running) = actor else {
-            *actor = Box::pin(self.start_actor(failing_since, stop)).await;
-            let gives_way = actor.is_none() && stop.is_cancelled();
-            return if gives_way { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+            if self.while_open(Box::pin(self.wait_until_alone())).await.is_some() {
+                *actor = Box::pin(self.start_actor(failing_since, stop)).await;
+            }
+            return ControlFlow::Continue(());
         };
         match running.serve(&self.inbox, self.while_open(self.stop_requested(stop))).await {
             Served::Idle => return ControlFlow::Break(()),
@@ -281,6 +306,13 @@ impl Supervisor {
             }
         }
         ControlFlow::Continue(())
+    }
+
+    /// Delays a start after a move, because the next owner may have registered the kind since it was asked.
+    async fn wait_until_alone(&self) {
+        while self.is_extended && !self.target.is_alone(&self.engine, &self.context.tenure).await {
+            self.clock().sleep(LOOK_EVERY).await;
+        }
     }
 
     /// A failed start hook fails an ask. A tell has no caller who could retry it, so it waits for another start.
@@ -311,7 +343,9 @@ impl Supervisor {
 
         let now = self.clock().monotonic();
         let pause = now.saturating_sub(*failing_since.get_or_insert(now)).clamp(LOOK_EVERY, START_PAUSE_MAX);
-        if is_tell {
+        if is_tell && stop.is_cancelled() {
+            self.while_open(self.clock().sleep(pause.min(MOVING_START_PAUSE_MAX))).await;
+        } else if is_tell {
             self.while_open(stop.run_until_cancelled(self.clock().sleep(pause))).await;
         } else if let Some(receipt) = take_receipt() {
             receipt.respond(Err(EngineError::Transport { backend: "actor", kind: BackendErrorKind::Other, message }));

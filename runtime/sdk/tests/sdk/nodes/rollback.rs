@@ -6,6 +6,7 @@ use crate::nodes::rig::{PATIENCE, Rig, pass, until};
 use leasehold_core::partition::PartitionFamily;
 use leasehold_sdk::{ActorContext, ActorMessage, Actors, KeyedActor};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
@@ -127,31 +128,79 @@ async fn a_message_that_outlasts_the_wait_overlaps_an_older_node_for_five_second
     assert!((4 * SECOND..=5 * SECOND).contains(&(cancelled - moved)), "{:?}", cancelled - moved);
 }
 
+/// Starts a mixed cluster whose node 0 cannot decode `Relay`.
+async fn cluster_with_older_list() -> (Rig, Arc<Database>) {
+    let rig = mixed_cluster().await;
+    let database = Database::serve(&rig.nodes[1..]);
+    let rows = database.clone();
+    let load = move |context: ActorContext| OlderList(rows.row(context.key()));
+    Actors::new(rig.nodes[0].engine.clone()).on("list", load).unwrap();
+    (rig, database)
+}
+
 #[tokio::test(start_paused = true)]
-async fn a_tell_that_an_older_node_cannot_decode_runs_on_the_stopping_node() {
-    // The longer mailbox outlasts the wait before the move.
-    for (backlog, runs_before_the_move) in [(12, true), (19, false)] {
-        let rig = mixed_cluster().await;
-        let database = Database::serve(&rig.nodes[1..]);
-        let rows = database.clone();
-        let load = move |context: ActorContext| OlderList(rows.row(context.key()));
-        Actors::new(rig.nodes[0].engine.clone()).on("list", load).unwrap();
+async fn a_tell_that_an_older_node_cannot_decode_runs_before_the_move_or_is_reported_as_dropped() {
+    // The longest mailbox outlasts the wait before the move.
+    for (backlog, outage, runs) in [(12, 0, true), (0, 12, true), (25, 0, false)] {
+        let (rig, database) = cluster_with_older_list().await;
         let key = rig.nodes[1].key();
         let witness = rig.nodes[0].key();
+        database.is_down.store(outage > 0, Ordering::SeqCst);
         push(&rig.nodes[1], &key, 0..backlog).await;
-        for _ in 0..3 {
-            list(&rig.nodes[1], &key).tell(Relay(1, witness.clone())).await.unwrap();
-        }
+        list(&rig.nodes[1], &key).tell(Relay(1, witness.clone())).await.unwrap();
         push(&rig.nodes[1], &key, backlog..backlog + 1).await;
 
         let moved = async {
+            pass(outage * SECOND).await;
+            database.is_down.store(false, Ordering::SeqCst);
             until("the key moves", || rig.nodes[0].owns(&key)).await;
-            assert_eq!(database.row(&key), up_to(backlog + u32::from(runs_before_the_move)));
+            database.row(&key)
         };
-        tokio::join!(moved, shut_down(&rig.nodes[1]));
-        assert_eq!(database.row(&key), up_to(backlog + 1));
-        assert_eq!(list(&rig.nodes[0], &witness).ask(Push(2), PATIENCE).await.unwrap(), [1, 1, 1, 2]);
+        let (saved, report) = tokio::join!(moved, rig.nodes[1].engine.shutdown_gracefully(30 * SECOND));
+
+        assert_eq!(database.row(&key), saved, "the old owner saved after the move");
+        assert_eq!(report.dropped_messages, u64::from(!runs));
+        assert_eq!(list(&rig.nodes[0], &key).ask(Push(backlog + 1), PATIENCE).await.unwrap(), up_to(backlog + 2));
+        let relayed = list(&rig.nodes[0], &witness).ask(Push(2), PATIENCE).await.unwrap();
+        assert_eq!(relayed, if runs { vec![1, 2] } else { vec![2] });
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_tell_waits_for_a_later_owner_and_lets_readable_tells_pass() {
+    let (mut rig, _) = cluster_with_older_list().await;
+    let key = rig.nodes[1].key();
+    let address = list(&rig.nodes[1], &key);
+    push(&rig.nodes[1], &key, 0..40).await;
+    address.tell(Relay(1, key.clone())).await.unwrap();
+    push(&rig.nodes[1], &key, 40..41).await;
+    rig.leave(1).await;
+    pass(20 * SECOND).await;
+    assert_eq!(address.ask(Push(41), PATIENCE).await.unwrap(), up_to(42));
+
+    rig.add_node(true).await;
+    Database::serve(&rig.nodes[2..]);
+    pass(SECOND).await;
+    rig.leave(0).await;
+    pass(20 * SECOND).await;
+    assert_eq!(list(&rig.nodes[2], &key).ask(Push(2), PATIENCE).await.unwrap(), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_old_owner_starts_no_actor_after_an_older_node_has_registered_the_kind() {
+    let rig = mixed_cluster().await;
+    let database = Database::serve(&rig.nodes[1..]);
+    let key = rig.nodes[1].key();
+    database.is_down.store(true, Ordering::SeqCst);
+    push(&rig.nodes[1], &key, 0..3).await;
+    rig.leave(1).await;
+    pass(2 * SECOND).await;
+
+    Database::serve(&rig.nodes[..1]);
+    pass(2 * SECOND).await;
+    database.is_down.store(false, Ordering::SeqCst);
+    pass(20 * SECOND).await;
+    assert_eq!(list(&rig.nodes[0], &key).ask(Push(3), PATIENCE).await.unwrap(), up_to(4));
 }
 
 #[tokio::test(start_paused = true)]
