@@ -3,7 +3,7 @@
 //! Every file that git tracks or would track is looked at:
 //!
 //! * **any text**: no space at the end of a line;
-//! * **Rust** ([`rust`]): module doc first, at most 500 lines, no module named after nothing,
+//! * **Rust** ([`rust`]): module doc first, at most 500 lines of code, no module named after nothing,
 //!   no waiting by the clock in tests, no doc comment that opens as a question, no raw markup in a page,
 //!   no `#[async_trait]` on the engine's implementations;
 //! * **the product's Rust** ([`circles`]): no circle of imports, and no import from a higher layer of `actors`;

@@ -60,11 +60,14 @@ fn unsafe_markup(text: &str) -> impl Iterator<Item = Finding> {
     })
 }
 
+/// Limits the lines of code. Blank lines and `//` comments do not count, so the limit never discourages them.
 fn length(text: &str) -> Option<Finding> {
-    let lines = text.lines().count();
+    let lines = text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with("//")).count();
     let waived = text.lines().take(WAIVER_LINES).any(|line| waives(line, "long"));
     (lines > MAX_LINES && !waived).then(|| {
-        Finding::file(format!("{lines} lines, more than {MAX_LINES}: split it, or say `// tidy: long because ...`"))
+        Finding::file(format!(
+            "{lines} lines of code, more than {MAX_LINES}: split it, or say `// tidy: long because ...`"
+        ))
     })
 }
 
@@ -169,13 +172,22 @@ mod tests {
 
     #[test]
     fn a_long_file_needs_a_reason_near_its_top() {
-        let body = "//! Doc.\n".repeat(MAX_LINES);
+        let body = "call();\n".repeat(MAX_LINES);
         assert!(length(&body).is_none());
-        let long = body + "//! One more.\n";
+        let long = body + "one_more();\n";
         assert!(length(&long).is_some());
         let reason = "// tidy: long because it is one table\n";
         assert!(length(&format!("//! Doc.\n{reason}{long}")).is_none());
         assert!(length(&format!("{long}{reason}")).is_some());
+    }
+
+    #[test]
+    fn comments_and_blank_lines_do_not_count_toward_the_length() {
+        let body = "//! Doc.\n/// Doc.\n    // Reason.\n\n    call();\n".repeat(MAX_LINES);
+        assert_eq!(length(&body), None);
+
+        let finding = length(&format!("{body}call(); // Reason.\n")).unwrap();
+        assert!(finding.message.starts_with("501 lines of code"), "{}", finding.message);
     }
 
     #[test]
