@@ -74,8 +74,8 @@ class Pages:
             return f"{UNSEARCHED}# `{path}`\n\n`````{path.suffix[1:]}\n{text}\n`````\n"
         if path == CONTENTS:
             text = contents(text, self.references)
-        # The contents and the decisions repeat the titles of features, and would hide the pages that explain them.
-        head = UNSEARCHED if path == CONTENTS or path.match("docs/adr/*") else ""
+        # The contents and the design documents repeat the titles of features, and would hide the guides.
+        head = UNSEARCHED if path == CONTENTS or path.match("docs/design/*") else ""
         return head + translate(text, partial(self.relink, path))
 
     def relink(self, page: Path, link: str) -> str:

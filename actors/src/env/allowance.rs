@@ -1,4 +1,5 @@
-//! Sizes the calls to a store by what it has lately done in about a second (ADR 0083).
+//! Sizes the calls to a store by what it has lately done in about a second.
+//! See `docs/design/storage.md#slow-stores`.
 //!
 //! A size is in bytes, and a row counts as [`ROW`] bytes. Small calls show the store's distance, which shrinks nothing.
 

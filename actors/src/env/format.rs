@@ -1,4 +1,5 @@
-//! Keeps the store's format as this node knows it (ADR 0042).
+//! Keeps the store's format as this node knows it.
+//! See `docs/design/compatibility.md#store-formats`.
 //!
 //! A node that serves beside older programs must write only what they know. It reads the store's format after each
 //! heartbeat and after each takeover, until that is the newest.

@@ -1,4 +1,5 @@
-//! Admits new work at the rate of a slow store, and leaves room for the work that runs (ADR 0083).
+//! Admits new work at the rate of a slow store, and leaves room for the work that runs.
+//! See `docs/design/storage.md#slow-stores`.
 //!
 //! It is a leaky bucket, and acts only while the allowance of commits is reduced.
 

@@ -4,7 +4,8 @@
 //! difference is a *step*, which begins a new *era*.
 //!
 //! Dates follow a step at once. Leases, backoffs and attempt timeouts must keep their length. A partition
-//! shifts them by the offset between the eras (ADR 0017).
+//! shifts them by the offset between the eras.
+//! See `docs/design/write-path.md#clocks`.
 
 use leasehold_backend::Clock;
 use leasehold_core::time::TimestampMs;

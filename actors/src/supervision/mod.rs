@@ -1,4 +1,5 @@
-//! Gives every actor and task of a node an owner, and records their failures (ADR 0081).
+//! Gives every actor and task of a node an owner, and records their failures.
+//! See `docs/design/write-path.md#supervision`.
 //!
 //! A [`Child`] is a linked actor that its supervisor restarts by the policy of [`Restarts`]. [`Tasks`] end with their
 //! owner, and report a panic to it. The [`Tree`] counts both by [`Role`], for people to see.

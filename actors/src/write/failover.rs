@@ -1,4 +1,5 @@
-//! Keeps a failover of the store from separating an intent's cause from its effect (ADR 0096).
+//! Keeps a failover of the store from separating an intent's cause from its effect.
+//! See `docs/design/cluster.md#store-failovers`.
 //!
 //! | danger | protection |
 //! |---|---|

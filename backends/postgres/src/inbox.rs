@@ -30,7 +30,7 @@
 //! A transaction that has notified takes a lock when it commits that there is
 //! once per *server*, over all databases, and holds it until its commit is on
 //! disk. Such transactions commit one after the other and share no disk sync:
-//! with 16 connections a fifth to a third as many as otherwise (ADR 6).
+//! with 16 connections a fifth to a third as many as otherwise.
 //! So the word is not part of [`create`]: say it in the transaction where
 //! commits are few, after it where there are many. A statement that only
 //! notifies writes nothing and holds the lock for as good as no time.

@@ -1,4 +1,5 @@
-//! Judges from the reclaims that a task has used whether it may be crashing its workers (ADR 0044).
+//! Judges from the reclaims that a task has used whether it may be crashing its workers.
+//! See `docs/design/workers.md#poison-tasks`.
 
 use leasehold_contract::Assignment;
 

@@ -1,7 +1,8 @@
 //! Keeps tasks apart that have used half their reclaims. One may be crashing its workers.
 //!
 //! A crash counts against every lease that the process holds. So the others wait at the engine, not in the fleet.
-//! They go back unstarted, because a delay would reset their count. ADR 0044 explains the times.
+//! They go back unstarted, because a delay would reset their count.
+//! `docs/design/workers.md#poison-tasks` explains the times.
 
 use crate::lease::Lease;
 use crate::reclaims::Suspect;

@@ -29,7 +29,8 @@ const CONFIG: PartitionConfig =
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*' \
                       AND name != 'nodes' AND name != 'bench_writes'";
 
-/// The table `kept` has the counts of a partition's ended executions (ADR 0074). They are written once for so many ends.
+/// The table `kept` has the counts of a partition's ended executions. They are written once for so many ends.
+/// See `docs/design/observability.md#counts`.
 const ENDS_PER_COUNTS: f64 = 16.0;
 
 /// The most bytes of such a row with one lane and one kind.

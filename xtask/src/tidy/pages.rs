@@ -1,13 +1,14 @@
 //! Checks the Markdown files.
 //!
 //! Every relative link names a file or folder, and every anchor a heading. Every page in `docs/` stands in the index,
-//! and one with Rust code stands in the list of doc tests. The decisions have an index of their own.
+//! and one with Rust code stands in the list of doc tests. The design documents have their own index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, numbered};
 
 const INDEX: &str = "docs/README.md";
+const DESIGN_INDEX: &str = "docs/design/README.md";
 const DOC_TESTS: &str = "runtime/node/src/manual.rs";
 
 /// The Markdown files by path, and the list of doc tests.
@@ -44,10 +45,11 @@ impl Pages {
                     findings.push((path.as_str(), Finding::line(*line, format!("the link `{link}` {fault}"))));
                 }
             }
-            let Some(name) = path.strip_prefix("docs/").filter(|name| !name.starts_with("adr/")) else { continue };
+
+            let Some((index_path, name)) = index_entry(path) else { continue };
             let lists = |index: &Page| index.links.iter().any(|(_, link)| link == name);
-            if path != INDEX && !self.pages.get(INDEX).is_some_and(lists) {
-                findings.push((path, Finding::file(format!("{INDEX} does not list this page"))));
+            if path != INDEX && !self.pages.get(index_path).is_some_and(lists) {
+                findings.push((path, Finding::file(format!("{index_path} does not list this page"))));
             }
             if page.has_rust && !self.doc_tests.contains(&format!("/{path}\"")) {
                 findings.push((path, Finding::file(format!("its Rust code is not compiled; add it to {DOC_TESTS}"))));
@@ -96,6 +98,14 @@ impl Page {
             repeats += 1;
             anchor = format!("{first}-{repeats}");
         }
+    }
+}
+
+/// Returns the index that must list a page and the link that it must use, or `None` for a page outside `docs/`.
+fn index_entry(path: &str) -> Option<(&'static str, &str)> {
+    match path.strip_prefix("docs/design/") {
+        Some(name) if path != DESIGN_INDEX => Some((DESIGN_INDEX, name)),
+        _ => path.strip_prefix("docs/").map(|name| (INDEX, name)),
     }
 }
 
@@ -158,6 +168,15 @@ mod tests {
     }
 
     #[test]
+    fn design_documents_are_listed_in_their_own_index() {
+        let check = |index, design| messages(&[("docs/design/a.md", ""), (INDEX, index), (DESIGN_INDEX, design)]);
+
+        assert!(check("[Design](design/README.md)", "[a](a.md)").is_empty());
+        assert_eq!(check("[Design](design/README.md)", ""), ["docs/design/README.md does not list this page"]);
+        assert_eq!(check("", "[a](a.md)"), ["docs/README.md does not list this page"]);
+    }
+
+    #[test]
     fn code_holds_no_links() {
         assert!(messages(&[("a.md", "`f[0](x)`\n```text\n[a](none)\n```\n")]).is_empty());
     }
@@ -166,7 +185,7 @@ mod tests {
     fn a_page_stands_in_the_index_and_its_rust_in_the_doc_tests() {
         let page = ("docs/a.md", "```rust,no_run\n```\n");
         assert_eq!(messages(&[page, (INDEX, ""), (DOC_TESTS, "")]).len(), 2);
-        assert_eq!(messages(&[("docs/recipes/a.md", page.1), ("docs/adr/a.md", page.1), (INDEX, "")]).len(), 2);
+        assert_eq!(messages(&[("docs/recipes/a.md", page.1), (INDEX, "")]).len(), 2);
         assert!(messages(&[page, (INDEX, "[a](a.md)"), (DOC_TESTS, "(\"../docs/a.md\")")]).is_empty());
         assert!(messages(&[("docs/a.md", "```rust,ignore\n```\n"), (INDEX, "[a](a.md)")]).is_empty());
     }

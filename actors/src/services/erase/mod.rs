@@ -1,4 +1,5 @@
-//! Erases the values of settled executions (ADR 0084).
+//! Erases the values of settled executions.
+//! See `docs/design/data.md#erasure`.
 //!
 //! ```text
 //! mark and blank each execution ─▶ its other records ─▶ its events ─▶ losses, audit, samples ─▶ note the end

@@ -1,4 +1,5 @@
-//! Describes what a partition does and waits for, so that a test's clock can skip idle time (ADR 0054).
+//! Describes what a partition does and waits for, so that a test's clock can skip idle time.
+//! See `docs/design/tooling.md#the-test-clock`.
 
 use super::state::State;
 use crate::write::messages::Outlook;

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 const SAMPLES: [&str; 4] =
     ["fp7-6f1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d", "6f1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d", "1", "http://127.0.0.1:7420"];
 
-/// Lists the pages below a path, without the records of past decisions.
+/// Lists the pages below a path.
 fn pages(path: PathBuf) -> Vec<PathBuf> {
-    if path.is_dir() && !path.ends_with("adr") {
+    if path.is_dir() {
         path.read_dir().unwrap().flat_map(|entry| pages(entry.unwrap().path())).collect()
     } else if path.extension().is_some_and(|extension| extension == "md") {
         vec![path]

@@ -1,4 +1,5 @@
-//! `grant_grace`: gives a holder time to report after an outage of the engine (ADR 0082).
+//! `grant_grace`: gives a holder time to report after an outage of the engine.
+//! See `docs/design/workers.md#grace-after-an-outage`.
 //!
 //! The owner sends it before any other command about an overdue lease. It defers the lapse, the timeout and the
 //! deadline of a live lease, or else a lingering lease and a kept slot. It revives nothing.

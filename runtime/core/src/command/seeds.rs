@@ -1,4 +1,5 @@
-//! Derives the seed of each execution that the engine creates (ADR 0095).
+//! Derives the seed of each execution that the engine creates.
+//! See `docs/design/workflows.md#idempotency-keys-of-steps`.
 //!
 //! Work that is created again after a restore must get the same seed, so no new id, lease, current time or journal
 //! position is hashed. Different work must get different seeds, so whatever lets an origin occur twice is counted.

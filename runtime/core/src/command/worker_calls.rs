@@ -46,7 +46,8 @@ fn shows_overrun(command: &Command, execution: &Execution, now: TimestampMs) -> 
 }
 
 impl ExpireExecution {
-    /// Returns the timeout that the partition must decide before this command (ADR 0092).
+    /// Returns the timeout that the partition must decide before this command.
+    /// See `docs/design/workers.md#attempt-timeouts`.
     #[doc(hidden)]
     pub fn triggered_by(command: &Command, execution: &Execution, context: &Context) -> Option<Self> {
         let lease = execution.lease.as_ref()?;

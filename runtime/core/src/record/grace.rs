@@ -1,4 +1,5 @@
-//! Keeps the extra time that a lease gets after an outage of the engine (ADR 0082).
+//! Keeps the extra time that a lease gets after an outage of the engine.
+//! See `docs/design/workers.md#grace-after-an-outage`.
 
 use super::{Execution, Extension, Lease, Tag};
 use crate::ids::LeaseEpoch;

@@ -1,4 +1,5 @@
-//! Defines the seed from which SDKs derive the idempotency keys of an execution's steps (ADR 0095).
+//! Defines the seed from which SDKs derive the idempotency keys of an execution's steps.
+//! See `docs/design/workflows.md#idempotency-keys-of-steps`.
 
 use super::{Execution, Extension, Tag};
 use crate::error::EngineError;

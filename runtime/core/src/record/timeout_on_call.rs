@@ -1,4 +1,5 @@
-//! Marks a lease whose attempt timeout takes effect at the worker's next renewal, instead of on a timer (ADR 0092).
+//! Marks a lease whose attempt timeout takes effect at the worker's next renewal, instead of on a timer.
+//! See `docs/design/workers.md#attempt-timeouts`.
 //!
 //! A timer cannot tell a hung handler from a dead worker. A renewal after the time limit proves that the handler runs.
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Wall time and monotonic time jump together, so the engine sees time that has passed, and no step (ADR 0017).
+/// Wall time and monotonic time jump together, so the engine sees time that has passed, and no step.
+/// See `docs/design/write-path.md#clocks`.
 #[derive(Debug)]
 pub(super) struct SkippingClock {
     start: TimestampMs,

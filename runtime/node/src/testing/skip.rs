@@ -1,4 +1,5 @@
-//! Skips the time in which nothing happens (ADR 0054).
+//! Skips the time in which nothing happens.
+//! See `docs/design/tooling.md#the-test-clock`.
 //!
 //! A node has *settled* when all has happened that needs no time. The clock then jumps to the next alarm of a
 //! partition, and the node settles again. No jump passes an alarm, so timers fire in order and none is late.

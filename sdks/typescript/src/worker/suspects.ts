@@ -1,6 +1,6 @@
 // Keeps tasks apart that have used half their reclaims. One may crash its workers, and must not take the others along.
 // A crash counts against every lease that a worker holds. So a suspect starts only once no poll is open and all other
-// suspects are back at the server. ADR 0044 explains the times.
+// suspects are back at the server. `docs/design/workers.md#poison-tasks` explains the times.
 import { type Deferred, deferred, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Lease } from "./lease.js";

@@ -1,4 +1,5 @@
-//! Keeps the stored counts of a partition's ended executions exact, and moves them up now and then (ADR 0074).
+//! Keeps the stored counts of a partition's ended executions exact, and moves them up now and then.
+//! See `docs/design/observability.md#counts`.
 
 use super::ledger::Ledger;
 use crate::env::Env;

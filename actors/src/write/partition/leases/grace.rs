@@ -1,4 +1,5 @@
-//! Gives an overdue lease its grace after a load or a stall, before anything else is decided about it (ADR 0082).
+//! Gives an overdue lease its grace after a load or a stall, before anything else is decided about it.
+//! See `docs/design/workers.md#grace-after-an-outage`.
 
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;

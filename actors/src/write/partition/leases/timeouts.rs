@@ -1,4 +1,5 @@
-//! Times an attempt out when its worker renews it after the time limit (ADR 0092).
+//! Times an attempt out when its worker renews it after the time limit.
+//! See `docs/design/workers.md#attempt-timeouts`.
 
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;

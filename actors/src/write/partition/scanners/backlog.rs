@@ -1,4 +1,5 @@
-//! Holds the ready executions that were read before their claims (ADR 0074).
+//! Holds the ready executions that were read before their claims.
+//! See `docs/design/storage.md#reading-ahead`.
 //!
 //! Each group has a *shelf*. A scan leaves its records there, encoded, which takes a fraction of their room in the
 //! cache. Payloads follow for the first ones. A shelf that is too full drops what runs last.

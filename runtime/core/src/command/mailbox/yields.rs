@@ -1,4 +1,5 @@
-//! Lets a message that nobody waits for give way in a deadlock, instead of failing for good (ADR 0085).
+//! Lets a message that nobody waits for give way in a deadlock, instead of failing for good.
+//! See `docs/design/actors.md#deadlocks`.
 //!
 //! ```text
 //! a probe passes ── the waiting ask is noted ──▶ an ask fails as `deadlock` ──▶ the method does not catch that

@@ -1,4 +1,5 @@
-//! Holds the slots of keys that have no record, in pages of their policy (ADR 0073).
+//! Holds the slots of keys that have no record, in pages of their policy.
+//! See `docs/design/limits.md#pooled-slots`.
 
 use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};

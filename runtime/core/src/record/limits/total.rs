@@ -1,4 +1,5 @@
-//! Defines the total of a quota policy: a concurrency and a rate over all its keys (ADR 0089).
+//! Defines the total of a quota policy: a concurrency and a rate over all its keys.
+//! See `docs/design/limits.md#a-total-across-keys`.
 //!
 //! ```text
 //! execution ── Waiter ──▶ quota of its key ── WaitingKey ──▶ total

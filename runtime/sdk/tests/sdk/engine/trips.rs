@@ -1,4 +1,5 @@
-//! Counts the store's round trips with and without each path that only saves a read. ADR 0024 lists the counts.
+//! Counts the store's round trips with and without each path that only saves a read.
+//! `docs/design/storage.md#saved-reads` lists the counts.
 
 use crate::engine::rig::Rig;
 use leasehold_contract::Suspension;

@@ -1,6 +1,6 @@
 """Starts tasks that have used half their reclaims apart, so that only the one that kills workers uses up the rest.
 
-ADR 0044 explains the times.
+`docs/design/workers.md#poison-tasks` explains the times.
 """
 
 from __future__ import annotations
