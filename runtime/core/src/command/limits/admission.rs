@@ -1,4 +1,7 @@
-//! Holds executions to the rulings of their limits, in their own partition.
+//! Enforces the admission results of budgets and quota policies in the execution's own partition.
+//!
+//! A limit and an execution never share a commit, so each execution keeps a counter, `turn`, that grows with every
+//! admission and every wait. A slot's ticket is valid only while it is above that counter, so it is used at most once.
 
 use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};
@@ -22,7 +25,7 @@ fn set_gate(view: &mut View<'_>, execution: &Execution, gate: Gate) {
     view.put_execution(Arc::new(next));
 }
 
-/// Refuses any lease or grant that passes by admission, and ends the seats and waits that a change has outdated.
+/// Refuses a staged lease or grant that bypassed admission, and clears the slot and waiter marks that no longer apply.
 pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     let mut outdated = Vec::new();
     for change in view.staged() {
@@ -31,24 +34,26 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
         if old.needs_admission() && new.is_taken() && gate.turn == old.gate().turn {
             return Err(NEEDS_ADMISSION);
         }
+
         gate.seated &= new.is_taken();
         if gate.waits_for.is_some() {
             let waits = new.vector().public_state() == PublicState::RateLimited || new.vector().is_reclaimable();
             gate.waits_for = gate.waits_for.filter(|_| waits);
-            // A new place among the waiters never has the name of an earlier one.
+            // The rank is part of a waiter's key. Advance the turn, so the new entry never reuses an earlier key.
             gate.turn += u64::from(old.rank() != new.rank());
         }
         if gate != new.gate() {
             outdated.push((Arc::clone(new), gate));
         }
     }
+
     for (execution, gate) in outdated {
         set_gate(view, &execution, gate);
     }
     Ok(())
 }
 
-/// Decides a claim or a grant that the limits of its execution allow.
+/// Runs a claim or a grant that the execution's limits have admitted, and uses up its ticket.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Admitted {
     /// The execution.
@@ -71,6 +76,7 @@ impl Step for Admitted {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Box<Reply>, Halt> {
         let needed = view.view.find_execution(self.execution_id).is_some_and(|found| found.needs_admission());
         let reply = self.command.rule(view, on)?;
+
         if let Some(taken) = view.view.find_execution(self.execution_id).filter(|found| needed && found.is_taken()) {
             let turn = self.ticket.unwrap_or(taken.gate().turn + 1);
             if turn <= taken.gate().turn {
@@ -82,9 +88,10 @@ impl Step for Admitted {
     }
 }
 
-/// Ranks work that a rate limit has admitted before from the time of its return. Its age would let it starve all others.
+/// Re-ranks a rate-limited execution that has run before, as if it were submitted when it became ready again.
 ///
-/// It keeps that place until its next run. A lost lease keeps the place that it had.
+/// With its original age it would always go first and starve the others. It keeps the new rank until its next run. An
+/// execution that lost its lease keeps its old rank.
 fn queue_again(blocked: &mut Execution, before: &Execution) -> Result<(), EngineError> {
     let Some(attempt) = before.attempt.as_ref().filter(|_| before.vector().is_eligible()) else { return Ok(()) };
     let ran_until = attempt.ended_at.or(attempt.suspended_at).unwrap_or(attempt.started_at);
@@ -110,10 +117,13 @@ impl Step for HoldBack {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, execution_id, limit) = (&mut view.view, self.execution_id, self.refusal.limit);
+        let view = &mut view.view;
+        let execution_id = self.execution_id;
+        let limit = self.refusal.limit;
         let Some(before) = view.find_execution(execution_id).filter(|found| found.needs_admission()) else {
             return Ok(());
         };
+
         if before.vector().is_eligible() {
             let reason = match limit {
                 LimitId::Budget(_) => AdmissionBlock::WaitingForBudget,
@@ -122,6 +132,7 @@ impl Step for HoldBack {
             let detail = Some(self.refusal.for_key(before.quota_key()?));
             BlockExecution { execution_id, reason, detail }.decide(view, on.context)?;
         }
+
         let mut blocked = Arc::unwrap_or_clone(view.execution(execution_id)?);
         if self.refusal.is_by_rate() && view.format() >= Format::FIVE {
             queue_again(&mut blocked, &before)?;
@@ -131,14 +142,14 @@ impl Step for HoldBack {
     }
 }
 
-/// Offers waiters to workers again, and answers the number that still waited. They hold no slot yet.
+/// Offers waiting executions to workers again, and returns how many were still waiting. They hold no slot yet.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct WakeWaiters {
     /// The partition that decides.
     pub home: Partition,
     /// The waiters.
     pub waiters: Vec<Waiter>,
-    /// The one that is also aged, so that no more urgent work takes its room.
+    /// A waiter that is also aged, so that higher-priority work does not take the capacity that it was woken for.
     pub aged: Option<ExecutionId>,
 }
 
@@ -152,12 +163,14 @@ impl Step for WakeWaiters {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<u64, Halt> {
-        let (view, mut woken) = (&mut view.view, 0);
+        let view = &mut view.view;
+        let mut woken = 0;
         for waiter in &self.waiters {
             let execution_id = waiter.execution_id;
             let Some(found) = view.find_execution(execution_id).filter(|found| found.waiter() == Some(*waiter)) else {
                 continue;
             };
+
             let called = matches!(waiter.limit, LimitId::Quota(_));
             set_gate(view, &found, Gate { turn: waiter.turn, called, ..Gate::default() });
             if found.vector().is_runnable() {
@@ -173,7 +186,7 @@ impl Step for WakeWaiters {
     }
 }
 
-/// Voids the tickets of slots whose executions do not run, and answers the effects that free them.
+/// Finds slots whose executions are not running, invalidates their tickets, and returns the effects that free them.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AuditSlots {
     /// The partition that decides.
@@ -198,14 +211,15 @@ impl Step for AuditSlots {
         for &(id, slot) in &self.slots {
             let execution = view.view.find_execution(id);
             let seated = execution.as_deref().is_some_and(Execution::is_taken);
-            let kept = execution.as_deref().map(Execution::extension::<Lingering>).transpose()?.flatten();
+            let lingering = execution.as_deref().map(Execution::extension::<Lingering>).transpose()?.flatten();
             let unused = execution.filter(|found| slot.ticket > found.gate().turn);
             if let Some(found) = &unused {
                 // An execution that runs under an earlier ticket takes this one over.
                 set_gate(&mut view.view, found, Gate { turn: slot.ticket, seated, ..found.gate() });
             }
-            // Only its own timer frees a kept slot, because after an outage the slot must first get its grace.
-            if !seated && kept.is_none() {
+
+            // Only its own timer frees a lingering slot, because after an outage the slot first gets a grace period.
+            if !seated && lingering.is_none() {
                 effects.push(Effect::Revoke(self.id, id, slot, unused.is_some()));
             }
         }

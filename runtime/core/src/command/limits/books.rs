@@ -1,4 +1,7 @@
-//! Opens the records of limits for one step, and stages those that changed together with their alarms.
+//! Holds working copies of the budget and quota records that one command edits.
+//!
+//! A rule opens records through `Books` and changes them freely. `Books::close` then stages those that changed, and
+//! updates what derives from them: versions, alarms and totals.
 
 use super::pool::Pool;
 use crate::decision::Context;
@@ -13,9 +16,10 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-/// Records before and after.
+/// The opened records, each as (original, working copy).
 type Open<T> = BTreeMap<RecordKey, (Arc<T>, T)>;
 
+/// The limit records that the current command has opened.
 pub(super) struct Books<'a, 'v> {
     pub view: &'a mut View<'v>,
     pub now: TimestampMs,
@@ -28,6 +32,7 @@ pub(super) struct Books<'a, 'v> {
     contenders: BTreeMap<QuotaPolicyId, Contenders>,
 }
 
+/// Returns the working copy of a record. `unused` gives the key, and the initial value if nothing is stored.
 fn edit<'a, T: Named + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused: T) -> &'a mut T {
     let (_, record) = open.entry(unused.key()).or_insert_with_key(|key| {
         let old: Arc<T> = view.named(key).unwrap_or_else(|| Arc::new(unused));
@@ -40,7 +45,7 @@ fn changed<T: PartialEq>(open: Open<T>) -> impl Iterator<Item = (RecordKey, T)> 
     open.into_iter().filter_map(|(key, (old, new))| (*old != new).then_some((key, new)))
 }
 
-/// Renews the copy of its policy that a key has. Returns false for any other quota.
+/// Refreshes the copy of the policy's definition in a quota key's record. Returns false if `quota` is not for a key.
 fn follow_policy(view: &mut View<'_>, quota: &mut Quota) -> Result<bool, EngineError> {
     let Some(QuotaKey { policy_id, .. }) = quota.quota_key()? else { return Ok(false) };
     let policy = view.named::<Quota>(&LimitId::Quota(policy_id).key());
@@ -50,11 +55,13 @@ fn follow_policy(view: &mut View<'_>, quota: &mut Quota) -> Result<bool, EngineE
 /// Stages a record or its deletion, and moves its alarm along. Returns the earlier version.
 pub(super) fn replace<T: Timed>(view: &mut View<'_>, key: RecordKey, new: Option<T>) -> Option<Arc<T>> {
     let old = view.named::<T>(&key);
-    let (before, after) = (old.as_deref().and_then(T::alarm), new.as_ref().and_then(T::alarm));
+    let before = old.as_deref().and_then(T::alarm);
+    let after = new.as_ref().and_then(T::alarm);
     if before != after {
         let record = |alarm: Alarm| Arc::new(alarm).into_record();
         view.set_derived(before.map(record), after.map(record));
     }
+
     if old.is_some() || new.is_some() {
         view.set(key, new.map(|new| Arc::new(new).into_record()));
     }
@@ -76,7 +83,7 @@ impl<'a, 'v> Books<'a, 'v> {
         }
     }
 
-    /// Returns true if the format in force has tags. Without them, limits follow the rules that older programs have.
+    /// Returns true if the store format has tagged extensions. Without them, limits must behave as in older versions.
     pub fn has_tags(&self) -> bool {
         self.view.format() >= Format::FOUR
     }
@@ -95,7 +102,7 @@ impl<'a, 'v> Books<'a, 'v> {
         self.quotas.contains_key(&key) || self.view.get(&key).is_some()
     }
 
-    /// Opens the quota of a key, under the present terms of its policy. Its pooled slots move into it.
+    /// Opens the quota of a key with its policy's current terms, and moves the key's pooled slots into it.
     pub fn key(&mut self, id: QuotaPolicyId, key: &QuotaKey) -> Result<&mut Quota, EngineError> {
         if !self.quota(id).is_of_key() {
             let range = self.pool.open(self.view, key.policy_id)?;
@@ -107,7 +114,7 @@ impl<'a, 'v> Books<'a, 'v> {
         self.current(id)
     }
 
-    /// Opens a quota. That of a key gets the present terms of its policy.
+    /// Opens a quota. If it belongs to a key, it first gets its policy's current terms.
     pub fn current(&mut self, id: QuotaPolicyId) -> Result<&mut Quota, EngineError> {
         let quota = edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now);
         follow_policy(self.view, quota)?;
@@ -126,7 +133,7 @@ impl<'a, 'v> Books<'a, 'v> {
         quota.audit_by(slot.audit_at);
     }
 
-    /// Opens a quota policy with its contenders. Format 3 does not store them.
+    /// Opens a quota together with its waiter counts by priority. Format 3 does not store those counts.
     pub fn contenders(&mut self, id: QuotaPolicyId) -> Result<(&mut Quota, &mut Contenders), EngineError> {
         let quota = edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now);
         let contenders = match self.contenders.entry(id) {
@@ -156,8 +163,9 @@ impl<'a, 'v> Books<'a, 'v> {
         Ok(())
     }
 
-    /// Stages the changes. A key, or a limit without a definition, goes once nothing depends on it.
+    /// Stages the changes. Deletes the record of a key, or of an undefined limit, once nothing depends on it.
     pub fn close(mut self) -> Result<(), EngineError> {
+        // Waiter counts, totals and the list of pool pages are stored inside quota records, so write them first.
         if self.has_tags() {
             for (id, contenders) in std::mem::take(&mut self.contenders) {
                 contenders.store(self.quota(id))?;
@@ -173,6 +181,7 @@ impl<'a, 'v> Books<'a, 'v> {
             }
             policy.set_pooled_partitions(listed)?;
         }
+
         let Self { view, now, budgets, quotas, slots, .. } = self;
         let wanted = |head: Head| head.created_at.is_some() || head.waiting > 0;
         for (key, mut budget) in changed(budgets) {
@@ -181,14 +190,17 @@ impl<'a, 'v> Books<'a, 'v> {
             budget.head.due_at = budget.next_due(now)?;
             replace(view, key, (wanted(budget.head) || budget.kept_until > now).then_some(budget));
         }
+
         for (key, mut quota) in changed(quotas) {
             let is_key = follow_policy(view, &mut quota)?;
             quota.head.version += 1;
-            let is_passing = is_key || quota.head.created_at.is_none();
-            if is_passing && view.format() >= Format::FOUR && view.get(&key).is_none() {
-                // Such a record comes and goes. A late turn of upkeep must not meet the version that it saw before.
+            let is_transient = is_key || quota.head.created_at.is_none();
+            if is_transient && view.format() >= Format::FOUR && view.get(&key).is_none() {
+                // This record may have existed before. Derive its version from the time, so that a delayed maintenance
+                // command does not match a version that it read from the earlier record.
                 quota.head.version += now.0.unsigned_abs() << 10;
             }
+
             quota.head.due_at = quota.next_due(now)?;
             let stays = if is_key {
                 quota.schedule_key(now)?
@@ -197,6 +209,7 @@ impl<'a, 'v> Books<'a, 'v> {
             };
             replace(view, key, stays.then_some(quota));
         }
+
         for (key, page) in changed(slots) {
             view.set(key, (!page.held.is_empty()).then(|| Arc::new(page).into_record()));
         }

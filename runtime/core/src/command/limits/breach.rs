@@ -1,4 +1,5 @@
-//! Finds the hard breach that amounts cause, and draws its consequences for the budget and the execution.
+//! Detects spending that would exceed a budget's hard limit, records the breach, and decides whether the execution is
+//! suspended or failed.
 
 use super::books::Books;
 use super::reservations;
@@ -10,48 +11,61 @@ use crate::record::limits::{Amounts, Breach, Budget, Stop, StopWork, add};
 /// A hard breach that is not recorded yet.
 pub(super) struct Verdict {
     pub dimension: String,
-    /// The usage and the reservations without the amounts.
+    /// The usage plus the reservations, before this call's amounts.
     pub taken: u64,
     pub limit: u64,
+    /// The order to end the execution's lease, if the budget's `stop_work` asks for that.
     pub stop: Option<Stop>,
-    /// True for a reservation that needs no reset: others hold its room, or the budget is stopped.
+    /// True if a refused reservation can succeed without a reset: other executions have reserved the capacity, or the
+    /// budget is stopped.
     pub may_wait: bool,
-    /// The room that another run of the execution needs: the amounts, and what it has reserved already.
+    /// The capacity that the execution's next run needs: this call's amounts plus its existing reservations.
     needs: Amounts,
 }
 
-fn part(amounts: &Amounts, dimension: &str) -> u64 {
+fn amount_in(amounts: &Amounts, dimension: &str) -> u64 {
     amounts.get(dimension).copied().unwrap_or(0)
 }
 
 impl SpendBudget {
-    /// Returns the amount that this call adds to. What a settlement has spent goes before what others may spend.
+    /// Returns the amount that this call adds to. A settlement ignores reservations, because money already spent takes
+    /// precedence over money that others may spend.
     pub(super) fn base(&self, budget: &Budget, dimension: &str, has_tags: bool) -> u64 {
         if has_tags && self.spending == Spending::Settle { budget.used(dimension) } else { budget.taken(dimension) }
     }
 
-    /// Returns the hard breach that the amounts would cause. A settlement was `promised` those of its reservation.
+    /// Returns the hard breach that the amounts would cause, if any.
+    ///
+    /// For a settlement, `promised` holds the reserved amounts. Spending up to those is not a breach.
     pub(super) fn judge(&self, books: &mut Books<'_, '_>, promised: &Amounts) -> Option<Verdict> {
-        let (budget_id, at, has_tags) = (self.id, books.now, books.has_tags());
-        let (budget, reserves) = (&*books.budget(budget_id), matches!(self.spending, Spending::Reserve(_)));
+        let budget_id = self.id;
+        let at = books.now;
+        let has_tags = books.has_tags();
+        let budget = &*books.budget(budget_id);
+        let reserves = matches!(self.spending, Spending::Reserve(_));
         let is_stopped = reserves && budget.is_stopped();
+
         let (dimension, &amount) = self.amounts.iter().find(|(dimension, amount)| {
-            let is_promised = has_tags && self.spending == Spending::Settle && **amount <= part(promised, dimension);
+            let is_promised =
+                has_tags && self.spending == Spending::Settle && **amount <= amount_in(promised, dimension);
             is_stopped || !(is_promised || budget.fits(dimension, self.base(budget, dimension, has_tags), **amount))
         })?;
-        let limit = if is_stopped { 0 } else { part(&budget.terms.hard_limits, dimension) };
+        let limit = if is_stopped { 0 } else { amount_in(&budget.terms.hard_limits, dimension) };
+
+        // Waiting helps if the execution's needs would fit without the reservations of other executions.
         let mut needs = self.execution_id.map(|id| reservations::sum(books, budget_id, id)).unwrap_or_default();
         add(&mut needs, &self.amounts);
         let budget = &*books.budget(budget_id);
-        let fits_alone = |name: &String| budget.fits(name, budget.used(name), part(&needs, name));
+        let fits_alone = |name: &String| budget.fits(name, budget.used(name), amount_in(&needs, name));
         let may_wait = has_tags && reserves && (is_stopped || self.amounts.keys().all(fits_alone));
+
         let taken = budget.taken(dimension);
         let stop = self.execution_id.filter(|_| budget.terms.stop_work != StopWork::None).map(|execution_id| Stop {
             budget_id,
             execution_id,
             lease_epoch: self.lease_epoch,
             at,
-            // No reset makes room for more than the whole limit.
+            // An amount above the whole limit will not fit after a reset either, so suspending is pointless.
             fails: !may_wait && (budget.terms.stop_work == StopWork::Fail || amount > limit),
             detail: if is_stopped {
                 format!("budget {budget_id} is stopped")
@@ -64,22 +78,29 @@ impl SpendBudget {
 
     /// Records a hard breach.
     pub(super) fn breach(&self, books: &mut Books<'_, '_>, verdict: &Verdict) -> Result<(), EngineError> {
-        let (at, has_tags, budget_id, budget) = (books.now, books.has_tags(), self.id, books.budget(self.id));
-        let (dimension, usage, limit) = (verdict.dimension.clone(), verdict.taken, verdict.limit);
+        let at = books.now;
+        let has_tags = books.has_tags();
+        let budget_id = self.id;
+        let budget = books.budget(self.id);
+        let dimension = verdict.dimension.clone();
+        let usage = verdict.taken;
+        let limit = verdict.limit;
         let suspends = verdict.stop.as_ref().is_some_and(|stop| !stop.fails);
+
         match self.spending {
-            // Otherwise the rest below the limit would wake the execution at once.
+            // Otherwise the capacity that remains below the limit would wake the execution at once.
             _ if !has_tags && suspends => budget.closed = Some(dimension.clone()),
             Spending::Reserve(_) if suspends && !budget.is_stopped() => {
-                budget.expect_waiter(&dimension, part(&verdict.needs, &dimension))?;
+                budget.expect_waiter(&dimension, amount_in(&verdict.needs, &dimension))?;
             }
-            // The end of its lease frees its own reservations. Its next run takes that room again.
+            // Suspending frees the execution's reservations, but its next run needs that capacity again.
             Spending::Report | Spending::Record if has_tags => {
                 budget.close(if suspends { &verdict.needs } else { &self.amounts })?;
             }
-            // A settlement closes the budget by the part that does not count.
+            // For a settlement, `count` closes the budget with the excess amount.
             _ => {}
         }
+
         budget.breach_count += 1;
         let breach = Breach { at, dimension: dimension.clone(), limit, stop: verdict.stop.clone() };
         let earlier = budget.last_breach.replace(breach);

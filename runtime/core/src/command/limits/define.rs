@@ -28,7 +28,7 @@ pub enum LimitOutcome {
     Released,
 }
 
-/// Refuses a budget whose dimensions, with some more, are malformed or too many.
+/// Refuses malformed dimension names, or too many of them, in the budget and `more` together.
 pub(super) fn check_dimensions(budget: &Budget, more: &Amounts) -> Result<(), EngineError> {
     let all = [&budget.terms.hard_limits, &budget.terms.soft_limits, &budget.usage, &budget.reserved, more];
     let names: BTreeSet<_> = all.into_iter().flat_map(Amounts::keys).collect();
@@ -55,6 +55,7 @@ fn normalise(budget: &mut Budget) -> Result<(), EngineError> {
     check_dimensions(budget, &Amounts::new())
 }
 
+/// Returns the terms if their window and concurrency are in range.
 pub(super) fn checked(terms: QuotaTerms) -> Result<QuotaTerms, EngineError> {
     let detail = if !(1..=WINDOW_SECONDS_MAX).contains(&terms.window_seconds) {
         format!("window_seconds: {}, must be from 1 to {WINDOW_SECONDS_MAX}", terms.window_seconds)
@@ -66,7 +67,7 @@ pub(super) fn checked(terms: QuotaTerms) -> Result<QuotaTerms, EngineError> {
     Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
 }
 
-fn defined<'a>(books: &'a mut Books<'_, '_>, id: BudgetId) -> Result<&'a mut Budget, EngineError> {
+fn defined_budget<'a>(books: &'a mut Books<'_, '_>, id: BudgetId) -> Result<&'a mut Budget, EngineError> {
     let budget = books.budget(id);
     budget.head.created_at.map(|_| budget).ok_or(EngineError::not_found(Entity::Budget))
 }
@@ -89,10 +90,12 @@ pub struct DefineBudget {
 
 impl DefineBudget {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
-        let (now, budget) = (books.now, books.budget(self.id));
+        let now = books.now;
+        let budget = books.budget(self.id);
         if budget.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
+
         budget.head.created_at = Some(now);
         budget.terms.clone_from(&self.terms);
         budget.schedule(now)?;
@@ -113,16 +116,18 @@ pub struct AdjustBudget {
     pub soft_limits: Amounts,
     /// A new interval. It replaces a calendar.
     pub reset_interval_ms: Option<u64>,
-    /// A new fate for executions that breach it.
+    /// A new action for executions that breach the budget.
     pub stop_work: Option<StopWork>,
 }
 
 impl AdjustBudget {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Budget>, EngineError> {
-        let (now, budget) = (books.now, defined(books, self.id)?);
+        let now = books.now;
+        let budget = defined_budget(books, self.id)?;
         budget.terms.hard_limits.extend(self.hard_limits.clone());
         budget.terms.soft_limits.extend(self.soft_limits.clone());
         budget.terms.stop_work = self.stop_work.unwrap_or(budget.terms.stop_work);
+
         let has_calendar = budget.extensions.contains::<ResetCalendar>();
         if let Some(interval) =
             self.reset_interval_ms.filter(|ms| has_calendar || *ms != budget.terms.reset_interval_ms)
@@ -131,6 +136,7 @@ impl AdjustBudget {
             budget.terms.reset_interval_ms = interval;
             budget.schedule(now)?;
         }
+
         budget.open();
         budget.drop_queue();
         normalise(budget)?;
@@ -138,7 +144,7 @@ impl AdjustBudget {
     }
 }
 
-/// Sets the usage of a budget to zero. Reservations and receipts stay. Earlier ledgers refund nothing.
+/// Sets a budget's usage to zero. Reservations and receipts stay. Spending before the reset is no longer refundable.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ResetUsage {
     /// The partition that decides.
@@ -150,11 +156,15 @@ pub struct ResetUsage {
 impl ResetUsage {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Budget>, EngineError> {
         books.view.notify(books.now, Notice::BudgetReset { budget_id: self.id });
-        let (now, has_tags, budget) = (books.now, books.has_tags(), defined(books, self.id)?);
-        // A dimension that went unused for a whole interval frees its place.
+        let now = books.now;
+        let has_tags = books.has_tags();
+        let budget = defined_budget(books, self.id)?;
+
+        // Zero every dimension. Drop unused ones without a hard limit, so they stop counting toward the maximum.
         budget.usage.retain(|name, used| std::mem::take(used) > 0 || budget.terms.hard_limits.contains_key(name));
         budget.last_breach = None;
         budget.forget_refusals();
+
         budget.reset_count += 1;
         budget.extensions.keep(has_tags.then_some(&Period(budget.reset_count)))?;
         budget.schedule(now)?;
@@ -175,11 +185,14 @@ pub struct DefineQuota {
 
 impl DefineQuota {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
-        let (terms, now, quota) = (checked(self.terms)?, books.now, books.quota(self.id));
+        let terms = checked(self.terms)?;
+        let now = books.now;
+        let quota = books.quota(self.id);
         if quota.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
-        (quota.head.created_at, quota.terms) = (Some(now), terms);
+        quota.head.created_at = Some(now);
+        quota.terms = terms;
         Ok(LimitOutcome::Created)
     }
 }
@@ -228,7 +241,7 @@ pub struct StopLimit {
 impl StopLimit {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
         let extensions = match self.limit {
-            LimitId::Budget(id) => &mut defined(books, id)?.extensions,
+            LimitId::Budget(id) => &mut defined_budget(books, id)?.extensions,
             LimitId::Quota(id) => &mut defined_quota(books, id)?.extensions,
         };
         extensions.keep(self.stops.then_some(&StopOrder))
@@ -251,7 +264,9 @@ impl DeleteLimit {
             LimitId::Budget(id) => {
                 let budget = books.budget(id);
                 existed |= !(budget.usage.is_empty() && budget.reserved.is_empty());
+                // A new generation invalidates the budget's receipts, reservations and ledgers without a scan.
                 let generation = budget.generation + u64::from(existed);
+
                 budget.forget_refusals();
                 budget.extensions.remove::<Period>();
                 budget.extensions.remove::<ResetCalendar>();
@@ -261,7 +276,8 @@ impl DeleteLimit {
             }
             LimitId::Quota(id) => {
                 let quota = books.quota(id);
-                (quota.terms, quota.window) = (QuotaTerms::default(), Vec::new());
+                quota.terms = QuotaTerms::default();
+                quota.window = Vec::new();
                 quota.extensions.remove::<StopOrder>();
                 books.set_total(id, QuotaTerms::default())?;
             }

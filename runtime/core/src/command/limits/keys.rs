@@ -1,4 +1,4 @@
-//! Admits the executions of many keys at once, and gives a key terms of its own.
+//! Handles quota keys: admits the executions of many keys in one command, and overrides the limits of a single key.
 
 use super::books::Books;
 use super::define::checked;
@@ -7,7 +7,9 @@ use crate::error::{EngineError, Entity};
 use crate::partition::Partition;
 use crate::record::limits::{OwnTerms, PooledSlot, Quota, QuotaKey};
 
-/// Takes slots for the keys of a policy, and answers all rulings in order. A key below its limit gets no record.
+/// Takes slots for several keys of a policy, and returns the admission results in request order.
+///
+/// A key below its limit needs no record of its own: its slots go into the policy's pool.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TakeKeySlots {
     /// The partition that decides.
@@ -21,18 +23,19 @@ impl TakeKeySlots {
         if self.takes.iter().find_map(|take| take.key.as_ref()).is_some_and(|key| books.has_total(key.policy_id)) {
             return self.rule_by_rank(books);
         }
-        let mut rulings = Vec::new();
+
+        let mut results = Vec::new();
         for take in &self.takes {
-            let mut own = take_pooled(books, take)?;
-            if own.len() < take.asks.len() {
-                own.extend(take.rule_on(books, own.len()..take.asks.len())?);
+            let mut of_key = take_pooled(books, take)?;
+            if of_key.len() < take.asks.len() {
+                of_key.extend(take.rule_on(books, of_key.len()..take.asks.len())?);
             }
-            rulings.extend(own);
+            results.extend(of_key);
         }
-        Ok(rulings)
+        Ok(results)
     }
 
-    /// Rules on the best execution first, whatever its key, because all want the room of one total. No slot is pooled.
+    /// Admits executions in rank order across all keys, because they compete for one total. No slot is pooled.
     fn rule_by_rank(&self, books: &mut Books<'_, '_>) -> Result<Vec<Ruling>, EngineError> {
         let mut order = Vec::new();
         for take in &self.takes {
@@ -40,24 +43,29 @@ impl TakeKeySlots {
                 order.push((take.rank(at), order.len(), take, at));
             }
         }
-        order.sort_unstable_by_key(|(rank, place, ..)| (*rank, *place));
-        let mut rulings = vec![Vec::new(); order.len()];
-        for (_, place, take, at) in order {
-            rulings[place] = take.rule_on(books, at..at + 1)?;
+        order.sort_unstable_by_key(|(rank, position, ..)| (*rank, *position));
+
+        let mut results = vec![Vec::new(); order.len()];
+        for (_, position, take, at) in order {
+            results[position] = take.rule_on(books, at..at + 1)?;
         }
-        Ok(rulings.concat())
+        Ok(results.concat())
     }
 }
 
-/// Admits the first executions of a key for which the count of its slots decides. Everything else needs its record.
+/// Admits a key's executions into the pool while a count of slots is enough to decide.
+///
+/// Returns results for a prefix of `take.asks`. The rest needs the key's own record, as any rate limit or refusal does.
 fn take_pooled(books: &mut Books<'_, '_>, take: &TakeSlots) -> Result<Vec<Ruling>, EngineError> {
-    let mut rulings = Vec::new();
-    let Some(key) = take.key.as_ref().filter(|_| !books.has_quota(take.id)) else { return Ok(rulings) };
+    let mut results = Vec::new();
+    let Some(key) = take.key.as_ref().filter(|_| !books.has_quota(take.id)) else { return Ok(results) };
     let policy = books.quota(key.policy_id);
     if policy.head.created_at.is_none() || policy.terms.rate > 0 {
-        return Ok(rulings);
+        return Ok(results);
     }
-    let (cap, range) = (policy.cap(), books.pool.open(books.view, key.policy_id)?);
+
+    let cap = policy.cap();
+    let range = books.pool.open(books.view, key.policy_id)?;
     for (active, &(execution_id, gate)) in (books.pool.count(range, take.id) + 1..=cap).zip(&take.asks) {
         let slot = next_slot(gate, books.now);
         let new = PooledSlot { quota_id: take.id, name: key.name.clone(), execution_id, slot, active, cap };
@@ -65,12 +73,12 @@ fn take_pooled(books: &mut Books<'_, '_>, take: &TakeSlots) -> Result<Vec<Ruling
             break;
         }
         books.quota(key.policy_id).audit_by(slot.audit_at);
-        rulings.push(Ok(Some(slot.ticket)));
+        results.push(Ok(Some(slot.ticket)));
     }
-    Ok(rulings)
+    Ok(results)
 }
 
-/// Changes the own terms of a key.
+/// Changes the limits in which one key overrides its policy.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AdjustKey {
     /// The partition that decides.
@@ -86,6 +94,7 @@ impl AdjustKey {
         let id = self.key.id();
         let quota = books.key(id, &self.key)?;
         quota.head.created_at.ok_or(EngineError::not_found(Entity::QuotaPolicy))?;
+
         let own = quota.own_terms()?;
         let own = self.terms.map(|given| OwnTerms {
             window_seconds: given.window_seconds.or(own.window_seconds),
@@ -93,6 +102,8 @@ impl AdjustKey {
             cap: given.cap.or(own.cap),
         });
         quota.extensions.keep(own.as_ref())?;
+
+        // Open the key again to merge the new overrides with the policy's terms.
         let quota = books.key(id, &self.key)?;
         checked(quota.terms)?;
         Ok(Box::new(quota.clone()))

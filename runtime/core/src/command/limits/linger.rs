@@ -1,8 +1,8 @@
-//! Keeps the slot of a lease that another party has ended, because its handler may still run.
+//! Keeps a quota slot occupied after someone other than the worker ends the lease, because the handler may still run.
 //!
-//! The slot returns when a call of that worker is answered, or when its lease would have lapsed.
-//! While the lease itself lingers, only its end or a plain task's last report counts as such a call.
-//! A revoked lease keeps no slot: the operator says that its worker is gone.
+//! The slot is freed when a response tells the worker that its lease is over, or when the lease would have expired. If
+//! the lease itself lingers (see `steps::linger`), the slot stays until that ends or a plain task sends its final
+//! report. A revoked lease keeps no slot, because the operator has declared its worker gone.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::worker_calls::caller;
@@ -23,7 +23,7 @@ fn timer_name(id: ExecutionId, lease_epoch: LeaseEpoch) -> Vec<u8> {
     [id.uuid().as_bytes(), b"slot".as_slice(), &lease_epoch.0.to_be_bytes()].concat()
 }
 
-/// Keeps the slots of the live leases that a command ends without their holders.
+/// Keeps the slot of each live lease that this command ends, unless the lease holder sent the command.
 pub(in crate::command) fn keep_slots(
     view: &mut View<'_>,
     command: &Command,
@@ -36,12 +36,13 @@ pub(in crate::command) fn keep_slots(
             && caller(command) != Some((old.id, lease.lease_epoch))
             && !old.vector().is_reclaimable()
         {
-            // The promise of the context belongs to the subject of the command.
+            // The context knows of an in-memory renewal only for the command's own execution.
             let is_subject = command.subject() == Subject::Execution(old.id);
             let until = if is_subject { context.lease_expires_at(lease) } else { lease.expires_at };
             ended.push((Arc::clone(new), Lingering { lease_epoch: lease.lease_epoch, until }));
         }
     }
+
     for (execution, lingering) in ended {
         if lingering.until > context.now && view.format() >= Format::FOUR {
             let mut next = Arc::unwrap_or_clone(execution);
@@ -52,7 +53,7 @@ pub(in crate::command) fn keep_slots(
     follow_lingering_leases(view)
 }
 
-/// Keeps each kept slot for as long as its lease lingers.
+/// Extends each kept slot to the end of its lingering lease.
 fn follow_lingering_leases(view: &mut View<'_>) -> Result<(), EngineError> {
     let staged = view.staged().filter_map(|change| change.new.as_ref()?.as_execution());
     let kept: Vec<_> = staged.filter(|new| new.has_extension::<Lingering>()).cloned().collect();
@@ -71,7 +72,7 @@ fn keep_slot(view: &mut View<'_>, next: &mut Execution, kept: Lingering) -> Resu
     next.set_extension(&kept)
 }
 
-/// Keeps a kept slot at least until a time.
+/// Extends a kept slot to `until`. Never shortens it.
 pub(in crate::command) fn prolong_slot(
     view: &mut View<'_>,
     next: &mut Execution,
@@ -82,7 +83,7 @@ pub(in crate::command) fn prolong_slot(
     keep_slot(view, next, Lingering { until, ..kept })
 }
 
-/// Frees the kept slot of a worker that learns from `result` that its lease is over. A refusal keeps that change.
+/// Frees the kept slot if `result` tells the worker that its lease is over, even if `result` is a refusal.
 pub(in crate::command) fn follow_answer(
     view: &mut View<'_>,
     command: &Command,
@@ -103,6 +104,7 @@ pub(in crate::command) fn follow_answer(
         Err(Halt::Refused(rejection))
             if matches!(rejection.error.root(), EngineError::State { .. } | EngineError::Contention { .. }) =>
         {
+            // Commit the freed slot, but none of the changes that the refusal would have discarded.
             if !std::mem::replace(&mut rejection.keeps_changes, true) {
                 view.take_back();
             }

@@ -4,7 +4,7 @@
 //! partition of the execution                      partition of the limit
 //!   a worker wants it   ── CheckBudget, TakeSlots ──▶  ticket or refusal
 //!   Admitted(claim), or HoldBack ── intent Wait ────▶  waiter
-//!   the lease ends      ── intent Release ──────────▶  room, so its alarm is due
+//!   the lease ends      ── intent Release ──────────▶  free slot, so its alarm is due
 //!   WakeWaiters         ◀────────────────────────────  first waiters; then TendLimit
 //!   AuditSlots          ◀────────────────────────────  old slots; then TendLimit
 //! ```
@@ -58,12 +58,13 @@ use super::{Step, Subject};
 use crate::error::EngineError;
 use crate::view::View;
 
-/// Stages what a decision's changes of executions mean for their limits.
+/// Updates the admission state and the reservations of the executions that a decision has changed.
 pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     admission::follow(view)?;
     reservations::follow(view)
 }
 
+/// Implements `Step` for commands that run in a limit's partition, by calling their `rule` with a fresh `Books`.
 macro_rules! steps {
     ($($step:ident),*) => {$(
         impl Step for $step {

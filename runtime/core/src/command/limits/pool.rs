@@ -1,4 +1,7 @@
-//! Opens the pages of pooled slots for one step.
+//! Holds working copies of the pages of pooled slots that one command edits.
+//!
+//! A quota key below its limit has no record. Its slots are pooled with those of the policy's other keys, in one page
+//! per partition of the executions. A `KeyRange` is the id prefix that all keys of a policy share.
 
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
@@ -8,10 +11,10 @@ use crate::view::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The most slots of a page. With the longest keys that is a third of the largest record.
+/// The maximum number of slots in a page. With the longest keys, that is a third of the record size limit.
 const PAGE_SLOTS_MAX: usize = 1024;
 
-/// A page before and after. It is copied at its first change.
+/// A page as (original, working copy). Both share one allocation until the first change.
 type Page = (Arc<PooledSlots>, Arc<PooledSlots>);
 
 /// The open pages of a policy, each with its partition and true if it has slots.
@@ -20,7 +23,7 @@ type Listing = Vec<(u16, bool)>;
 #[derive(Default)]
 pub(super) struct Pool {
     pages: BTreeMap<(KeyRange, u16), Page>,
-    /// The policies of which all pages are open.
+    /// The policies whose pages are all open.
     whole: BTreeMap<QuotaPolicyId, KeyRange>,
 }
 
@@ -40,6 +43,7 @@ impl Pool {
         if let Some(range) = self.whole.get(&policy_id) {
             return Ok(*range);
         }
+
         let range = KeyRange::of(policy_id);
         if let Some(policy) = view.named::<Quota>(&LimitId::Quota(policy_id).key()) {
             for partition in policy.pooled_partitions()? {
@@ -84,17 +88,18 @@ impl Pool {
         fits
     }
 
-    /// Returns the page and the place of an execution's slot, if that is pooled.
+    /// Returns the page and the index of an execution's slot, if the slot is pooled.
     pub fn find(
         &mut self,
         view: &mut View<'_>,
         id: QuotaPolicyId,
         execution_id: ExecutionId,
     ) -> Option<(&mut PooledSlots, usize)> {
-        // A policy and a key with a record have their own pages.
+        // A policy, or a key with its own record, keeps its slots in `Slots` records instead.
         if view.named::<Quota>(&LimitId::Quota(id).key()).is_some_and(|quota| quota.head.created_at.is_some()) {
             return None;
         }
+
         let at = (KeyRange::around(id), execution_id.partition());
         let policy_id = view.named::<PooledSlots>(&PooledSlots::key_of(at.0, at.1))?.policy_id;
         let page = self.page(view, policy_id, at);
@@ -102,7 +107,7 @@ impl Pool {
         Some((Arc::make_mut(page), place))
     }
 
-    /// Stages the changed pages. Returns what their policies must list.
+    /// Stages the changed pages. Returns which pages have slots, so each policy can update its list of pages.
     pub fn close(self, view: &mut View<'_>) -> BTreeMap<QuotaPolicyId, Listing> {
         let mut listings = BTreeMap::<_, Listing>::new();
         for ((range, partition), (old, new)) in self.pages {

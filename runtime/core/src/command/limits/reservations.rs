@@ -1,9 +1,9 @@
-//! Stores and removes reservations, and ends them with their leases.
+//! Stores and removes budget reservations, and releases them when the lease that made them ends.
 //!
 //! ```text
 //! partition of the budget                       partition of the execution
-//!   a lease reserves  ── intent TieLease ──────▶  the execution notes the budget
-//!   the reservations go  ◀── intent EndReservations ──  that lease ends, or has ended already
+//!   a lease reserves  ── intent TieLease ─────────▶  the execution records the budget
+//!   they are removed  ◀── intent EndReservations ──  that lease ends, or has already ended
 //! ```
 
 use super::books::{Books, replace};
@@ -27,7 +27,7 @@ fn store(view: &mut View<'_>, holdings: Holdings) {
     view.set(holdings.key(), (!holdings.held.is_empty()).then(|| Arc::new(holdings).into_record()));
 }
 
-/// Stores a new reservation. With an owner it ends with that lease, or with a release for that execution.
+/// Stores a new reservation. With an `owner`, it is removed when that lease ends or that execution is refunded.
 pub(super) fn insert(
     books: &mut Books<'_, '_>,
     home: Partition,
@@ -38,6 +38,7 @@ pub(super) fn insert(
     if let Some((execution_id, lease)) = owner {
         let mut holdings = holdings(books.view, id, execution_id);
         if holdings.held.len() < LINKS_MAX {
+            // One `TieLease` covers all reservations of a lease, so send it only for the first.
             if let Some(lease_epoch) = lease.filter(|_| holdings.held.values().all(|tied| *tied != lease)) {
                 books.view.send(StoredCommand::of(&TieLease(EndReservations { home, id, execution_id, lease_epoch }))?);
             }
@@ -46,6 +47,7 @@ pub(super) fn insert(
             store(books.view, holdings);
         }
     }
+
     let budget = books.budget(id);
     add(&mut budget.reserved, &reservation.amounts);
     budget.note_reservation()?;
@@ -61,6 +63,7 @@ pub(super) fn remove(books: &mut Books<'_, '_>, reservation: &Reservation) -> Re
         holdings.held.remove(&reservation.name);
         store(books.view, holdings);
     }
+
     let budget = books.budget(reservation.budget_id);
     if budget.generation == reservation.generation {
         budget.unreserve(&reservation.amounts);
@@ -68,38 +71,39 @@ pub(super) fn remove(books: &mut Books<'_, '_>, reservation: &Reservation) -> Re
     Ok(())
 }
 
-/// Returns the reservations of an execution whose leases are meant.
-fn of(
+/// Returns the execution's reservations whose lease passes `lease_filter`.
+fn held_by(
     books: &mut Books<'_, '_>,
     id: BudgetId,
     execution_id: ExecutionId,
-    meant: &dyn Fn(Option<LeaseEpoch>) -> bool,
+    lease_filter: &dyn Fn(Option<LeaseEpoch>) -> bool,
 ) -> Vec<Arc<Reservation>> {
     // Most budgets have none, and so need no further read.
     if books.budget(id).reserved.is_empty() {
         return Vec::new();
     }
-    let names = holdings(books.view, id, execution_id).held.into_iter().filter(|(_, lease)| meant(*lease));
+    let names = holdings(books.view, id, execution_id).held.into_iter().filter(|(_, lease)| lease_filter(*lease));
     names.filter_map(|(name, _)| books.view.named(&About::Reservation(name).key(LimitId::Budget(id)))).collect()
 }
 
 /// Returns the sum that an execution has reserved.
 pub(super) fn sum(books: &mut Books<'_, '_>, id: BudgetId, execution_id: ExecutionId) -> Amounts {
-    let (generation, mut sum) = (books.budget(id).generation, Amounts::new());
-    for held in of(books, id, execution_id, &|_| true).iter().filter(|held| held.generation == generation) {
+    let generation = books.budget(id).generation;
+    let mut sum = Amounts::new();
+    for held in held_by(books, id, execution_id, &|_| true).iter().filter(|held| held.generation == generation) {
         add(&mut sum, &held.amounts);
     }
     sum
 }
 
-/// Removes the reservations of an execution whose leases are meant.
+/// Removes the execution's reservations whose lease passes `lease_filter`.
 pub(super) fn end(
     books: &mut Books<'_, '_>,
     id: BudgetId,
     execution_id: ExecutionId,
-    meant: &dyn Fn(Option<LeaseEpoch>) -> bool,
+    lease_filter: &dyn Fn(Option<LeaseEpoch>) -> bool,
 ) -> Result<(), EngineError> {
-    of(books, id, execution_id, meant).iter().try_for_each(|held| remove(books, held))
+    held_by(books, id, execution_id, lease_filter).iter().try_for_each(|held| remove(books, held))
 }
 
 /// Removes the reservations of a lease that has ended, and of earlier ones.
@@ -121,7 +125,7 @@ impl EndReservations {
     }
 }
 
-/// Has a command sent once its lease has ended. A lease that was never issued sends nothing.
+/// Arranges for the wrapped command to be sent when its lease ends. Does nothing if that lease was never issued.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TieLease(pub EndReservations);
 
@@ -139,7 +143,8 @@ impl Step for TieLease {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<(), Halt> {
-        let (view, EndReservations { home, id, execution_id, lease_epoch }) = (&mut view.view, self.0.clone());
+        let view = &mut view.view;
+        let EndReservations { home, id, execution_id, lease_epoch } = self.0.clone();
         let Some(found) = view.find_execution(execution_id).filter(|found| found.lease_epoch >= lease_epoch) else {
             return Ok(());
         };
@@ -147,10 +152,12 @@ impl Step for TieLease {
             view.send(StoredCommand::of(&self.0)?);
             return Ok(());
         }
+
         let mut ties = ties(&found)?.unwrap_or(Ties { lease_epoch, budgets: Vec::new() });
         if ties.budgets.len() < LINKS_MAX && !ties.budgets.contains(&(home, id)) {
             ties.budgets.push((home, id));
-            let (mut next, mut stored) = ((*found).clone(), Ok(()));
+            let mut next = (*found).clone();
+            let mut stored = Ok(());
             next.extras.change(|extras| stored = extras.extensions.set(&ties));
             stored?;
             view.put_execution(Arc::new(next));
@@ -167,6 +174,7 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
         let ties = ties(new)?.filter(|ties| new.live_epoch() != Some(ties.lease_epoch));
         ended.extend(ties.map(|ties| ((**new).clone(), ties)));
     }
+
     for (mut execution, Ties { lease_epoch, budgets }) in ended {
         for (home, id) in budgets {
             view.send(StoredCommand::of(&EndReservations { home, id, execution_id: execution.id, lease_epoch })?);

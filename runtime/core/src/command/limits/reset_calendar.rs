@@ -17,18 +17,18 @@ pub enum BudgetChange {
     Adjust(AdjustBudget),
 }
 
-/// Creates or changes a budget together with its options. Answers true if it has created the budget.
+/// Creates or changes a budget together with its options. Returns true if it created the budget.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SetResetCalendar {
     /// The partition that decides.
     pub home: Partition,
     /// The other arguments.
     pub change: BudgetChange,
-    /// The cron text. An update without one keeps the present text.
+    /// The cron expression. An update without one keeps the current expression.
     pub cron: Option<String>,
     /// The zone. An update that names none keeps the present zone.
     pub time_zone: Option<String>,
-    /// True lets executions that have started go on while the budget is spent. It needs format 6.
+    /// True lets executions that have started continue while the budget is exhausted. Needs format 6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finish_started: Option<bool>,
 }
@@ -50,13 +50,14 @@ impl SetResetCalendar {
         if interval > 0 {
             return Err(EngineError::invalid_input("reset_cron and reset_interval_ms: give only one of them"));
         }
-        let kept = present.filter(|_| !names_zone(text)).map(|present| present.time_zone.as_str());
-        let calendar = Calendar::cron(text, self.time_zone.as_deref().or(kept)).map_err(with_field_names)?;
+
+        let current_zone = present.filter(|_| !names_zone(text)).map(|present| present.time_zone.as_str());
+        let calendar = Calendar::cron(text, self.time_zone.as_deref().or(current_zone)).map_err(with_field_names)?;
         let owned = |text: Option<&str>| text.unwrap_or_default().to_owned();
         Ok(ResetCalendar { cron: owned(calendar.text()), time_zone: owned(calendar.time_zone()) })
     }
 
-    /// Returns true if it has a cron text or a zone.
+    /// Returns true if the command gives a cron expression or a time zone.
     pub const fn has_calendar(&self) -> bool {
         self.cron.is_some() || self.time_zone.is_some()
     }
@@ -64,11 +65,13 @@ impl SetResetCalendar {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
         let Some(finishes) = self.finish_started else { return self.set_calendar(books) };
         books.view.format().require(Format::SIX, "finish_started")?;
+
         let is_created = match &self.change {
             _ if self.has_calendar() => self.set_calendar(books)?,
             BudgetChange::Define(define) => define.rule(books)? == LimitOutcome::Created,
             BudgetChange::Adjust(adjust) => adjust.rule(books).map(|_| false)?,
         };
+
         match &self.change {
             BudgetChange::Define(_) if !is_created => {}
             BudgetChange::Define(DefineBudget { id, .. }) | BudgetChange::Adjust(AdjustBudget { id, .. }) => {
@@ -78,6 +81,7 @@ impl SetResetCalendar {
         Ok(is_created)
     }
 
+    /// Applies the change with its calendar. Returns true if it created the budget.
     fn set_calendar(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
         let (id, calendar) = match &self.change {
             BudgetChange::Define(define) => {
@@ -92,13 +96,15 @@ impl SetResetCalendar {
                 let present = budget.reset_calendar()?;
                 let calendar = self.calendar(present.as_ref())?;
                 if present.as_ref() == Some(&calendar) {
-                    // A repeat must not skip a reset that is due.
+                    // A retry must not reschedule, which could skip a reset that is due.
                     return Ok(false);
                 }
                 (adjust.id, calendar)
             }
         };
-        let (now, budget) = (books.now, books.budget(id));
+
+        let now = books.now;
+        let budget = books.budget(id);
         budget.terms.reset_interval_ms = 0;
         budget.extensions.set(&calendar)?;
         budget.schedule(now)?;
@@ -106,7 +112,7 @@ impl SetResetCalendar {
     }
 }
 
-/// Gives a refusal of the calendar the names that its fields have in a budget.
+/// Rewrites a calendar's validation error to use the budget's field names, such as `reset_cron`.
 fn with_field_names(error: EngineError) -> EngineError {
     match error {
         EngineError::Validation { kind, detail } => {

@@ -1,4 +1,7 @@
-//! Decides in the partition of a limit if an execution may start.
+//! Decides, in the partition of a budget or quota policy, whether an execution may start.
+//!
+//! A quota admits an execution by storing a slot and returning the slot's ticket, which the claim then presents (see
+//! `admission`). Capacity is held back for waiters that rank ahead, so new work cannot overtake them.
 
 use super::books::Books;
 use super::define::checked;
@@ -12,7 +15,7 @@ use crate::record::limits::{
 use crate::time::TimestampMs;
 use std::ops::Range;
 
-/// Begins the cause of a refusal by the total of a quota policy.
+/// The prefix of `Refusal::cause` when the policy's total across all keys refused.
 const TOTAL: &str = "total ";
 
 /// The reason why a limit keeps an execution from starting.
@@ -41,7 +44,7 @@ impl Refusal {
         matches!(self.limit, LimitId::Quota(_)) && self.cause.trim_start_matches(TOTAL) == "rate"
     }
 
-    /// Describes it for an execution with this key. People do not know the id of a key's quota.
+    /// Formats the refusal with the key's name, because users do not know the derived id of a key's quota.
     pub(super) fn for_key(&self, key: Option<QuotaKey>) -> String {
         match key.filter(|_| matches!(self.limit, LimitId::Quota(_))) {
             Some(key) if self.cause.is_empty() || self.cause.starts_with(TOTAL) => {
@@ -56,7 +59,7 @@ impl Refusal {
 /// An admission, with the ticket of its slot if it has one, or a refusal.
 pub type Ruling = Result<Option<u64>, Refusal>;
 
-/// An execution that a worker wants.
+/// An execution that a worker wants to claim, with its admission state.
 pub type Ask = (ExecutionId, Gate);
 
 /// Returns the refusal of a spent or stopped budget. It changes nothing.
@@ -76,7 +79,7 @@ impl CheckBudget {
     }
 }
 
-/// Returns a slot for the next turn of an execution.
+/// Returns a slot with the execution's next valid ticket.
 pub(super) fn next_slot(gate: Gate, now: TimestampMs) -> Slot {
     Slot { ticket: gate.turn + 1, at: now, audit_at: now.plus(AUDIT_MS) }
 }
@@ -93,26 +96,29 @@ fn admit(books: &mut Books<'_, '_>, quota_id: QuotaPolicyId, id: ExecutionId, sl
 
 /// An execution that wants a new slot.
 #[derive(Clone, Copy)]
-struct Asker {
+struct Candidate {
     rank: Option<i64>,
+    /// True if it was waiting and the quota woke it.
     is_called: bool,
-    /// 1 if the slot of its last lease is still on its way back.
+    /// 1 if its previous lease's slot has not been released yet, otherwise 0. It may reuse that slot.
     returning: u64,
 }
 
-impl Asker {
-    /// Counts it as having asked. Returns the limit that has no room for it beside those who go first.
+impl Candidate {
+    /// Records the request. Returns the name of the limit that has no capacity left after those ahead, if any.
     fn ask(self, quota: &mut Quota, contenders: &mut Contenders, now: TimestampMs) -> Option<&'static str> {
         if let Some(rank) = self.rank.filter(|_| self.is_called) {
             contenders.count_ask(rank);
         }
         quota.called -= i64::from(self.is_called);
         quota.called_until = quota.called_until.filter(|_| quota.called > 0);
+
         let ahead = match self.rank {
             Some(rank) => contenders.ahead(quota, rank, self.is_called, now),
             None if self.is_called => 0,
             None => quota.head.waiting + quota.expected(now),
         };
+
         let free = (quota.cap() + self.returning).saturating_sub(quota.active);
         let rate = if quota.terms.rate == 0 { u64::MAX } else { quota.terms.rate };
         let left = rate.saturating_sub(quota.in_window(now));
@@ -129,7 +135,7 @@ pub struct TakeSlots {
     pub id: QuotaPolicyId,
     /// The executions, best first.
     pub asks: Vec<Ask>,
-    /// The rank of each, from format 4 on. Without one, a woken waiter passes all others and new work none.
+    /// The rank of each, from format 4 on. Without ranks, a woken waiter goes first and new work goes last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ranks: Option<Vec<i64>>,
     /// The key of the executions.
@@ -142,36 +148,42 @@ impl TakeSlots {
         self.rule_on(books, 0..self.asks.len())
     }
 
-    /// Returns the rank of the execution at a place.
+    /// Returns the rank of `asks[at]`.
     pub(super) fn rank(&self, at: usize) -> Option<i64> {
         self.ranks.as_ref()?.get(at).copied()
     }
 
-    /// Rules on the executions at some places.
-    pub(super) fn rule_on(&self, books: &mut Books<'_, '_>, places: Range<usize>) -> Result<Vec<Ruling>, EngineError> {
+    /// Admits or refuses each execution in `asks[indexes]`.
+    pub(super) fn rule_on(&self, books: &mut Books<'_, '_>, indexes: Range<usize>) -> Result<Vec<Ruling>, EngineError> {
         if let Some(key) = &self.key {
-            let (now, quota) = (books.now, books.key(self.id, key)?);
+            let now = books.now;
+            let quota = books.key(self.id, key)?;
             if quota.is_stopped() {
                 quota.await_waiters(now)?;
             }
         }
+
         if books.quota(self.id).is_stopped() {
-            return Ok(vec![Err(Refusal { limit: LimitId::Quota(self.id), cause: String::new() }); places.len()]);
+            return Ok(vec![Err(Refusal { limit: LimitId::Quota(self.id), cause: String::new() }); indexes.len()]);
         }
         if books.quota(self.id).head.created_at.is_none() {
-            return Ok(vec![Ok(None); places.len()]);
+            // An undefined policy limits nothing, so no slot is needed.
+            return Ok(vec![Ok(None); indexes.len()]);
         }
-        places.map(|at| self.take(books, self.asks[at], self.rank(at))).collect()
+        indexes.map(|at| self.take(books, self.asks[at], self.rank(at))).collect()
     }
 
     /// Returns the cause for which the quota or the total refuses an execution.
-    fn refusal(&self, books: &mut Books<'_, '_>, asker: Asker) -> Result<Option<String>, EngineError> {
-        let (now, (quota, contenders)) = (books.now, books.contenders(self.id)?);
-        let own = asker.ask(quota, contenders, now);
-        // The total also counts an ask that the key refuses. The room that it kept for it then goes to the next key.
+    fn refusal(&self, books: &mut Books<'_, '_>, candidate: Candidate) -> Result<Option<String>, EngineError> {
+        let now = books.now;
+        let (quota, contenders) = books.contenders(self.id)?;
+        let own = candidate.ask(quota, contenders, now);
+        // Ask the total even if the key refuses, so capacity held for this execution passes to the next key.
         let of_total =
-            books.total_over(self.id)?.and_then(|total| asker.ask(&mut total.load, &mut total.contenders, now));
-        // A key with room refuses for the sake of its waiters, which in turn wait for the total.
+            books.total_over(self.id)?.and_then(|total| candidate.ask(&mut total.load, &mut total.contenders, now));
+
+        // If the key has capacity, it refused only because of its waiters, which wait for the total. So report the
+        // total as the cause.
         let Some(cause) = of_total.filter(|_| own.is_none() || books.quota(self.id).room(now) > 0) else {
             return Ok(own.map(str::to_owned));
         };
@@ -184,20 +196,24 @@ impl TakeSlots {
     fn take(&self, books: &mut Books<'_, '_>, (id, gate): Ask, rank: Option<i64>) -> Result<Ruling, EngineError> {
         let held = books.slots(self.id, id.partition()).1.held.get(&id).copied();
         let mut slot = next_slot(gate, books.now);
-        let asker = Asker { rank, is_called: gate.called, returning: u64::from(held.is_some()) };
+        let candidate = Candidate { rank, is_called: gate.called, returning: u64::from(held.is_some()) };
+
         if let Some(unused) = held.filter(|held| held.ticket == 0 || held.ticket > gate.turn) {
-            (slot.ticket, slot.at) = (slot.ticket.max(unused.ticket), unused.at);
+            // An earlier request or `check_admission` took this slot. Reuse it without counting a second admission.
+            slot.ticket = slot.ticket.max(unused.ticket);
+            slot.at = unused.at;
             books.seat(self.id, id, slot);
-        } else if let Some(cause) = self.refusal(books, asker)? {
+        } else if let Some(cause) = self.refusal(books, candidate)? {
             return Ok(Err(Refusal { limit: LimitId::Quota(self.id), cause }));
         } else {
             admit(books, self.id, id, slot)?;
         }
+
         if let Some(rank) = rank.filter(|_| gate.called)
             && books.contenders(self.id)?.1.is_mixed()
         {
-            // It may ask before its leaving is stored, and would then hold up lower priorities twice. Its waking may
-            // still be lost. So it leaves only with a slot, whose audit makes it a waiter again.
+            // Remove the waiter now, or it could hold up lower priorities twice: as a waiter and with its slot. This is
+            // safe only once it has a slot: if its wake-up is lost, the slot's audit makes it wait again.
             let waiter = Waiter { limit: LimitId::Quota(self.id), rank, execution_id: id, turn: gate.turn };
             apply(books, &Effect::Leave(waiter))?;
         }
@@ -222,7 +238,7 @@ pub enum AdmissionOutcome {
     ConcurrencyExceeded,
 }
 
-/// Takes a slot for an outside scheduler.
+/// Takes a slot for an external scheduler (`check_admission`). Such a slot has ticket 0.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TakeGuard {
     /// The partition that decides.
@@ -237,7 +253,9 @@ pub struct TakeGuard {
 
 impl TakeGuard {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<AdmissionOutcome, EngineError> {
-        let (terms, now, random) = (checked(self.terms)?, books.now, books.random);
+        let terms = checked(self.terms)?;
+        let now = books.now;
+        let random = books.random;
         let total = books.total_over(self.id)?.map(|total| &total.load);
         let total_frees_at = total.and_then(|total| total.rate_frees_at(now));
         let is_total_full = total.is_some_and(|total| total.room(now) == 0);
@@ -245,6 +263,7 @@ impl TakeGuard {
         if quota.head.created_at.is_none() {
             quota.terms = terms;
         }
+
         Ok(if slots.held.contains_key(&self.execution_id) {
             AdmissionOutcome::AlreadyAdmitted
         } else if let Some(at) = quota.rate_frees_at(now).max(total_frees_at) {

@@ -1,4 +1,7 @@
-//! Checks amounts against a budget and counts them, in one step.
+//! Checks amounts against a budget and counts them, in one atomic step.
+//!
+//! A call reports usage, reserves an amount, or settles a reservation. A counted call with a key leaves a receipt for a
+//! day, which makes retries idempotent. A ledger records what one execution spent, so that it can be refunded.
 
 use super::books::{Books, replace};
 use super::breach::Verdict;
@@ -16,10 +19,15 @@ use crate::time::TimestampMs;
 const DAY_MS: u64 = 86_400_000;
 const RESERVATION_MS: u64 = 600_000;
 
-/// The time after which a reservation that lacks only reserved room is worth another try.
+// The prefixes of receipt names. They are stored, so they must not change.
+const REPORT_RECEIPT: &str = "r";
+const SETTLEMENT_RECEIPT: &str = "s";
+const BREACH_RECEIPT: &str = "b";
+
+/// The suggested retry delay for a reservation that is refused only because of other reservations.
 const RETRY_MS: u64 = 1000;
 
-/// The full days for which a ledger outlasts its last entry.
+/// The number of full days for which a ledger is kept after its last entry.
 const LEDGER_DAYS: u64 = 30;
 
 impl CountAmounts {
@@ -30,13 +38,15 @@ impl CountAmounts {
 }
 
 fn warnings(budget: &Budget, amounts: &Amounts) -> Vec<String> {
-    let (id, terms) = (budget.id, &budget.terms);
+    let id = budget.id;
+    let terms = &budget.terms;
     if budget.head.created_at.is_none() {
         return vec![format!("budget {id} does not exist, so it limits nothing")];
     }
-    let is_free = |name: &&String| !terms.hard_limits.contains_key(*name) && !terms.soft_limits.contains_key(*name);
-    let free = amounts.keys().filter(is_free).map(|name| format!("budget {id} has no limit on {name}"));
-    free.chain(budget.is_stopped().then(|| format!("budget {id} is stopped"))).collect()
+    let is_unlimited =
+        |name: &&String| !terms.hard_limits.contains_key(*name) && !terms.soft_limits.contains_key(*name);
+    let unlimited = amounts.keys().filter(is_unlimited).map(|name| format!("budget {id} has no limit on {name}"));
+    unlimited.chain(budget.is_stopped().then(|| format!("budget {id} is stopped"))).collect()
 }
 
 impl SpendBudget {
@@ -45,33 +55,44 @@ impl SpendBudget {
     }
 
     fn apply(&self, books: &mut Books<'_, '_>) -> Result<Counted, EngineError> {
-        let (id, now, settles) = (self.id, books.now, self.spending == Spending::Settle);
-        let reserves = settles || matches!(self.spending, Spending::Reserve(_));
-        if reserves { text::name("key", &self.key) } else { text::label("key", &self.key) }?;
+        let id = self.id;
+        let now = books.now;
+        let settles = self.spending == Spending::Settle;
+        let uses_reservation = settles || matches!(self.spending, Spending::Reserve(_));
+        if uses_reservation { text::name("key", &self.key) } else { text::label("key", &self.key) }?;
         if matches!(self.spending, Spending::Reserve(Some(ttl_ms)) if !(1..=DAY_MS).contains(&ttl_ms)) {
             return Err(EngineError::invalid_input(format!("ttl_ms: must be from 1 to {DAY_MS}")));
         }
-        if let (Some(execution_id), Some(epoch), false) = (self.execution_id, self.lease_epoch, settles) {
-            // The news that an earlier lease has ended may still be on its way.
+
+        if !settles
+            && let Some(execution_id) = self.execution_id
+            && let Some(epoch) = self.lease_epoch
+        {
+            // The `EndReservations` of an earlier lease may not have arrived yet.
             reservations::end(books, id, execution_id, &|lease| lease.is_some_and(|earlier| earlier < epoch))?;
         }
-        let counted = if reserves { "s" } else { "r" };
+
+        let receipt_kind = if uses_reservation { SETTLEMENT_RECEIPT } else { REPORT_RECEIPT };
         let key = About::Reservation(self.key.clone()).key(LimitId::Budget(id));
-        let stored = if reserves { books.view.named::<Reservation>(&key) } else { None };
+        let stored = if uses_reservation { books.view.named::<Reservation>(&key) } else { None };
         let held = stored.as_ref().filter(|held| held.generation == books.budget(id).generation);
-        if self.has_receipt(books, counted) {
-            // The first answer to a settlement may have been lost.
-            let breached = settles && self.has_receipt(books, "b");
+
+        // A retry counts nothing.
+        if self.has_receipt(books, receipt_kind) {
+            // The first response to a settlement may have been lost, so report its breach again.
+            let breached = settles && self.has_receipt(books, BREACH_RECEIPT);
             let Some(mut verdict) = breached.then(|| self.judge(books, &Amounts::new())).flatten() else {
                 return Ok(UsageOutcome::AlreadyApplied.into());
             };
-            // Without an epoch the order could hit a later lease.
+            // Without an epoch, the stop order could end a later lease.
             verdict.stop.take_if(|_| self.lease_epoch.is_none());
-            return Ok(answer(verdict, now));
+            return Ok(breach_response(verdict, now));
         }
         if !settles && held.is_some_and(|held| held.expires_at > now) {
             return Ok(UsageOutcome::AlreadyApplied.into());
         }
+
+        // The stored reservation is being settled or is stale. Release it first, so it does not count twice.
         if let Some(stored) = &stored {
             reservations::remove(books, stored)?;
         }
@@ -80,23 +101,25 @@ impl SpendBudget {
         if let Some(verdict) = &verdict {
             self.breach(books, verdict)?;
         }
-        // Whole days keep alarms from moving with each entry.
+
+        // Round to whole days, so the expiry alarm does not move with every entry.
         let kept_until = TimestampMs(now.0 - now.0 % DAY_MS as i64).plus((LEDGER_DAYS + 1) * DAY_MS);
         let budget = books.budget(id);
         budget.kept_until = budget.kept_until.max(kept_until);
+
         match (self.spending, verdict) {
-            (Spending::Reserve(_), Some(verdict)) => Ok(answer(verdict, now)),
+            (Spending::Reserve(_), Some(verdict)) => Ok(breach_response(verdict, now)),
             (Spending::Reserve(ttl_ms), None) => self.reserve(books, ttl_ms).map(|()| UsageOutcome::Ok.into()),
             (Spending::Report | Spending::Record, Some(verdict)) => {
                 self.track_refusal(books, true)?;
-                Ok(answer(verdict, now))
+                Ok(breach_response(verdict, now))
             }
             // A settlement reports spending that has happened, so it counts as far as it can.
             (_, verdict) => {
                 let outcome = self.count(books)?;
-                self.set_receipt(books, counted, true);
+                self.set_receipt(books, receipt_kind, true);
                 if verdict.is_some() {
-                    self.set_receipt(books, "b", true);
+                    self.set_receipt(books, BREACH_RECEIPT, true);
                 }
                 if !settles {
                     self.track_refusal(books, false)?;
@@ -104,7 +127,7 @@ impl SpendBudget {
                 if let (Spending::Record, Some(execution_id)) = (self.spending, self.execution_id) {
                     self.record(books, execution_id, kept_until)?;
                 }
-                Ok(verdict.map_or_else(|| outcome.into(), |verdict| answer(verdict, now)))
+                Ok(verdict.map_or_else(|| outcome.into(), |verdict| breach_response(verdict, now)))
             }
         }
     }
@@ -112,21 +135,25 @@ impl SpendBudget {
     /// Returns true if the key has a receipt of this kind.
     fn has_receipt(&self, books: &mut Books<'_, '_>, kind: &str) -> bool {
         let key = About::Receipt(format!("{kind}{}", self.key)).key(LimitId::Budget(self.id));
-        let (now, generation) = (books.now, books.budget(self.id).generation);
+        let now = books.now;
+        let generation = books.budget(self.id).generation;
         let receipt = if self.key.is_empty() { None } else { books.view.named::<Receipt>(&key) };
         receipt.is_some_and(|receipt| receipt.generation == generation && receipt.expires_at > now)
     }
 
-    fn set_receipt(&self, books: &mut Books<'_, '_>, kind: &str, stands: bool) {
+    fn set_receipt(&self, books: &mut Books<'_, '_>, kind: &str, exists: bool) {
         if !self.key.is_empty() {
-            let (budget_id, name) = (self.id, format!("{kind}{}", self.key));
-            let (generation, expires_at) = (books.budget(budget_id).generation, books.now.plus(DAY_MS));
+            let budget_id = self.id;
+            let name = format!("{kind}{}", self.key);
+            let generation = books.budget(budget_id).generation;
+            let expires_at = books.now.plus(DAY_MS);
             let key = About::Receipt(name.clone()).key(LimitId::Budget(budget_id));
-            replace(books.view, key, stands.then_some(Receipt { budget_id, name, generation, expires_at }));
+            replace(books.view, key, exists.then_some(Receipt { budget_id, name, generation, expires_at }));
         }
     }
 
-    /// Keeps a report among the refused amounts: once for its key, and only until a repeat of it counts.
+    /// Adds a refused report to the budget's refused amounts, once per key. Subtracts it again when a retry is
+    /// accepted.
     fn track_refusal(&self, books: &mut Books<'_, '_>, is_refused: bool) -> Result<(), EngineError> {
         if !books.has_tags() || (!is_refused && books.budget(self.id).refused()?.is_empty()) {
             return Ok(());
@@ -135,6 +162,7 @@ impl SpendBudget {
         if self.has_receipt(books, &kind) == is_refused {
             return Ok(());
         }
+
         self.set_receipt(books, &kind, is_refused);
         let by: fn(u64, u64) -> u64 = if is_refused { u64::saturating_add } else { u64::saturating_sub };
         books.budget(self.id).change_refused(&self.amounts, by)
@@ -158,24 +186,31 @@ impl SpendBudget {
     /// Adds the amounts to the ledger of an execution. A ledger from before the last reset starts anew.
     fn record(&self, books: &mut Books<'_, '_>, name: ExecutionId, expires_at: TimestampMs) -> Result<(), EngineError> {
         let key = About::Ledger(name).key(LimitId::Budget(self.id));
-        let (earlier, budget) = (books.view.named::<Ledger>(&key), books.budget(self.id));
+        let earlier = books.view.named::<Ledger>(&key);
+        let budget = books.budget(self.id);
         let (mut amounts, mut extensions) = match earlier {
             Some(ledger) if budget.includes(&ledger)? => (ledger.amounts.clone(), ledger.extensions.clone()),
             _ => (Amounts::new(), Extensions::default()),
         };
+
         add(&mut amounts, &self.amounts);
         extensions.keep(budget.extensions.get::<Period>()?.as_ref())?;
-        let (budget_id, generation) = (self.id, budget.generation);
+        let budget_id = self.id;
+        let generation = budget.generation;
         replace(books.view, key, Some(Ledger { budget_id, name, generation, expires_at, amounts, extensions }));
         Ok(())
     }
 
     /// Adds the amounts to the usage as far as they fit, and records a soft breach.
     fn count(&self, books: &mut Books<'_, '_>) -> Result<UsageOutcome, EngineError> {
-        let (mut outcome, mut excess, has_tags) = (UsageOutcome::Ok, Amounts::new(), books.has_tags());
+        let mut outcome = UsageOutcome::Ok;
+        let mut excess = Amounts::new();
+        let has_tags = books.has_tags();
         for (dimension, amount) in &self.amounts {
-            let (budget_id, budget) = (self.id, books.budget(self.id));
-            let (before, base) = (budget.used(dimension), self.base(budget, dimension, has_tags));
+            let budget_id = self.id;
+            let budget = books.budget(self.id);
+            let before = budget.used(dimension);
+            let base = self.base(budget, dimension, has_tags);
             let hard_limit = budget.terms.hard_limits.get(dimension);
             let fitting = hard_limit.map_or(*amount, |limit| limit.saturating_sub(base).min(*amount));
             let usage = before.saturating_add(fitting);
@@ -183,6 +218,7 @@ impl SpendBudget {
             if fitting < *amount || !budget.fits(dimension, budget.taken(dimension), 0) {
                 excess.insert(dimension.clone(), amount - fitting);
             }
+
             let Some(&limit) = budget.terms.soft_limits.get(dimension).filter(|limit| usage > **limit) else {
                 continue;
             };
@@ -198,6 +234,7 @@ impl SpendBudget {
                     .notify(books.now, Notice::BudgetBreached { budget_id, dimension, hard: false, usage, limit });
             }
         }
+
         if has_tags && !excess.is_empty() {
             let budget = books.budget(self.id);
             budget.change_refused(&excess, u64::saturating_add)?;
@@ -207,7 +244,7 @@ impl SpendBudget {
     }
 }
 
-fn answer(verdict: Verdict, now: TimestampMs) -> Counted {
+fn breach_response(verdict: Verdict, now: TimestampMs) -> Counted {
     let Verdict { dimension, taken: current_usage, limit: hard_limit, stop, may_wait, .. } = verdict;
     let retry_at = (may_wait && stop.is_none()).then(|| now.plus(RETRY_MS));
     Counted { stop, retry_at, ..UsageOutcome::HardBreach { dimension, current_usage, hard_limit }.into() }

@@ -46,7 +46,7 @@ pub enum Spending {
     Settle,
 }
 
-/// The outcome of [`SpendBudget`], with the order that a hard breach caused.
+/// The outcome of [`SpendBudget`], with the order to stop the execution if a hard breach caused one.
 pub type Spent = Box<(UsageOutcome, Option<Stop>)>;
 
 /// Counts or reserves amounts.
@@ -60,7 +60,7 @@ pub struct SpendBudget {
     pub spending: Spending,
     /// The amounts.
     pub amounts: Amounts,
-    /// The key of the call. A report may have an empty one, which is no key.
+    /// The idempotency key, which also names a reservation. A report may leave it empty to skip deduplication.
     pub key: String,
     /// The execution that spends.
     pub execution_id: Option<ExecutionId>,
@@ -68,7 +68,7 @@ pub struct SpendBudget {
     pub lease_epoch: Option<LeaseEpoch>,
 }
 
-/// Counts or reserves amounts like [`SpendBudget`], with a fuller answer.
+/// Counts or reserves amounts like [`SpendBudget`], and also returns a retry time and warnings.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CountAmounts {
     /// The partition that decides.
@@ -82,11 +82,11 @@ pub struct CountAmounts {
 pub struct Counted {
     /// The outcome for the caller.
     pub outcome: UsageOutcome,
-    /// The order that a hard breach caused.
+    /// The order to stop the execution, if a hard breach caused one.
     pub stop: Option<Stop>,
-    /// The time for another try, if a reservation lacks only reserved room and the caller keeps its lease.
+    /// When to retry, if only other reservations are in the way and the caller keeps its lease.
     pub retry_at: Option<TimestampMs>,
-    /// The ways in which the budget does not limit the amounts.
+    /// Warnings about the budget, such as a dimension without a limit.
     pub warnings: Vec<String>,
 }
 

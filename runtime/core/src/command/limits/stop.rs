@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 const CAUSE: &str = "budget_exceeded";
 
-/// Carries out the order of a budget. It changes nothing once that lease has ended.
+/// Fails or suspends an execution as its budget has ordered. Does nothing if the breaching lease has already ended.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StopLease(pub Stop);
 
@@ -36,13 +36,15 @@ impl Decide for StopLease {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<(), Rejection> {
-        let (stop, now) = (&self.0, context.now);
+        let stop = &self.0;
+        let now = context.now;
         let Some(found) = view.find_execution(stop.execution_id) else { return Ok(()) };
-        let meant =
+        let is_target =
             |lease: &Lease| stop.lease_epoch.map_or(lease.acquired_at <= stop.at, |epoch| epoch == lease.lease_epoch);
-        if found.vector().ownership_state() != OwnershipState::Leased || !found.lease.as_ref().is_some_and(meant) {
+        if found.vector().ownership_state() != OwnershipState::Leased || !found.lease.as_ref().is_some_and(is_target) {
             return Ok(());
         }
+
         let mut next = (*found).clone();
         if stop.fails {
             let reason = format!("{CAUSE}: {}", stop.detail);
@@ -52,8 +54,10 @@ impl Decide for StopLease {
             leasing::terminate(view, &mut next, TerminalOutcome::Failed, false, now);
         } else {
             leasing::cut_off(view, &mut next, CAUSE, Park::Blocked(BlockedBy::Budget), now);
-            (next.blocked_at, next.blocking_detail) = (Some(now), Some(stop.detail.clone()));
-            let (turn, waits_for) = (found.gate().turn + 1, Some(LimitId::Budget(stop.budget_id)));
+            next.blocked_at = Some(now);
+            next.blocking_detail = Some(stop.detail.clone());
+            let turn = found.gate().turn + 1;
+            let waits_for = Some(LimitId::Budget(stop.budget_id));
             next.extras.change(|extras| extras.gate = Gate { turn, waits_for, ..Gate::default() });
         }
         view.put_execution(Arc::new(next));

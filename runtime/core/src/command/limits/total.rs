@@ -1,4 +1,6 @@
-//! Sets, tends and recounts the total of a quota policy.
+//! Sets, maintains and recounts a quota policy's total: the rate and concurrency limits across all of its keys.
+//!
+//! Executions wait at their key. A key that could wake a waiter joins the total's queue, so keys take turns.
 
 use super::books::Books;
 use super::define::{AdjustQuota, DefineQuota, LimitOutcome, WINDOW_SECONDS_MAX};
@@ -18,7 +20,7 @@ pub enum QuotaChange {
     Adjust(AdjustQuota),
 }
 
-/// Creates or changes a quota policy together with its total. Answers true if it has created the policy.
+/// Creates or changes a quota policy together with its total. Returns true if it created the policy.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SetTotal {
     /// The partition that decides.
@@ -48,10 +50,12 @@ impl SetTotal {
         }
     }
 
+    /// Merges the given limits into the current ones, and validates the result.
     fn applied_to(&self, present: QuotaTerms) -> Result<QuotaTerms, EngineError> {
         let cap = self.terms.cap.unwrap_or(present.cap);
         let rate = self.terms.rate.unwrap_or(present.rate);
         let window_seconds = self.terms.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
+
         let detail = if cap > SLOTS_MAX {
             format!("total_max_concurrent: {cap}, at most {SLOTS_MAX}")
         } else if window_seconds > WINDOW_SECONDS_MAX {
@@ -65,20 +69,20 @@ impl SetTotal {
     }
 }
 
-/// Ends a turn of a total's upkeep. A key that has had its turn and has more waiters goes to the end of the queue.
+/// Stores the results of one maintenance pass over a total. A served key with more waiters rejoins the queue's end.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TendTotal {
     /// The partition that decides.
     pub home: Partition,
     /// The quota policy.
     pub id: QuotaPolicyId,
-    /// The places that had their turn.
+    /// The queue entries that were served.
     pub places: Vec<WaitingKey>,
     /// The results for each key that was visited.
     pub keys: Vec<TendLimit>,
-    /// The number of woken executions that are written off.
+    /// The number of woken executions that no worker claimed in time. Capacity is no longer held for them.
     pub absent: u64,
-    /// The version of the policy, if the turn found the queue empty.
+    /// The version of the policy, if the pass found the queue empty.
     pub emptied: Option<u64>,
     /// The number of a scan that has now visited all keys.
     pub counted: Option<u64>,
@@ -90,20 +94,24 @@ impl TendTotal {
             // A count that is too high would keep the alarm due for ever.
             books.total(self.id)?.load.head.waiting = 0;
         }
+
         for key in &self.keys {
             key.rule(books)?;
         }
         for place in &self.places {
             self.vacate(books, *place)?;
         }
+
         books.quota(self.id).head.version += 1;
-        let (now, total) = (books.now, books.total(self.id)?);
+        let now = books.now;
+        let total = books.total(self.id)?;
         total.contenders.count_wakings(self.keys.iter().flat_map(TendLimit::woken_ranks), self.absent > 0);
         total.load.count_calls(self.keys.iter().map(|key| key.woken).sum(), self.absent, now);
         total.counting = total.counting.filter(|scan| Some(*scan) != self.counted);
         Ok(())
     }
 
+    /// Removes a served entry from the total's queue.
     fn vacate(&self, books: &mut Books<'_, '_>, place: WaitingKey) -> Result<(), EngineError> {
         if self.keys.iter().any(|key| key.limit == LimitId::Quota(place.quota_id)) {
             let part = books.quota(place.quota_id).total_part()?;
@@ -111,13 +119,16 @@ impl TendTotal {
                 return books.set_part(self.id, place.quota_id, Some(TotalPart { place: None, ..part }));
             }
         }
-        // The key has left the place meanwhile, or its record is damaged. That must hold up no other key.
+
+        // The key no longer refers to this entry, or its record is damaged. Remove it so it blocks no other key.
         let stored = books.view.named::<WaitingKey>(&place.key());
         books.replace_place(stored.map(|stored| *stored).filter(|stored| *stored == place), None)
     }
 }
 
-/// Compares the counters of a total with its records. Answers if they were wrong, or `None` if it has changed.
+/// Compares a total's counters with a count of its records.
+///
+/// Returns whether they were wrong, or `None` if the policy changed during the count.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecountTotal {
     /// The partition that decides.
@@ -139,6 +150,7 @@ impl RecountTotal {
         if books.quota(self.id).head.version != self.version {
             return Ok(None);
         }
+
         let load = &mut books.total(self.id)?.load;
         let is_wrong = (load.active, load.head.waiting) != (self.active, self.waiting);
         if self.mends {

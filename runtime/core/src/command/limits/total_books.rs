@@ -1,4 +1,7 @@
-//! Keeps the counters and the queue of a total in step with the records of its keys.
+//! Keeps the counters and the queue of a policy's total consistent with the records of its keys.
+//!
+//! Each key stores its contribution, a `TotalPart`: its slot count and its queue entry. When a part changes, the total
+//! changes by the difference.
 
 use super::books::Books;
 use crate::error::EngineError;
@@ -28,20 +31,23 @@ impl Books<'_, '_> {
         }
     }
 
-    /// Gives a total its limits. Terms without any remove it.
+    /// Sets the limits of a total. Terms without any limit remove the total.
     pub fn set_total(&mut self, id: QuotaPolicyId, terms: QuotaTerms) -> Result<(), EngineError> {
         let now = self.now;
-        // Versions begin anew when a policy is created again, so the time is a part of the number.
+        // The scan number includes the time, because versions restart when a policy is created again.
         let scan = self.quota(id).head.version + (now.0.unsigned_abs() << 10);
         let total = self.total(id)?;
         if total.terms == terms {
             return Ok(());
         }
+
         let had_limits = total.has_limits();
         total.terms = terms;
         if had_limits != total.has_limits() {
+            // A new total admits nothing until a scan has counted the slots that already exist.
             total.counting = total.has_limits().then_some(scan);
         }
+
         if terms.rate == 0 {
             total.load.window.clear();
             total.rate_since = None;
@@ -62,6 +68,7 @@ impl Books<'_, '_> {
         if !self.has_total(policy_id) || !self.total(policy_id)?.has_limits() {
             return Ok(None);
         }
+
         for id in [policy_id, id] {
             let mut part = self.quota(id).total_part()?;
             part.active = self.quota(id).active;
@@ -81,11 +88,13 @@ impl Books<'_, '_> {
         id: QuotaPolicyId,
         part: Option<TotalPart>,
     ) -> Result<(), EngineError> {
-        let (old, new) = (self.quota(id).total_part()?, part.unwrap_or_default());
+        let old = self.quota(id).total_part()?;
+        let new = part.unwrap_or_default();
         self.quota(id).extensions.keep(part.as_ref())?;
         if old == new {
             return Ok(());
         }
+
         // A recount must also notice changes that cancel each other out.
         self.quota(policy_id).head.version += 1;
         let load = &mut self.total(policy_id)?.load;
@@ -93,10 +102,11 @@ impl Books<'_, '_> {
         if old.place == new.place { Ok(()) } else { self.replace_place(old.place, new.place) }
     }
 
-    /// Stages a change of the queue, and counts it.
+    /// Replaces an entry in the total's queue, and updates the waiter counts.
     pub fn replace_place(&mut self, old: Option<WaitingKey>, new: Option<WaitingKey>) -> Result<(), EngineError> {
         let record = |place: WaitingKey| Arc::new(place).into_record();
         self.view.set_derived(old.map(record), new.map(record));
+
         for (place, by) in [(old, -1), (new, 1)] {
             let Some(place) = place else { continue };
             let total = self.total(place.policy_id)?;
@@ -112,10 +122,14 @@ impl Books<'_, '_> {
         if self.total_over(id)?.is_none() {
             return if self.quota(id).is_under_total() { self.set_part(policy_id, id, None) } else { Ok(()) };
         }
-        let (now, quota) = (self.now, self.current(id)?);
+
+        let now = self.now;
+        let quota = self.current(id)?;
         let mut part = quota.total_part()?;
         let first = quota.extensions.get::<Contenders>()?.and_then(|contenders| contenders.first_band());
+        // A key queues at the current time, with the priority of its most urgent waiter.
         let rank = now.0 + first.map_or(0, |first| (first - band(now.0)) * RANK_PER_PRIORITY);
+
         if quota.calls(now) == 0 {
             part.place = None;
         } else if part.place.is_none_or(|place| band(place.rank) != band(rank)) {

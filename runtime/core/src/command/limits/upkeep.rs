@@ -1,4 +1,5 @@
-//! Applies effects to limits, acts on their alarms and mends their counters.
+//! Maintains budgets and quotas: applies the effects that executions send them, handles their due alarms, and repairs
+//! their counters.
 
 use super::books::{Books, replace};
 use super::define::ResetUsage;
@@ -28,6 +29,7 @@ impl ApplyEffects {
     }
 }
 
+/// Applies one effect. An intent may be delivered more than once, so each arm first checks the stored state.
 pub(super) fn apply(books: &mut Books<'_, '_>, effect: &Effect) -> Result<(), EngineError> {
     match *effect {
         Effect::Wait(waiter) | Effect::Leave(waiter) => {
@@ -41,7 +43,7 @@ pub(super) fn apply(books: &mut Books<'_, '_>, effect: &Effect) -> Result<(), En
                 let head = books.head(waiter.limit);
                 head.waiting = head.waiting.saturating_add_signed(by);
                 head.version += 1;
-                if let (true, LimitId::Budget(id)) = (waits, waiter.limit) {
+                if waits && let LimitId::Budget(id) = waiter.limit {
                     books.budget(id).note_waiter()?;
                 }
             }
@@ -50,6 +52,7 @@ pub(super) fn apply(books: &mut Books<'_, '_>, effect: &Effect) -> Result<(), En
         Effect::RollBack(quota, id) => free(books, quota, id, true, |slot| slot.ticket == 0)?,
         Effect::Revoke(quota, id, seen, unused) => free(books, quota, id, unused, |slot| *slot == seen)?,
         Effect::Doubt(quota, id) => {
+            // The slot may be unused, so request an immediate audit. A pooled slot is audited by its policy.
             let (auditor, slot) = match books.pool.find(books.view, quota, id) {
                 Some((page, place)) => (page.policy_id, Some(&mut page.held[place].slot)),
                 None => (quota, books.slots(quota, id.partition()).1.held.get_mut(&id)),
@@ -82,36 +85,42 @@ fn refund(books: &mut Books<'_, '_>, id: BudgetId, execution_id: ExecutionId) ->
     if !budget.includes(&ledger)? {
         return Ok(());
     }
+
     for (dimension, used) in &mut budget.usage {
         *used = used.saturating_sub(ledger.amounts.get(dimension).copied().unwrap_or(0));
     }
     budget.closed = None;
+
     let stop = budget.last_breach.as_ref().and_then(|breach| breach.stop.as_ref());
     if stop.is_some_and(|stop| stop.execution_id == execution_id && !stop.fails) {
-        // Its next run records these amounts again, and would be stopped at the same place.
+        // The execution's next run spends these amounts again, and would be suspended at the same point.
         budget.close_further(&ledger.amounts)?;
     }
     Ok(())
 }
 
+/// Frees an execution's slot if `is_target` accepts it. An `unused` slot is also removed from the rate window.
 fn free(
     books: &mut Books<'_, '_>,
     quota: QuotaPolicyId,
     id: ExecutionId,
     unused: bool,
-    meant: impl Fn(&Slot) -> bool,
+    is_target: impl Fn(&Slot) -> bool,
 ) -> Result<(), EngineError> {
     if let Some((page, place)) = books.pool.find(books.view, quota, id) {
-        if meant(&page.held[place].slot) {
+        if is_target(&page.held[place].slot) {
             page.held.remove(place);
         }
         let policy_id = page.policy_id;
         return books.total_over(policy_id).map(drop);
     }
-    let (now, (record, slots)) = (books.now, books.slots(quota, id.partition()));
-    let Some(slot) = slots.held.get(&id).copied().filter(meant) else { return Ok(()) };
+
+    let now = books.now;
+    let (record, slots) = books.slots(quota, id.partition());
+    let Some(slot) = slots.held.get(&id).copied().filter(is_target) else { return Ok(()) };
     slots.held.remove(&id);
     record.active = record.active.saturating_sub(1);
+
     if unused {
         record.roll_back(slot.at, now);
         if let Some(total) = books.total_over(quota)?
@@ -153,6 +162,7 @@ impl ExpireRecords {
                     }
                 }
             }
+
             if books.view.get(&alarm.key()).is_some() {
                 books.view.set(alarm.key(), None);
             }
@@ -161,7 +171,7 @@ impl ExpireRecords {
     }
 }
 
-/// Ends a turn of upkeep: counts its results, resets a due budget and sets the next alarm.
+/// Stores the results of one maintenance pass over a limit, resets a budget that is due, and sets the next alarm.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TendLimit {
     /// The partition that decides.
@@ -172,16 +182,16 @@ pub struct TendLimit {
     pub effects: Vec<Effect>,
     /// The number of executions that woke.
     pub woken: u64,
-    /// The number of earlier ones that are written off.
+    /// The number of executions woken earlier that no worker claimed in time.
     pub absent: u64,
-    /// The version of the limit, if the turn saw all of its waiters.
+    /// The version of the limit, if the pass saw all of its waiters.
     pub emptied: Option<u64>,
-    /// After an audit, the doubts that it covered and the time at which the next slot is due.
+    /// After an audit: the count of audit requests (`Quota::doubts`) that it saw, and when the next slot is due.
     pub audited: Option<(u64, TimestampMs)>,
 }
 
 impl TendLimit {
-    /// Returns a turn without results. It makes a key read its policy.
+    /// Returns a pass without results. Running it makes a key reread its policy.
     pub const fn new(home: Partition, limit: LimitId) -> Self {
         Self { home, limit, effects: Vec::new(), woken: 0, absent: 0, emptied: None, audited: None }
     }
@@ -193,14 +203,18 @@ impl TendLimit {
     }
 
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
+        // Compare first, because the effects change the version.
         let emptied = self.emptied == Some(books.head(self.limit).version);
         self.effects.iter().try_for_each(|effect| apply(books, effect))?;
-        let (now, head) = (books.now, books.head(self.limit));
+
+        let now = books.now;
+        let head = books.head(self.limit);
         head.version += 1;
         if emptied {
             // A count that is too high would keep the alarm due for ever.
             head.waiting = 0;
         }
+
         match self.limit {
             LimitId::Budget(id) => {
                 books.budget(id).note_woken(self.woken, self.emptied, now)?;
@@ -212,6 +226,7 @@ impl TendLimit {
                 let (quota, contenders) = books.contenders(id)?;
                 contenders.count_wakings(self.woken_ranks(), self.absent > 0);
                 quota.count_calls(self.woken, self.absent, now);
+                // If another audit was requested meanwhile, leave it due.
                 if let Some((_, next)) = self.audited.filter(|(doubts, _)| *doubts == quota.doubts) {
                     quota.audit_at = quota.has_slots().then(|| next.clamp(now.plus(1000), now.plus(AUDIT_MS)));
                 }
@@ -221,7 +236,9 @@ impl TendLimit {
     }
 }
 
-/// Compares the counters of a limit with its records. Answers if they were wrong, or `None` if it has changed.
+/// Compares a limit's counters with a count of its records.
+///
+/// Returns whether they were wrong, or `None` if the limit changed during the count.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecountLimit {
     /// The partition that decides.
@@ -242,25 +259,29 @@ pub struct RecountLimit {
 
 impl RecountLimit {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Option<bool>, EngineError> {
-        fn differs<T: PartialEq + Clone>(stored: &mut T, counted: &T, mends: bool) -> bool {
+        fn differs<T: PartialEq + Clone>(stored: &mut T, counted: &T, repairs: bool) -> bool {
             let wrong = *stored != *counted;
-            if mends {
+            if repairs {
                 stored.clone_from(counted);
             }
             wrong
         }
+
         let head = books.head(self.limit);
         if head.version != self.version {
             return Ok(None);
         }
+
         let waiters = differs(&mut head.waiting, &self.waiting, self.mends);
-        if let (true, LimitId::Quota(id)) = (self.mends, self.limit) {
-            // A listed page that does not exist leaves the list.
+        if self.mends
+            && let LimitId::Quota(id) = self.limit
+        {
+            // Opening the pool makes `Books::close` drop missing pages from the policy's list.
             books.pool.open(books.view, id)?;
         }
         let held = match self.limit {
             LimitId::Budget(id) => differs(&mut books.budget(id).reserved, &self.reserved, self.mends),
-            // A key that has outlived its policy goes.
+            // `current` rereads the policy, so the key of a deleted policy is removed.
             LimitId::Quota(id) if self.mends => differs(&mut books.current(id)?.active, &self.active, true),
             LimitId::Quota(id) => differs(&mut books.quota(id).active, &self.active, self.mends),
         };

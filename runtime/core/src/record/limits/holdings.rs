@@ -1,4 +1,8 @@
-//! Links reservations with the executions and the leases that hold them.
+//! Links budget reservations to the execution and lease that made them, so they can be released when the lease ends.
+//!
+//! The budget and the execution are in different partitions, so both store a link. In the budget's partition,
+//! `Holdings` lists an execution's reservations, and each reservation points back with an `Owner`. On the execution,
+//! `Ties` lists the budgets to notify. The rules are in `command/limits/reservations.rs`.
 
 use super::alarm::name_of;
 use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};
@@ -7,7 +11,9 @@ use crate::record::{Extension, KeptKind, Named, RecordKey, Tag};
 use bincode::{Decode, Encode};
 use std::collections::BTreeMap;
 
-/// The most reservations of one execution in one budget, and the most budgets of one lease, that are linked.
+/// The maximum number of entries in one `Holdings` or `Ties`.
+///
+/// A reservation beyond it still counts, but is not released with its lease. It stays until it is settled or expires.
 pub(crate) const LINKS_MAX: usize = 1000;
 
 /// The open reservations of one execution in one budget. It is removed with the last of them.
@@ -18,7 +24,7 @@ pub struct Holdings {
     pub budget_id: BudgetId,
     /// The execution.
     pub execution_id: ExecutionId,
-    /// The name of each reservation, with the lease that it ends with.
+    /// Maps each reservation's name to the lease whose end releases it. `None` if it was made without a lease.
     pub held: BTreeMap<String, Option<LeaseEpoch>>,
 }
 
@@ -32,7 +38,7 @@ impl Named for Holdings {
     }
 }
 
-/// The execution whose [`Holdings`] list a reservation.
+/// An extension of a reservation: the execution whose [`Holdings`] list it.
 #[derive(Encode, Decode)]
 pub(crate) struct Owner(pub ExecutionId);
 
@@ -40,7 +46,7 @@ impl Extension for Owner {
     const TAG: u16 = Tag::Owner as u16;
 }
 
-/// The budgets in which the present lease of an execution has reserved, each with its partition.
+/// An extension of an execution: the budgets in which its current lease has made reservations.
 #[derive(Encode, Decode)]
 pub(crate) struct Ties {
     pub lease_epoch: LeaseEpoch,
