@@ -1,4 +1,7 @@
-//! Removes single executions with everything derived from them.
+//! Removes finished executions whose retention has expired, together with their dependent records.
+//!
+//! A small execution is deleted in one step. A larger one is hidden first, and `PurgeExecution` then deletes its
+//! records in batches. If an execution must stay longer, a cleanup marker brings the sweep back to it.
 
 use super::reminders::{discard, free_key, remind};
 use crate::command::flow::{FlowView, Halt, On};
@@ -16,20 +19,20 @@ use crate::view::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The most attempts that go in the same step as their execution.
+/// The maximum number of attempts that are deleted in the same step as their execution.
 const ATTEMPTS_AT_ONCE: u32 = 8;
 
-/// The wait for an execution that is due but not at rest.
+/// The delay before rechecking an execution that is due for removal but still busy.
 const BUSY_MS: u64 = 10_000;
 
-/// Removes those of some executions that are due and belong to no flow.
+/// Removes the candidates that are due. Flow members are skipped, because they are removed with their flow.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RemoveExecutions {
     /// The partition.
     pub partition: Partition,
     /// The candidates.
     pub ids: Vec<ExecutionId>,
-    /// The rules.
+    /// The retention rules, with the cut-offs of this sweep.
     pub cuts: Arc<Cuts>,
 }
 
@@ -52,14 +55,18 @@ impl Step for RemoveExecutions {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Swept, Halt> {
-        let (view, now, mut swept) = (&mut view.view, on.context.now, Swept::default());
+        let view = &mut view.view;
+        let now = on.context.now;
+        let mut swept = Swept::default();
         let failures = self.cuts.rules.kept_failures()?;
+
         for id in &self.ids {
             let Ok(execution) = view.execution(*id) else { continue };
             if let Some(flow_id) = execution.flow_id {
                 swept.flows.insert(flow_id);
                 continue;
             }
+
             let given_up = is_given_up(view, &execution, &self.cuts, &failures, now);
             if is_due(view, &execution, given_up, now) && is_at_rest(view, &execution, &self.cuts)? {
                 remove(view, &execution, now);
@@ -70,7 +77,9 @@ impl Step for RemoveExecutions {
     }
 }
 
-/// Returns true if the rule of its lane gives an execution up. Leaves a reminder if only its failure keeps it.
+/// Returns true if the retention rule of its lane no longer keeps the execution.
+///
+/// Leaves a cleanup marker if only the longer retention of failures keeps it.
 pub(super) fn is_given_up(
     view: &mut View<'_>,
     execution: &Execution,
@@ -81,13 +90,16 @@ pub(super) fn is_given_up(
     if execution.own_retention_ms().is_some() {
         return false;
     }
+
     if !cuts.cover(execution) {
+        // An actor's message may have a shorter retention, unless its lane has its own rule.
         let is_over = execution.brief_until().is_some_and(|until| until <= now);
         // An unreadable link keeps the message.
         return is_over
             && !cuts.rules.lanes.contains_key(&execution.lane_id)
             && !links_to_copies(view, execution).unwrap_or(true);
     }
+
     let Some(due_at) = failures.until(&cuts.rules, execution).filter(|until| now.max(cuts.at) < *until) else {
         return true;
     };
@@ -113,18 +125,19 @@ fn links_to_copies(view: &mut View<'_>, message: &Execution) -> Result<bool, Eng
     Ok(false)
 }
 
-/// Returns true if an execution may go. `given_up` is the verdict of its lane or flow.
+/// Returns true if a finished execution may be removed. `given_up` means that its lane or flow no longer keeps it.
 pub(super) fn is_due(view: &mut View<'_>, execution: &Execution, given_up: bool, now: TimestampMs) -> bool {
     if execution.ended_at().is_none() || !(given_up || execution.own_retention_ms().is_some()) {
         return false;
     }
     let Some(due_at) = execution.kept_until().filter(|until| now < *until) else { return true };
-    // An execution that ended before format 3 has no reminder yet.
+    // An execution that finished before format 3 has no cleanup marker yet.
     remind(view, Reminder { due_at, of: Reminded::Execution(execution.id) });
     false
 }
 
-/// Returns true unless an execution still settles, trims its journal or pauses a mailbox. Leaves a reminder if it does.
+/// Returns false, and leaves a cleanup marker, while an execution is settling, trimming its journal or pausing a
+/// mailbox.
 pub(super) fn is_at_rest(view: &mut View<'_>, execution: &Execution, cuts: &Cuts) -> Result<bool, EngineError> {
     let is_busy = (execution.vector().is_terminal() && !execution.is_settled()?)
         || execution.journal()?.is_some_and(|journal| journal.has_timer)
@@ -135,7 +148,7 @@ pub(super) fn is_at_rest(view: &mut View<'_>, execution: &Execution, cuts: &Cuts
     Ok(!is_busy)
 }
 
-/// Moves the horizon of the partition up to an end.
+/// Raises the partition's horizon, the latest finish time of anything removed, to `ended_at`.
 pub(super) fn raise_horizon(view: &mut View<'_>, ended_at: Option<TimestampMs>) {
     let reached = view.named::<Horizon>(&Horizon::record_key()).map(|horizon| horizon.up_to);
     if let Some(up_to) = ended_at.filter(|_| reached < ended_at) {
@@ -152,6 +165,7 @@ pub(super) fn remove(view: &mut View<'_>, execution: &Execution, now: TimestampM
         }
         return delete(view, execution, now);
     }
+
     let mut hidden = Execution { flow_id: None, ..execution.clone() };
     hidden.extras.change(|extras| extras.being_removed = true);
     view.put_execution(Arc::new(hidden));
@@ -177,11 +191,11 @@ fn delete(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
 pub struct PurgeExecution {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// Its end. An id that was created again has another.
+    /// Its finish time, which tells it apart from a later execution with the same id.
     pub ended_at: Option<TimestampMs>,
     /// Attempts, and records of its ranges.
     pub records: Vec<Record>,
-    /// True if there are no others. The execution then goes too.
+    /// True for the final batch, which also deletes the execution.
     pub last: bool,
 }
 
@@ -199,6 +213,7 @@ impl Step for PurgeExecution {
         if execution.ended_at() != self.ended_at {
             return Ok(());
         }
+
         for record in &self.records {
             if let Record::Wait(WaitRecord::Waitpoint(waitpoint)) = record {
                 view.set_derived(Some(Record::Wait(WaitRecord::WaitpointOwner(Arc::new(waitpoint.owner())))), None);

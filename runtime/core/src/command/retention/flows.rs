@@ -1,4 +1,7 @@
-//! Removes an ended flow: first its header, then its members in order, and last its summary.
+//! Removes a finished flow in bounded steps.
+//!
+//! The first steps check, one page at a time, that every member may be removed. Then the header is deleted, which hides
+//! the flow, followed by the members in order. The summary stores the progress, so it is deleted last.
 
 use super::executions::{is_at_rest, is_due, is_given_up, raise_horizon, remove};
 use super::reminders::{discard, remind};
@@ -19,10 +22,10 @@ use std::sync::Arc;
 /// The most members that one step removes.
 const STEP_MEMBERS: usize = 64;
 
-/// The wait for a flow whose members have ended while it has work left.
+/// The delay before rechecking a flow whose members have finished but which still has work left.
 const AGAIN_MS: u64 = 60_000;
 
-/// Reads a record without halting, so that one load brings all that a try misses.
+/// Reads a record without halting if it is not loaded, so that all missing records are loaded together.
 fn find(view: &mut View<'_>, key: FlowKey) -> Option<FlowRecord> {
     match view.get(&key.into())? {
         Record::Flow(record) => Some(record),
@@ -60,12 +63,12 @@ pub(in crate::command) fn refuse_removed(view: &mut View<'_>, command: &FlowComm
     })
 }
 
-/// Sets or clears the time of a flow.
+/// Sets or clears a flow's own retention period.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct KeepFlow {
     /// The flow.
     pub flow_id: FlowId,
-    /// The time for which it stays after its end.
+    /// The time for which the flow is kept after it finishes.
     pub retention_ms: Option<u64>,
 }
 
@@ -79,6 +82,7 @@ impl Step for KeepFlow {
         let view = &mut view.view;
         let before = summary(view, self.flow_id).filter(|summary| summary.removal().is_none());
         let mut next = before.ok_or(EngineError::not_found(Entity::Flow))?;
+
         if next.kept_until().is_some() && self.retention_ms.is_none() {
             remind(view, Reminder::at_once(Reminded::FlowAgain(self.flow_id)));
         }
@@ -88,18 +92,18 @@ impl Step for KeepFlow {
     }
 }
 
-/// Judges one page of a flow's members, or takes one step of its removal.
+/// Checks one page of a flow's members, or performs one step of the flow's removal.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RemoveFlow {
     /// The flow.
     pub flow_id: FlowId,
-    /// The rules.
+    /// The retention rules, with the cut-offs of this sweep.
     pub cuts: Arc<Cuts>,
     /// The outcome of the previous step.
     pub checked: Option<FlowChecked>,
 }
 
-/// States that the members from a page on are due. It holds while the summary is unchanged.
+/// Records that all members from `page` on may be removed. Valid only while the summary is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FlowChecked {
     summary: Arc<FlowSummary>,
@@ -109,7 +113,7 @@ pub struct FlowChecked {
 /// The outcome of [`RemoveFlow`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FlowSwept {
-    /// Set if more members must be judged.
+    /// Set if more members must be checked. Pass it to the next step.
     pub checked: Option<FlowChecked>,
     /// True if this step deleted the header.
     pub begun: bool,
@@ -131,62 +135,72 @@ impl Step for RemoveFlow {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<FlowSwept, Halt> {
-        let (view, flow_id, now, kept) = (&mut view.view, self.flow_id, on.context.now, FlowSwept::default());
-        // The sweep dismisses the reminder once its own time has reached it.
-        let has_lapsed = |removed: &Arc<RemovedFlow>| removed.expires_at <= now.max(self.cuts.at);
-        if let Some(removed) = view.named(&RemovedFlow::key_of(flow_id)).filter(has_lapsed) {
+        let view = &mut view.view;
+        let flow_id = self.flow_id;
+        let now = on.context.now;
+        let unchanged = FlowSwept::default();
+
+        // Also use the sweep's time, because the sweep dismisses the cleanup marker by that time.
+        let has_expired = |removed: &Arc<RemovedFlow>| removed.expires_at <= now.max(self.cuts.at);
+        if let Some(removed) = view.named(&RemovedFlow::key_of(flow_id)).filter(has_expired) {
             view.set(removed.key(), None);
         }
+
         let Some(summary) = summary(view, flow_id) else {
             discard(view, Reminder::at_once(Reminded::FlowRemains(flow_id)).key());
-            return Ok(kept);
+            return Ok(unchanged);
         };
         if summary.removal().is_some() {
-            return Ok(FlowSwept { executions: remove_members(view, &summary, on)?, ..kept });
+            return Ok(FlowSwept { executions: remove_members(view, &summary, on)?, ..unchanged });
         }
-        let Some(FlowRecord::Flow(flow)) = find(view, FlowKey::Flow(flow_id)) else { return Ok(kept) };
-        let own = summary.kept_until();
-        if summary.ended_at().is_none() || summary.counts.total() != flow.node_count || Some(now) < own {
-            return Ok(kept);
+
+        let Some(FlowRecord::Flow(flow)) = find(view, FlowKey::Flow(flow_id)) else { return Ok(unchanged) };
+        let kept_until = summary.kept_until();
+        if summary.ended_at().is_none() || summary.counts.total() != flow.node_count || Some(now) < kept_until {
+            return Ok(unchanged);
         }
         if summary.work_left || summary.cancels_pending || !(flow.sealed || flow.cancelled.is_some()) {
             remind(view, Reminder { due_at: self.cuts.at.plus(AGAIN_MS), of: Reminded::FlowAgain(flow_id) });
-            return Ok(kept);
+            return Ok(unchanged);
         }
-        // The last members tend to end last, so they are judged first.
+
+        // Check the pages backward: the last members tend to finish last, so they are the likeliest to be kept.
         let checked = self.checked.as_ref().filter(|checked| checked.summary == summary);
         let page = checked.map_or(flow.node_count.div_ceil(PAGE_MEMBERS), |checked| checked.page) - 1;
         let found: Vec<_> = members(view, flow_id, page)?.into_iter().map(|id| view.find_execution(id)).collect();
         if view.is_missing_something() {
             return Err(Halt::Missing);
         }
+
         let failures = self.cuts.rules.kept_failures()?;
-        let may_go = |member: &Arc<Execution>| {
-            let given_up = own.is_some() || is_given_up(view, member, &self.cuts, &failures, now);
+        let is_removable = |member: &Arc<Execution>| {
+            let given_up = kept_until.is_some() || is_given_up(view, member, &self.cuts, &failures, now);
             is_due(view, member, given_up, now)
         };
-        if !found.iter().flatten().all(may_go) {
-            return Ok(kept);
+        if !found.iter().flatten().all(is_removable) {
+            return Ok(unchanged);
         }
         for member in found.iter().flatten() {
             if !is_at_rest(view, member, &self.cuts)? {
-                return Ok(kept);
+                return Ok(unchanged);
             }
         }
         if page > 0 {
-            return Ok(FlowSwept { checked: Some(FlowChecked { summary, page }), ..kept });
+            return Ok(FlowSwept { checked: Some(FlowChecked { summary, page }), ..unchanged });
         }
+
         discard(view, FlowKey::Flow(flow_id));
         reserve_id(view, &flow, found.iter().flatten().next(), now);
         raise_horizon(view, summary.ended_at());
-        Ok(FlowSwept { begun: true, executions: remove_members(view, &summary, on)?, ..kept })
+        Ok(FlowSwept { begun: true, executions: remove_members(view, &summary, on)?, ..unchanged })
     }
 }
 
-/// Lets the id of a declared flow stay a duplicate for as long as a key of its first member would.
+/// Keeps deduplicating the id of a removed `build_flow` flow until its first member's deduplication window ends.
 fn reserve_id(view: &mut View<'_>, flow: &Flow, first: Option<&Arc<Execution>>, now: TimestampMs) {
     let window_ms = first.and_then(|first| first.spec.policy.as_ref()?.dedup_window_ms).unwrap_or(DEDUP_WINDOW_MS);
-    let (&Flow { flow_id, node_count, edge_count, .. }, expires_at) = (flow, flow.created_at.plus(window_ms));
+    let &Flow { flow_id, node_count, edge_count, .. } = flow;
+    let expires_at = flow.created_at.plus(window_ms);
     if let Some(digest) = flow.digest.filter(|_| now < expires_at && view.format() >= Format::FOUR) {
         let is_cancelled = flow.cancelled.is_some();
         view.put_named(RemovedFlow { flow_id, digest, node_count, edge_count, is_cancelled, expires_at });
@@ -196,38 +210,46 @@ fn reserve_id(view: &mut View<'_>, flow: &Flow, first: Option<&Arc<Execution>>, 
 
 /// Removes the next members with their inbound dependencies, and returns their number.
 fn remove_members(view: &mut View<'_>, summary: &FlowSummary, on: &On<'_>) -> Result<u64, EngineError> {
-    let (flow_id, mut at, mut removed) = (summary.flow_id, summary.removal().unwrap_or_default(), 0);
-    let page = at.member / PAGE_MEMBERS;
-    for id in members(view, flow_id, page)?.into_iter().skip((at.member % PAGE_MEMBERS) as usize).take(STEP_MEMBERS) {
+    let flow_id = summary.flow_id;
+    let mut cursor = summary.removal().unwrap_or_default();
+    let mut removed = 0;
+    let page = cursor.member / PAGE_MEMBERS;
+
+    let offset = (cursor.member % PAGE_MEMBERS) as usize;
+    for id in members(view, flow_id, page)?.into_iter().skip(offset).take(STEP_MEMBERS) {
         let key = FlowKey::Member(flow_id, id.uuid());
         if let Some(FlowRecord::Member(member)) = find(view, key) {
-            if let Some(further) = member.in_pages().nth(at.page as usize) {
+            // A member with many inbound edges takes one step for each extra page of them.
+            if let Some(further) = member.in_pages().nth(cursor.page as usize) {
                 if let Some(FlowRecord::InPage(listed)) = find(view, further) {
                     listed.edges.iter().for_each(|edge| discard(view, FlowKey::Edge(flow_id, edge.edge_id)));
                 }
                 discard(view, further);
-                at.page += 1;
+                cursor.page += 1;
                 break;
             }
+
             let edges = member.first_in.iter().map(|edge| FlowKey::Edge(flow_id, edge.edge_id));
             let cancels = member.inbound.policy.map(|_| FlowKey::SiblingCancels(flow_id, id.uuid()));
             edges.chain(member.out_pages()).chain(cancels).chain([key]).for_each(|key| discard(view, key));
         }
+
         if let Some(execution) = view.find_execution(id).filter(|found| found.flow_id == Some(flow_id)) {
             remove(view, &execution, on.context.now);
             removed += 1;
         }
-        at = FlowRemoval { member: at.member + 1, page: 0 };
+        cursor = FlowRemoval { member: cursor.member + 1, page: 0 };
         if view.staged_set().rows() >= on.limits.rows {
             break;
         }
     }
-    let done = at.member >= summary.counts.total();
-    if done || at.member / PAGE_MEMBERS > page {
+
+    let done = cursor.member >= summary.counts.total();
+    if done || cursor.member / PAGE_MEMBERS > page {
         discard(view, FlowKey::MemberPage(flow_id, page));
     }
     let mut next = summary.clone();
-    next.retention.change(|own| own.removal = Some(at));
+    next.retention.change(|own| own.removal = Some(cursor));
     view.set(FlowKey::Summary(flow_id).into(), (!done).then(|| Record::Flow(next.into())));
     Ok(removed)
 }

@@ -1,7 +1,8 @@
 //! Removes ended executions and flows in bounded steps.
 //!
-//! Each step judges the current records itself, so a replay either comes first and saves its execution, or finds none.
-//! A removal of several steps begins by hiding its subject, and a reminder carries it on after a crash.
+//! Each step rechecks the current records, so a concurrent replay either comes first and keeps its execution, or finds
+//! it gone. A removal of several steps first hides the execution or flow, and a cleanup marker resumes it after a
+//! crash.
 
 mod executions;
 mod flows;

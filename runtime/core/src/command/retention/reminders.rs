@@ -1,4 +1,6 @@
-//! Writes and dismisses reminders, and frees idempotency keys.
+//! Writes and dismisses cleanup markers, and deletes expired idempotency keys.
+//!
+//! A cleanup marker tells the retention sweep to look at an execution, flow or key at a given time.
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
@@ -10,14 +12,14 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Keeps the derived reminders in step with the staged changes.
+/// Updates the cleanup markers that derive from the staged records.
 pub(in crate::command) fn follow(view: &mut View<'_>) {
     let moves = view.staged().map(|change| [&change.old, &change.new].map(|side| Reminder::derived(side.as_ref()?)));
     for [old, new] in moves.filter(|[old, new]| old != new).collect::<Vec<_>>() {
         if let Some(old) = old {
             discard(view, old.key());
         }
-        // Its name may hold the present time, so a load would never catch up with it.
+        // Write without reading: the key may contain the current time, so each rerun would ask to load a new key.
         if let Some(new) = new {
             view.put_new(Arc::new(new).into_record());
         }
@@ -32,22 +34,25 @@ pub(super) fn discard(view: &mut View<'_>, key: impl Into<RecordKey>) {
     }
 }
 
-/// Writes a reminder unless it exists. Its time must be the same in every try of the step.
+/// Writes a cleanup marker unless it exists. Its time must not change when the step reruns after a load.
 pub(in crate::command) fn remind(view: &mut View<'_>, reminder: Reminder) {
     if view.get(&reminder.key()).is_none() {
         view.put_named(reminder);
     }
 }
 
-/// Deletes a key that has lapsed and is generated or goes with no execution, or leaves a reminder.
+/// Deletes an expired idempotency key, or leaves a cleanup marker to check it later.
 pub(super) fn free_key(view: &mut View<'_>, key: IdempotencyKey, now: TimestampMs) {
     let Some(known) = view.idempotency(&key) else { return };
     if key.is_generated() && known.expires_at <= now {
         return discard(view, RecordKey::Idempotency(key));
     }
+
     let due_at = match view.find_execution(known.execution_id) {
+        // Removing that execution frees the key.
         Some(first) if first.held_key().as_ref() == Some(&key) => return,
         _ if now < known.expires_at => known.expires_at,
+        // Check again each day until the execution has finished.
         Some(first) if first.ended_at().is_none() => {
             known.expires_at.plus((now.since(known.expires_at) / DAY_MS + 1) * DAY_MS)
         }
@@ -56,12 +61,12 @@ pub(super) fn free_key(view: &mut View<'_>, key: IdempotencyKey, now: TimestampM
     remind(view, Reminder { due_at, of: Reminded::Key(key) });
 }
 
-/// Deletes due reminders whose subjects were judged, and frees the keys among them.
+/// Deletes due cleanup markers that the sweep has handled, and frees the idempotency keys that they name.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DismissReminders {
     /// The partition.
     pub partition: Partition,
-    /// The reminders. They need not be stored.
+    /// The cleanup markers. They need not be stored.
     pub reminders: Vec<Arc<Reminder>>,
 }
 
@@ -73,12 +78,12 @@ impl Step for DismissReminders {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         for reminder in self.reminders.iter().filter(|reminder| reminder.due_at <= on.context.now) {
             match &reminder.of {
-                // These go with the last step of their removal.
+                // The last step of the removal deletes these.
                 Reminded::Remains(_) | Reminded::FlowRemains(_) => continue,
                 Reminded::Key(key) => free_key(&mut view.view, key.clone(), on.context.now),
                 Reminded::Execution(_) | Reminded::Failure(_) | Reminded::Flow(_) | Reminded::FlowAgain(_) => {}
             }
-            // A stored reminder of a key has a date, so the others need no read.
+            // A key's marker without a date is never stored, so skip the read.
             if reminder.due_at != AT_ONCE || !matches!(reminder.of, Reminded::Key(_)) {
                 discard(&mut view.view, reminder.key());
             }

@@ -27,7 +27,7 @@ pub struct ChangeRetention {
     pub born_format: u32,
     /// The change.
     pub change: RuleChange,
-    /// The least time for which the changed rule of executions keeps failures. It needs format 4.
+    /// The minimum time for which the changed rule keeps failed executions. Needs format 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_failed_ms: Option<u64>,
 }
@@ -47,11 +47,13 @@ impl ChangeRetention {
             RuleChange::Lane(lane, _) => self.keep_failures(&mut new, Some(lane.clone()))?,
             RuleChange::Events(_) => {}
         }
+
         new.classes().chain([&new.events]).try_for_each(Keep::check)?;
         if new.lanes.len() > LANE_RULES_MAX {
             let detail = format!("lane_id: at most {LANE_RULES_MAX} lanes may have a rule; let another one inherit");
             return Err(EngineError::invalid_input(detail));
         }
+
         let is_changed = new.executions != old.executions || new.lanes != old.lanes || new.extensions != old.extensions;
         new.revision += u64::from(is_changed);
         Ok(new)
