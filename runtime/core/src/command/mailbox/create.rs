@@ -1,4 +1,4 @@
-//! Builds the create of a message or of a told task.
+//! Turns a request to send a message, or to start a task from an actor, into a validated `CreateExecution`.
 
 use crate::command::CreateExecution;
 use crate::error::{EngineError, ValidationKind};
@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The origin of a message or of a told task.
+/// The client or execution that sends a message or starts a task.
 #[derive(Clone, Copy, Debug)]
 pub enum Sender<'a> {
     /// A client, in a namespace.
@@ -22,19 +22,19 @@ pub enum Sender<'a> {
     Execution(&'a Execution),
 }
 
-fn members_of(policy: &[u8]) -> Result<Map<String, Value>, EngineError> {
+fn policy_fields(policy: &[u8]) -> Result<Map<String, Value>, EngineError> {
     serde_json::from_slice(policy)
         .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))
 }
 
 impl CreateExecution {
-    /// Returns the member `mailbox` of its policy.
+    /// Returns the `mailbox` field of its policy.
     #[doc(hidden)]
     pub fn mailbox(&self) -> Result<Option<MailboxPolicy>, EngineError> {
         MailboxPolicy::from_policy(self.policy_json.as_deref().unwrap_or_default())
     }
 
-    /// Refuses a mailbox where no order can hold, such as in `a flow`.
+    /// Refuses a mailbox where message order cannot be kept. `place` names that context in the error, such as `a flow`.
     #[doc(hidden)]
     pub fn refuse_mailbox(&self, place: &str) -> Result<(), EngineError> {
         match self.mailbox()? {
@@ -50,15 +50,16 @@ impl CreateExecution {
         if self.mailbox()?.is_none_or(|mailbox| mailbox.on_failure != Some(OnFailure::Skip)) {
             return Ok(());
         }
-        let mut members = members_of(self.policy_json.as_deref().unwrap_or(b"{}"))?;
-        if members.get("retry_policy").is_none_or(Value::is_null) {
-            members.insert("retry_policy".to_owned(), json!(retries));
-            self.policy_json = Some(Value::Object(members).to_string().into());
+
+        let mut fields = policy_fields(self.policy_json.as_deref().unwrap_or(b"{}"))?;
+        if fields.get("retry_policy").is_none_or(Value::is_null) {
+            fields.insert("retry_policy".to_owned(), json!(retries));
+            self.policy_json = Some(Value::Object(fields).to_string().into());
         }
         Ok(())
     }
 
-    /// Returns the checked create of a message, or of a task that an actor starts.
+    /// Builds and validates the command that creates a message, or a task that an actor starts.
     #[doc(hidden)]
     pub fn requested(
         request: &ChildRequest,
@@ -86,18 +87,21 @@ impl CreateExecution {
         if request.payload.is_some() && request.input_payload.is_some() {
             return Err(EngineError::invalid_input("payload and input_payload: give only one"));
         }
+
         let given: &[u8] = request.policy.as_ref().map_or(b"{}", |policy| policy.bytes());
-        let mut members = members_of(given)?;
+        let mut fields = policy_fields(given)?;
         let (namespace, creator_identity, inherited) = match sender {
             Sender::Client(namespace) => (namespace.clone(), Arc::default(), Policy::default()),
             Sender::Execution(sender) => {
                 (sender.spec.namespace.clone(), sender.spec.creator_identity.clone(), Policy::of(sender)?)
             }
         };
-        inherited.pass_on(role, &mut members);
+        inherited.pass_on(role, &mut fields);
 
-        let (mut execution_id, mut lane_id) = (ExecutionId::spread(uuid, config), request.lane_id.clone());
+        let mut execution_id = ExecutionId::spread(uuid, config);
+        let mut lane_id = request.lane_id.clone();
         let mut idempotency_key = None;
+        // A message must be in its mailbox's partition, so the address decides the id.
         if let Some(mut mailbox) = MailboxPolicy::from_policy(given)? {
             idempotency_key = mailbox.idempotency_key.take().map(Into::into);
             execution_id = mailbox.address(&namespace)?.place(uuid, config);
@@ -105,8 +109,9 @@ impl CreateExecution {
                 lane_id = Some(MailboxAddress::lane_of(&mailbox.name)?);
             }
             mailbox.on_failure.get_or_insert(default);
-            members.insert("mailbox".to_owned(), json!(mailbox));
+            fields.insert("mailbox".to_owned(), json!(mailbox));
         }
+
         let payload_encoding = request.payload_encoding.as_deref().or(request.payload.as_ref().map(|_| "json"));
         let create = Self {
             execution_id,
@@ -119,7 +124,7 @@ impl CreateExecution {
             creator_identity,
             idempotency_key,
             tags: request.tags.clone(),
-            policy_json: (!members.is_empty()).then(|| Value::Object(members).to_string().into()),
+            policy_json: (!fields.is_empty()).then(|| Value::Object(fields).to_string().into()),
             delay_until: request.delay_until,
             execution_deadline_at: request.execution_deadline_at,
         };

@@ -1,4 +1,6 @@
-//! Ends one message, also one that has no lease of its own.
+//! Completes or fails one message through the ordinary rules, even if the message was never claimed.
+//!
+//! Those rules need an attempt and a fence, so `begin` creates both for a message without a lease.
 
 use crate::backoff::FailureClass;
 use crate::command::leasing::{self, FreshAttempt, Grantee};
@@ -11,7 +13,9 @@ use crate::mailbox::{FinishedMessage, REJECTED, digest, is_rejection};
 use crate::record::{Execution, Holder, Lease};
 use crate::view::View;
 
-/// Starts the attempt of a message that ends in the same decision, for the holder of the front's lease or for nobody.
+/// Starts an attempt that the same decision will finish, and returns its fence.
+///
+/// The attempt is attributed to the worker that holds the `front` lease, or else to the engine.
 pub(super) fn begin(
     view: &mut View<'_>,
     context: &Context,
@@ -35,16 +39,19 @@ pub(super) fn begin(
         attempt_timeout_ms: None,
         execution_deadline_at: None,
     };
+
     Ok(leasing::start_attempt(view, &waiting, &grantee, fresh, HandleKind::Fresh, None, context.now).fence().into())
 }
 
+/// Completes a message, or fails it permanently if its method rejected it.
 pub(super) fn end(
     view: &mut View<'_>,
     context: &Context,
     message: &FinishedMessage,
     fence: FenceTriple,
 ) -> Result<(), Rejection> {
-    let (execution_id, source) = (message.execution_id, CommandSource::LeaseHolder);
+    let execution_id = message.execution_id;
+    let source = CommandSource::LeaseHolder;
     let Some(rejected) = &message.rejected else {
         let result_payload = message.result.as_ref().map(|json| json.bytes().clone());
         let result_encoding = message.result.as_ref().map(|_| "json".to_owned());
@@ -52,8 +59,9 @@ pub(super) fn end(
             CompleteExecution { execution_id, fence, attempt_index: None, result_payload, result_encoding, source };
         return complete.decide(view, context).map(drop);
     };
-    let mark = if is_rejection(&rejected.category) { "" } else { REJECTED };
-    fail(view, context, (execution_id, fence), format!("{mark}{}", rejected.category), rejected.reason.clone())
+
+    let prefix = if is_rejection(&rejected.category) { "" } else { REJECTED };
+    fail(view, context, (execution_id, fence), format!("{prefix}{}", rejected.category), rejected.reason.clone())
 }
 
 fn fail(

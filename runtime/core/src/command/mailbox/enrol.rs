@@ -1,4 +1,4 @@
-//! Checks a new message, and gives it its defaults.
+//! Validates a new message, and applies the defaults that its mailbox requires.
 
 use super::open;
 use crate::capability::CapabilitySet;
@@ -22,7 +22,7 @@ pub(super) fn check_size(what: &str, bytes: usize) -> Result<(), EngineError> {
     Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail))
 }
 
-/// Makes a new execution a message.
+/// Marks a new execution as a message. It enters the queue later, in `join`.
 pub(in crate::command) fn enrol(
     next: &mut Execution,
     mailbox: &MailboxPolicy,
@@ -33,12 +33,15 @@ pub(in crate::command) fn enrol(
         let detail = "mailbox.idempotency_key: only a step's or a method's message to an actor has it there";
         return Err(EngineError::invalid_input(detail));
     }
-    let (address, on_failure) = (mailbox.address(&next.spec.namespace)?, mailbox.on_failure.unwrap_or_default());
+
+    let address = mailbox.address(&next.spec.namespace)?;
+    let on_failure = mailbox.on_failure.unwrap_or_default();
     let spec = Arc::make_mut(&mut next.spec);
     let policy = spec.policy.get_or_insert_with(ExecutionPolicy::default);
     if on_failure == OnFailure::Pause {
         policy.retry_policy.get_or_insert_with(patient_retries);
     }
+
     if mailbox.actor {
         check_size("message", payload_bytes)?;
         if spec.kind.strip_prefix(&address.name).and_then(|rest| rest.strip_prefix('.')).is_none_or(str::is_empty) {
@@ -48,6 +51,7 @@ pub(in crate::command) fn enrol(
         let capability = MailboxAddress::capability_of(&address.name);
         spec.requirements = CapabilitySet::parse_required(spec.requirements.iter().chain([capability.as_str()]))?;
     }
+
     Arc::make_mut(&mut next.tags).insert(ADDRESS_TAG.to_owned(), address.to_string());
     crate::tags::validate_tags(&next.tags)?;
     let is_actor = mailbox.actor;
@@ -69,6 +73,7 @@ pub(in crate::command) fn check_room(view: &mut View<'_>, new: &Execution, is_cl
         let detail = format!("execution_id: {} lies in another partition than {address}; leave the id out", new.id);
         return Err(EngineError::invalid_input(detail));
     }
+
     if is_client && open(view, &address).count >= OPEN_MESSAGES_MAX {
         let full =
             EngineError::ResourceExhausted { pool: "mailbox", max: OPEN_MESSAGES_MAX, retry_after_ms: Some(1000) };

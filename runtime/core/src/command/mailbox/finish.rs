@@ -1,4 +1,8 @@
-//! `finish_messages`: end a front and its followers, and store their state, tells and reminders in one commit.
+//! `finish_messages`: stores the outcome of an actor's method calls in one commit.
+//!
+//! A worker holds a lease on the first message in the mailbox, the front, and may also run the next ones, its
+//! followers. Their results, the actor's new state, the messages they send and their reminders are stored together or
+//! not at all.
 
 use super::ending::{begin, end};
 use super::enrol::check_size;
@@ -20,36 +24,45 @@ use crate::steps::JsonText;
 use crate::view::View;
 use std::sync::Arc;
 
-/// The tells of a finish to its own address.
+/// Tracks the messages that the actor sends to itself in one `finish_messages` call.
 struct OwnTells {
     count: usize,
-    /// The place in the mailbox at which the next one cuts in.
-    place: usize,
+    /// The queue position for the next one: after the finished messages, and before all waiting ones.
+    position: usize,
 }
 
 impl FinishMessages {
     fn check(&self) -> Result<(), EngineError> {
         let size = |json: &Option<JsonText>| json.as_ref().map_or(0, |json| json.bytes().len());
-        let (mut items, mut bytes, mut is_mixed) = (0, size(&self.state), false);
+        let mut reminder_changes = 0;
+        let mut bytes = size(&self.state);
+        let mut rejection_has_effects = false;
         for message in &self.messages {
             check_size("result", size(&message.result))?;
-            let own = message.tells.len() + message.reminders.len();
-            is_mixed |= message.rejected.is_some() && (own > 0 || message.forget_all || message.result.is_some());
-            items += message.reminders.len();
+            let effects = message.tells.len() + message.reminders.len();
+            rejection_has_effects |=
+                message.rejected.is_some() && (effects > 0 || message.forget_all || message.result.is_some());
+            reminder_changes += message.reminders.len();
             bytes += size(&message.result);
             bytes += message.requests().map(|request| request.size().max(TELL_BYTES_MIN)).sum::<usize>();
         }
+
         let changes_state = self.state.is_some() || self.delete;
         let detail = if self.messages.first().is_none_or(|first| first.execution_id != self.execution_id) {
             "messages: the first must be the front".to_owned()
         } else if self.messages.len() > FOLLOWERS_MAX + 1 {
             format!("messages: {}, at most the front and {FOLLOWERS_MAX} followers", self.messages.len())
-        } else if is_mixed || (changes_state && self.messages.iter().all(|message| message.rejected.is_some())) {
+        } else if rejection_has_effects
+            || (changes_state && self.messages.iter().all(|message| message.rejected.is_some()))
+        {
             "messages: a rejected one changes nothing; leave out its result, tells, reminders and state".to_owned()
         } else if self.state.is_some() && self.delete {
             "state and delete: give only one".to_owned()
-        } else if items > FINISH_ITEMS_MAX {
-            format!("{items} changes of reminders, at most {FINISH_ITEMS_MAX}; let a further message make the rest")
+        } else if reminder_changes > FINISH_ITEMS_MAX {
+            format!(
+                "{reminder_changes} changes of reminders, at most {FINISH_ITEMS_MAX}; \
+                 let a further message make the rest"
+            )
         } else if bytes > FINISH_BYTES_MAX {
             format!("a finish of {bytes} bytes, at most {FINISH_BYTES_MAX}; let a further message send the rest")
         } else {
@@ -70,11 +83,13 @@ impl FinishMessages {
         let uuid = |index| tell_uuid(self.fence.lease_id, sender.id, index);
         let mut partitions = Vec::new();
         let config = view.partitions();
+
         for (index, tell) in finished.tells.iter().enumerate() {
             let create =
                 CreateExecution::requested(tell, Sender::Execution(&sender), OnFailure::Pause, uuid(index), &config)?;
             let seed = seeds::of_tell(view, &sender, index, &create)?;
             partitions.push(create.execution_id.partition());
+
             let is_own = create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key));
             if !is_own && view.format() >= Format::SEVEN {
                 // An erasure of the receiver lists the sender as a copy.
@@ -82,25 +97,28 @@ impl FinishMessages {
                 view.post(create.execution_id, context.now, body);
                 continue;
             }
-            // Each own one is several rows of this commit, so any further ones follow by post.
+            // A message to the actor itself adds several rows to this commit, so beyond the limit it is posted too.
             if !is_own || own.count == FINISH_ITEMS_MAX {
                 posts::create(view, &create, seed, context.now)?;
                 continue;
             }
+
             own.count += 1;
             let is_new = matches!(create.create_seeded(view, context, seed)?, CreateOutcome::Created { .. });
-            // An actor that keeps telling itself must not starve its other senders.
+            // Move it ahead only if its sender was not moved ahead, or a chain of them would starve other senders.
             if is_new && sender.message()?.is_some_and(|message| !message.has_cut_in) {
-                move_up(view, context, create.execution_id, own.place)?;
-                own.place += 1;
+                move_up(view, context, create.execution_id, own.position)?;
+                own.position += 1;
             }
         }
+
         if !partitions.is_empty() && view.format() >= Format::SIX {
             // An erasure lists the told messages as copies.
             let mut next = Arc::unwrap_or_clone(view.execution(sender.id)?);
             next.note_tells(self.fence.lease_id, partitions)?;
             view.put_execution(Arc::new(next));
         }
+
         reminders::change(view, context, (&sender, address), finished, uuid(usize::MAX))
     }
 }
@@ -109,6 +127,7 @@ impl FinishMessages {
 pub(super) fn move_up(view: &mut View<'_>, context: &Context, id: ExecutionId, at: usize) -> Result<(), EngineError> {
     let mut next = Arc::unwrap_or_clone(view.execution(id)?);
     let Some(message) = next.message()? else { return Ok(()) };
+
     let mut mailbox = open(view, &message.address);
     mailbox.remove(view, id, message.page.unwrap_or_default())?;
     mailbox.insert(at, id);
@@ -129,42 +148,53 @@ impl Decide for FinishMessages {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<MessagesFinished, Rejection> {
         self.check()?;
-        let (id, fence, now) = (self.execution_id, self.fence.into(), context.now);
+        let id = self.execution_id;
+        let fence = self.fence.into();
+        let now = context.now;
         let front = view.execution(id)?;
         let mut finished = MessagesFinished { outcome: FinishOutcome::Finished, stored: None, warnings: Vec::new() };
         let Some(Message { address, .. }) = front.message()?.filter(|message| message.is_actor) else {
             return Err(EngineError::invalid_input(format!("{id} is no actor's message; complete it instead")).into());
         };
+
+        // A retry of a call that was already stored succeeds without changes.
         let has_finished = front.vector().public_state() == PublicState::Completed || front.is_rejected();
         if has_finished && fencing::ended_under(&front, &fence) {
             return Ok(finished);
         }
         let held =
             fencing::validate(view, context, id, &fence, &CommandSource::LeaseHolder, Override::Nobody, OnLapse::Mark)?;
-        let (mut mailbox, stored) = (open(view, &address), state::read(view, &address));
-        let follow_on = self.messages.iter().enumerate().skip(1).all(|(at, message)| {
+
+        // An operator may have edited the state, or a follower may have been cancelled, while the worker ran.
+        let mut mailbox = open(view, &address);
+        let stored = state::read(view, &address);
+        let followers_match = self.messages.iter().enumerate().skip(1).all(|(at, message)| {
             mailbox.first.get(at) == Some(&message.execution_id)
                 && view
                     .find_execution(message.execution_id)
                     .is_some_and(|next| may_follow(&mailbox, &front, &next, now))
         });
-        if stored.version != self.version || !follow_on {
+        if stored.version != self.version || !followers_match {
             return Ok(MessagesFinished { outcome: FinishOutcome::Stale, stored: Some(stored), ..finished });
         }
+
         if let Some(json) = &self.state {
             mailbox.store(view, json, (self.schema, self.fence.lease_id.as_uuid()), now)?;
         } else if self.delete {
             mailbox.remove_state(view);
         }
+        // After pure methods, the next task may carry twice as many followers as this call had messages.
         mailbox.batch = self.pure.then(|| (id, (2 * self.messages.len()).min(FOLLOWERS_MAX) as u8));
         mailbox.close(view, now)?;
-        let mut own = OwnTells { count: 0, place: self.messages.len() };
+
+        let mut own = OwnTells { count: 0, position: self.messages.len() };
         for message in &self.messages {
             let execution_id = message.execution_id;
             let fence = if execution_id == id { fence } else { begin(view, context, execution_id, Some(&held.lease))? };
             end(view, context, message, fence)?;
             self.send(view, context, (message, &address), &mut own)?;
         }
+
         if self.messages.iter().any(|message| !message.reminders.is_empty()) {
             finished.warnings.extend(open(view, &address).reminder_warning());
         }

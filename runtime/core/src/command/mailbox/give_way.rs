@@ -1,4 +1,4 @@
-//! Reopens a front that [yields](super::yields), behind the asks that wait for it.
+//! Completes a [yield](super::yields): moves the asks that a deadlocked message blocked ahead of it, and replays it.
 
 use super::kept::keeps_result;
 use super::open;
@@ -12,9 +12,9 @@ use crate::record::Execution;
 use crate::view::{Need, View};
 use std::sync::Arc;
 
-/// Moves those of some asks that still wait ahead of all other messages, in the order of their senders.
+/// Moves the `asks` that are still waiting to the start of the queue, in the order in which they were sent.
 ///
-/// Returns false if none waits.
+/// Returns false if none is waiting.
 fn let_pass(view: &mut View<'_>, mailbox: &mut Mailbox, asks: &[ExecutionId]) -> Result<bool, EngineError> {
     view.expect(asks.iter().copied().map(Need::execution));
     let mut waiting = Vec::new();
@@ -23,10 +23,11 @@ fn let_pass(view: &mut View<'_>, mailbox: &mut Mailbox, asks: &[ExecutionId]) ->
         let Some(page) = ask.message()?.and_then(|message| message.page) else { continue };
         waiting.push((ask.spec.created_at, ask.parent()?.map(|link| link.seq), ask.id, page));
     }
+
     waiting.sort_unstable();
-    for (place, (.., id, page)) in waiting.iter().enumerate() {
+    for (position, (.., id, page)) in waiting.iter().enumerate() {
         mailbox.remove(view, *id, *page)?;
-        mailbox.insert(place, *id);
+        mailbox.insert(position, *id);
     }
     Ok(!waiting.is_empty())
 }
@@ -37,8 +38,11 @@ pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: E
     let Some(mut message) = next.message()? else { return Ok(()) };
     let yields = next.yields();
     let mut mailbox = open(view, &message.address);
+
+    // Step results that survive the yield are valid only for the current state, so remember its version.
     let is_bound = message.is_actor && (yields.keeps_result || keeps_result(view, &next, yields.length)?);
     message.version = is_bound.then(|| mailbox.version(view));
+
     let futile = if let_pass(view, &mut mailbox, &yields.asks)? { 0 } else { yields.futile + 1 };
     mailbox.is_free = false;
     mailbox.close(view, context.now)?;
@@ -47,6 +51,7 @@ pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: E
     let count = yields.count.saturating_add(1);
     next.set_extension(&Yields { length, count, futile, keeps_result: is_bound, ..Yields::default() })?;
     next.set_extension::<Message>(&message)?;
+
     let reason = Some(YIELDED.to_owned());
     let replay = ReplayExecution { execution_id: id, requested_by: Some("engine".to_owned()), reason };
     replay.reopen(view, context, &next, Selection::Included)?;

@@ -1,4 +1,6 @@
-//! Finds the results that outlast a deadlock. Only they tie a message to the state that it has seen.
+//! Finds out whether a deadlocked message has step results that its replay will reuse.
+//!
+//! Such results were computed from the actor's state, so the message may run again only if that state is unchanged.
 
 use crate::error::EngineError;
 use crate::record::Execution;
@@ -6,18 +8,19 @@ use crate::steps::{EntryKind, StoredStep};
 use crate::view::{Need, View};
 use std::sync::Arc;
 
-/// The most new entries that are searched for the results of bodies. A longer journal is taken to have one.
+/// The maximum number of journal entries to search. With more, the message is assumed to have a result.
 const ENTRIES_MAX: u64 = 1024;
 
-/// Returns true if a body has stored a result after this entry, and no undo has reversed it.
+/// Returns true if a step's code stored a result after entry `after`, and no undo reverses it.
 pub(super) fn keeps_result(view: &mut View<'_>, front: &Execution, after: u64) -> Result<bool, EngineError> {
     let length = front.journal()?.map_or(0, |journal| journal.length);
     if length.saturating_sub(after) > ENTRIES_MAX || !front.kept_steps()?.is_empty() {
         return Ok(true);
     }
+
     let keys = || (after + 1..=length).map(|seq| StoredStep::key_of(front.id, seq));
     view.expect(keys().map(Need::Record));
-    // The result of a choice or a wait has no duration.
+    // Only a step that ran user code has a duration. The result of a choice or a wait has none.
     let is_kept = |stored: Arc<StoredStep>| {
         stored.kind() == EntryKind::Result && stored.entry.took_ms.is_some() && stored.entry.undo.is_none()
     };

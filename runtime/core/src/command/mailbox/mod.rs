@@ -2,10 +2,13 @@
 //!
 //! ```text
 //! create, replay ── join ──▶ waiting ── first, and no pause ──▶ front ── settled ──▶ leaves
-//!                                                                 └── failed for good ──▶ poison pauses
+//!                                                                 └── failed permanently ──▶ the mailbox pauses
 //! ```
 //!
-//! [`follow`] judges the states that any command leaves, so every end of a message frees the next.
+//! The front is the first message in the queue, and the only one that can be claimed. A front whose failure pauses the
+//! mailbox is its poison message. A rule reads a mailbox with `open`, edits it, and stages it with `Mailbox::close`.
+//!
+//! [`follow`] inspects the changes of every command, so the next message starts however the previous one finished.
 
 mod create;
 mod ending;

@@ -1,4 +1,4 @@
-//! Pauses and resumes a mailbox for an operator, and finds one that needs an operator.
+//! Pauses and resumes a mailbox for an operator, and marks a mailbox as stuck if its first message makes no progress.
 
 use super::{LookAtMailbox, follow, open};
 use crate::command::flow::{FlowView, Halt, On};
@@ -11,7 +11,7 @@ use crate::mailbox::{Mailbox, MailboxAddress, MailboxPause, PoisonChoice};
 use crate::view::View;
 use std::sync::Arc;
 
-/// Keeps a mailbox from freeing further messages. An earlier pause stays as it is.
+/// Pauses a mailbox, so that no further message starts. An existing pause is left unchanged.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StopMailbox {
     /// The mailbox.
@@ -27,7 +27,8 @@ impl Step for StopMailbox {
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Arc<Mailbox>, Halt> {
         text::optional(text::reason, "reason", self.reason.as_deref())?;
-        let (view, now) = (&mut view.view, on.context.now);
+        let view = &mut view.view;
+        let now = on.context.now;
         let mut mailbox = open(view, &self.address);
         if mailbox.pause.is_none() {
             mailbox
@@ -43,7 +44,7 @@ impl Step for StopMailbox {
 pub struct StartMailbox {
     /// The mailbox.
     pub address: MailboxAddress,
-    /// The choice that a failed message needs.
+    /// The choice to retry or skip the failed message. Required if one has paused the mailbox.
     pub poison: Option<PoisonChoice>,
 }
 
@@ -53,7 +54,8 @@ impl Step for StartMailbox {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Arc<Mailbox>, Halt> {
-        let (view, address) = (&mut view.view, &self.address);
+        let view = &mut view.view;
+        let address = &self.address;
         let mut mailbox = open(view, address);
         match (mailbox.poison(), self.poison) {
             (Some(id), None) => {
@@ -61,6 +63,7 @@ impl Step for StartMailbox {
                 return Err(EngineError::invalid_input(detail).into());
             }
             (Some(execution_id), Some(PoisonChoice::Retry)) => {
+                // Replaying the failed message lifts the pause, unless the pause is marked as an operator's.
                 mailbox.pause = mailbox.pause.map(|pause| MailboxPause { is_ordered: false, ..pause });
                 mailbox.close(view, on.context.now)?;
                 let reason = Some("its mailbox was resumed".to_owned());
@@ -76,17 +79,19 @@ impl Step for StartMailbox {
     }
 }
 
-/// Cancels a front that has failed a try, lacks its handler or is stuck. A healthy one goes on.
+/// Cancels the first message if it has failed a try, has no handler or is stuck. A healthy one continues.
 fn skip_front(view: &mut View<'_>, context: &Context, mailbox: &Mailbox) -> Result<(), Rejection> {
     let Some(front) = mailbox.front().and_then(|id| view.find_execution(id)) else { return Ok(()) };
     let is_blocked = mailbox.has_failed || mailbox.stuck_since.is_some() || front.unhandled()?.is_some();
     if !is_blocked || front.vector().is_terminal() {
         return Ok(());
     }
+
     let reason = "an operator has skipped it".to_owned();
     let source = CommandSource::OperatorOverride;
     CancelExecution { execution_id: front.id, reason, source, fence: FenceTriple::NONE }.decide(view, context)?;
-    // The answer shows the next front.
+
+    // Advance the mailbox now, so that the response shows the next message.
     steps::settle_all(view, context)?;
     Ok(follow(view, context.now)?)
 }
@@ -97,7 +102,8 @@ impl Step for LookAtMailbox {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
+        let view = &mut view.view;
+        let now = on.context.now;
         let mut mailbox = open(view, &self.address);
         let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
         if mailbox.front() == Some(front) && (mailbox.count > 1 || mailbox.has_failed) {

@@ -1,4 +1,7 @@
-//! Keeps the order of a mailbox's messages: the first in its record, and the others in a doubly linked list of pages.
+//! Stores the queue of a mailbox.
+//!
+//! The first ids are in the mailbox's own record, and the rest in a doubly linked list of pages. Each message remembers
+//! the page that it joined, so it can be removed without a search.
 
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -11,11 +14,11 @@ const PAGE_IDS: usize = 128;
 
 impl Mailbox {
     fn page(&self, view: &mut View<'_>, number: u64) -> Result<MailboxPage, EngineError> {
-        let lacks = || EngineError::corruption("mailbox", "page", &format!("{} lacks page {number}", self.address));
-        view.named(&MailboxPage::key_of(&self.address, number)).map(Arc::unwrap_or_clone).ok_or_else(lacks)
+        let missing = || EngineError::corruption("mailbox", "page", &format!("{} lacks page {number}", self.address));
+        view.named(&MailboxPage::key_of(&self.address, number)).map(Arc::unwrap_or_clone).ok_or_else(missing)
     }
 
-    /// Adds a message at the end. Returns its page, or 0 for none.
+    /// Appends a message. Returns its page number, or 0 if it fits in the mailbox's own record.
     pub(super) fn push(&mut self, view: &mut View<'_>, id: ExecutionId) -> Result<u64, EngineError> {
         self.count += 1;
         let (first, previous) = match self.pages {
@@ -35,24 +38,28 @@ impl Mailbox {
                 (first, last)
             }
         };
-        let (address, number, extensions) = (self.address.clone(), previous + 1, Extensions::default());
+
+        let address = self.address.clone();
+        let number = previous + 1;
+        let extensions = Extensions::default();
         let page = MailboxPage { address, number, previous, next: 0, ids: vec![id], extensions };
         view.put_new(Arc::new(page).into_record());
         self.pages = Some((first, number));
         Ok(number)
     }
 
-    /// Adds a message among the first ones.
+    /// Inserts a message among the ids in the mailbox's own record.
     pub(super) fn insert(&mut self, at: usize, id: ExecutionId) {
         self.count += 1;
         self.first.insert(at.min(self.first.len()), id);
     }
 
-    /// Removes a message that has joined a page.
+    /// Removes a message. `page` is the page that it joined; it may have moved into the mailbox's record since.
     pub(super) fn remove(&mut self, view: &mut View<'_>, id: ExecutionId, page: u64) -> Result<(), EngineError> {
         self.count = self.count.saturating_sub(1);
         if let Some(at) = self.first.iter().position(|listed| *listed == id) {
             self.first.remove(at);
+            // Refill from the next page, so the record always lists the front and all its possible followers.
             if let Some((number, _)) = self.pages.filter(|_| self.first.len() <= FOLLOWERS_MAX) {
                 let mut page = self.page(view, number)?;
                 self.first.append(&mut page.ids);
@@ -60,6 +67,7 @@ impl Mailbox {
             }
             return Ok(());
         }
+
         let mut page = self.page(view, page)?;
         page.ids.retain(|listed| *listed != id);
         if page.ids.is_empty() {
@@ -76,7 +84,9 @@ impl Mailbox {
             Some((first, last)) if first == page.number => Some((page.next, last)),
             Some((first, last)) if last == page.number => Some((first, page.previous)),
             pages => {
-                let (before, after) = (self.page(view, page.previous), self.page(view, page.next));
+                // Read both before either `?`, so that they load together.
+                let before = self.page(view, page.previous);
+                let after = self.page(view, page.next);
                 view.put_named(MailboxPage { next: page.next, ..before? });
                 view.put_named(MailboxPage { previous: page.previous, ..after? });
                 pages

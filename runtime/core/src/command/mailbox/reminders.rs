@@ -1,4 +1,6 @@
-//! Sets, forgets and fires the reminders of an actor. Each is a timer that holds the create of its message.
+//! Sets, removes and fires an actor's reminders: messages that it sends to itself later, once or periodically.
+//!
+//! The mailbox lists the reminders by name. Each has a timer, which holds the command that creates its message.
 
 use super::{Sender, open};
 use crate::command::flow::{FlowView, Halt, On};
@@ -30,7 +32,7 @@ pub struct FireReminder {
     pub create: CreateExecution,
 }
 
-/// Applies the changes that one finished message makes to the reminders. `uuid` is unique to that end.
+/// Applies the reminder changes of one finished message. `uuid` is unique to that message and lease.
 pub(super) fn change(
     view: &mut View<'_>,
     context: &Context,
@@ -41,10 +43,12 @@ pub(super) fn change(
     if !finished.forget_all && finished.reminders.is_empty() {
         return Ok(());
     }
+
     let mut mailbox = open(view, address);
     if finished.forget_all {
         mailbox.forget(view, context, None)?;
     }
+
     for change in &finished.reminders {
         text::name("reminder", &change.name)?;
         let Some(request) = &change.message else {
@@ -54,6 +58,7 @@ pub(super) fn change(
             mailbox.forget(view, context, Some(&change.name))?;
             continue;
         };
+
         let default = if change.every_ms.is_some() { OnFailure::Skip } else { OnFailure::Pause };
         let create = CreateExecution::requested(request, Sender::Execution(sender), default, uuid, &view.partitions())?;
         if !create.mailbox()?.is_some_and(|to| to.actor && (&to.name, &to.key) == (&address.name, &address.key)) {
@@ -61,6 +66,7 @@ pub(super) fn change(
         }
         mailbox.remind(view, context, sender, change, create)?;
     }
+
     if mailbox.due_reminders() > REMINDERS_MAX {
         let detail =
             format!("an actor has at most {REMINDERS_MAX} reminders; keep the dates in its state, and set the next");
@@ -78,7 +84,7 @@ impl Mailbox {
         self.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count()
     }
 
-    /// Returns a warning from half of the most reminders on.
+    /// Returns a warning once the actor has half of the maximum number of reminders.
     pub(super) fn reminder_warning(&self) -> Option<String> {
         (2 * self.due_reminders() >= REMINDERS_MAX).then(|| {
             format!(
@@ -111,6 +117,7 @@ impl Mailbox {
         Ok(())
     }
 
+    /// Sets a reminder, replacing any with the same name.
     fn remind(
         &mut self,
         view: &mut View<'_>,
@@ -131,9 +138,11 @@ impl Mailbox {
                 return Err(invalid(change, fault).into());
             }
         };
+
         let mut message = None;
-        let mut keeps_rhythm = false;
+        let mut keeps_schedule = false;
         if let Some(old) = self.reminders.iter_mut().find(|old| old.name == change.name) {
+            // `within` never postpones a reminder.
             if change.within_ms.is_some() && (old.due_at.is_some_and(|at| at <= due_at) || waiting(view, old).is_some())
             {
                 return Ok(());
@@ -142,19 +151,22 @@ impl Mailbox {
                 // A time that is due but has not fired yet must not be skipped.
                 due_at = old.due_at.filter(|old| change.at.is_none() || *old <= context.now).unwrap_or(due_at);
                 message = old.message.take();
-                keeps_rhythm = old.due_at == Some(due_at);
+                keeps_schedule = old.due_at == Some(due_at);
             }
         }
 
-        // A restore may lose the message that only confirms a rhythm, so that message must not change the keys.
+        // The idempotency keys of its firings derive from the origin. A restore may lose a message that only sets the
+        // same schedule again, so such a message must not change the origin.
         let origin = match self.reminder_origin(&change.name)? {
-            Some(origin) if keeps_rhythm => origin,
+            Some(origin) if keeps_schedule => origin,
             _ => ReminderOrigin::new(sender, change.at.map_or(due_at, |at| at.min(due_at)))?,
         };
         self.forget(view, context, Some(&change.name))?;
         self.set_reminder_origin(view, &change.name, Some(origin))?;
 
-        let (name, kind, due_at) = (change.name.clone(), create.execution_kind.to_string(), due_at.min(NEVER));
+        let name = change.name.clone();
+        let kind = create.execution_kind.to_string();
+        let due_at = due_at.min(NEVER);
         FireReminder { address: self.address.clone(), name: name.clone(), create }.set(view, self, due_at)?;
         self.reminders.push(ActorReminder { name, kind, due_at: Some(due_at), every_ms: change.every_ms, message });
         Ok(())
@@ -167,12 +179,12 @@ fn cancel(view: &mut View<'_>, context: &Context, execution_id: ExecutionId, rem
     CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }.decide(view, context).map(drop)
 }
 
-/// Returns the first time of a rhythm after `now`.
+/// Returns the first `from + n * every_ms` after `now`.
 fn next_period(from: TimestampMs, every_ms: u64, now: TimestampMs) -> TimestampMs {
     from.plus((now.since(from) / every_ms + 1).saturating_mul(every_ms))
 }
 
-/// Returns the message of a reminder unless it has begun.
+/// Returns the reminder's message if it is still waiting in the queue.
 fn waiting(view: &mut View<'_>, reminder: &ActorReminder) -> Option<ExecutionId> {
     reminder.message.filter(|id| view.find_execution(*id).is_some_and(|message| message.is_behind_in_mailbox()))
 }
@@ -190,7 +202,8 @@ impl Step for FireReminder {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
+        let view = &mut view.view;
+        let now = on.context.now;
         let mut mailbox = open(view, &self.address);
         let stored_id = self.create.execution_id;
         let origin = mailbox.reminder_origin(&self.name)?.unwrap_or_else(|| ReminderOrigin::of_timer(stored_id));
@@ -198,11 +211,13 @@ impl Step for FireReminder {
             return Ok(());
         };
         let Some(at) = reminder.due_at.filter(|at| *at <= now) else { return Ok(()) };
+
         let seed = origin.seed(&self.name, at, reminder.every_ms, &self.create)?;
         let uuid = digest(&[stored_id.uuid().as_bytes(), self.name.as_bytes(), &at.0.to_be_bytes()]);
-        let (execution_id, is_open) =
-            (ExecutionId::from_parts(stored_id.partition(), uuid), reminder.message.is_some());
+        let execution_id = ExecutionId::from_parts(stored_id.partition(), uuid);
+        let is_open = reminder.message.is_some();
         reminder.message.get_or_insert(execution_id);
+
         reminder.due_at = reminder.every_ms.map(|every| next_period(at, every, now));
         let mut create = CreateExecution { execution_id, ..self.create.clone() };
         if let Some(next) = reminder.due_at {
@@ -212,6 +227,8 @@ impl Step for FireReminder {
             mailbox.set_reminder_origin(view, &self.name, None)?;
         }
         mailbox.close(view, now)?;
+
+        // Skip this firing if the previous message has not finished, so periodic messages do not pile up.
         if !is_open {
             // It was checked when it was set. A plain refusal would delete the timer and lose the reminder.
             create
@@ -222,7 +239,7 @@ impl Step for FireReminder {
     }
 }
 
-/// Removes one reminder for an operator, and cancels its message unless that has begun. Answers true if it existed.
+/// Removes one reminder for an operator, and cancels its message unless that has started. Returns true if it existed.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RemoveReminder {
     /// The actor.
@@ -242,11 +259,13 @@ impl Step for RemoveReminder {
         let Some(reminder) = mailbox.reminders.iter().find(|reminder| reminder.name == self.name) else {
             return Ok(false);
         };
-        // A front whose method is gone would block the key with or without its reminder.
+
+        // Also cancel a first message that no worker has run: if its method is gone, it would block the actor.
         let front = reminder.message.and_then(|id| view.find_execution(id)).filter(|open| !open.is_behind_in_mailbox());
         if let Some(front) = front.filter(|front| front.attempt.is_none() || matches!(front.unhandled(), Ok(Some(_)))) {
             cancel(view, on.context, front.id, &self.name)?;
         }
+
         mailbox.forget(view, on.context, Some(&self.name))?;
         mailbox.close(view, on.context.now)?;
         Ok(true)

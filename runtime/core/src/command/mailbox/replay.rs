@@ -1,4 +1,5 @@
-//! Keeps a replay from changing an actor twice, or from using steps that rest on an earlier state.
+//! Checks the replay of a message, so that it neither changes an actor twice nor silently reuses step results that were
+//! computed from an older state.
 
 use super::{fail_unrun, is_poison, open};
 use crate::command::replay_choice::{Selection, StepChoice};
@@ -18,7 +19,7 @@ pub(in crate::command) fn check_replay(
     selection: Selection,
 ) -> Result<(), EngineError> {
     let Some(Message { address, is_actor, on_failure, .. }) = ended.message()? else { return Ok(()) };
-    // Nobody got that deadlock as an answer.
+    // No caller received this deadlock error, so it counts as lost work and not as a rejection.
     let is_dropped = ended.is_stopped_by_cycle() && on_failure == OnFailure::Pause;
     let detail = if is_actor && !ended.is_lost() {
         format!("has completed, and would change {address} a second time; send a new message instead")
@@ -34,8 +35,8 @@ pub(in crate::command) fn check_replay(
     Err(EngineError::invalid_input(format!("{} {detail}", ended.id)))
 }
 
-/// Notes the choice of a replay. Returns the objection if it needs one and has none.
-fn judge(view: &mut View<'_>, id: ExecutionId, choice: StepChoice) -> Result<Option<String>, EngineError> {
+/// Records whether the replay keeps finished steps. Returns an error text if the state changed and no choice was made.
+fn apply_step_choice(view: &mut View<'_>, id: ExecutionId, choice: StepChoice) -> Result<Option<String>, EngineError> {
     let mut next = Arc::unwrap_or_clone(view.execution(id)?);
     if let Some(message) = next.message()?
         && let Some(version) = message.version
@@ -51,6 +52,7 @@ fn judge(view: &mut View<'_>, id: ExecutionId, choice: StepChoice) -> Result<Opt
         }
         next.set_extension(&Message { version: None, ..message })?;
     }
+
     if choice == StepChoice::Keep {
         next.set_extension(&KeepsSteps)?;
     } else {
@@ -60,21 +62,22 @@ fn judge(view: &mut View<'_>, id: ExecutionId, choice: StepChoice) -> Result<Opt
     Ok(None)
 }
 
-/// Refuses an operator's replay that needs a choice.
+/// Refuses an operator's replay that must say whether to keep finished steps, but does not.
 pub(in crate::command) fn after_replay(
     view: &mut View<'_>,
     id: ExecutionId,
     choice: StepChoice,
 ) -> Result<(), EngineError> {
-    judge(view, id, choice)?.map_or(Ok(()), |objection| Err(EngineError::invalid_input(objection)))
+    apply_step_choice(view, id, choice)?.map_or(Ok(()), |objection| Err(EngineError::invalid_input(objection)))
 }
 
-/// Ends a child again whose replay needs a choice that its parent's replay has not made.
+/// Fails a child replayed with its parent, if that replay had to say whether to keep finished steps but did not.
 pub(in crate::command) fn after_adoption(
     view: &mut View<'_>,
     context: &Context,
     id: ExecutionId,
     choice: StepChoice,
 ) -> Result<(), Rejection> {
-    judge(view, id, choice)?.map_or(Ok(()), |objection| fail_unrun(view, context, id, STATE_CHANGED, objection))
+    apply_step_choice(view, id, choice)?
+        .map_or(Ok(()), |objection| fail_unrun(view, context, id, STATE_CHANGED, objection))
 }

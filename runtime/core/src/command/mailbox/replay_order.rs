@@ -12,7 +12,7 @@ use crate::record::Execution;
 use crate::record::bulk::BulkJob;
 use crate::view::View;
 
-/// The most messages that are moved ahead of a poison. The mailbox's own record lists them all.
+/// The maximum number of messages to move ahead of a poison, because the mailbox's own record lists them all.
 const AHEAD_MAX: usize = 256;
 
 /// Moves a message that a job has just replayed to the front, if the job will also replay a newer poison.

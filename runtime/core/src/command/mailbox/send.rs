@@ -34,7 +34,7 @@ impl Step for SendMessages {
                 outcomes.push(Err(EngineError::invalid_input(detail)));
                 continue;
             }
-            // A create stages nothing before a refusal, but may have before a fault.
+            // A refused create has staged nothing, so the rest can continue. A fault may leave partial changes.
             match create.create(&mut view.view, on.context, Writer::Waits) {
                 Err(refused) if is_fault(&refused.error) => return Err(refused.into()),
                 outcome => outcomes.push(outcome.map_err(|refused| refused.error)),

@@ -23,6 +23,7 @@ pub(super) fn read(view: &mut View<'_>, address: &MailboxAddress) -> ActorSnapsh
 }
 
 impl Mailbox {
+    /// Validates and stages a new state. Logs a warning event when it grows past half of the size limit.
     pub(super) fn store(
         &mut self,
         view: &mut View<'_>,
@@ -30,7 +31,8 @@ impl Mailbox {
         (schema, version): (Option<u32>, Uuid),
         now: TimestampMs,
     ) -> Result<(), EngineError> {
-        let (address, bytes) = (self.address.clone(), json.bytes().len());
+        let address = self.address.clone();
+        let bytes = json.bytes().len();
         if bytes > STATE_BYTES_MAX {
             let detail = format!(
                 "the state of {address} would have {bytes} bytes, at most {STATE_BYTES_MAX}; the old state stays. \
@@ -41,11 +43,14 @@ impl Mailbox {
         if json.bytes().first() != Some(&b'{') || schema == Some(0) {
             return Err(EngineError::invalid_input("state: expected a JSON object, with a schema from 1"));
         }
+
         let old = view.named::<ActorState>(&address.record_key(KeptKind::ActorState));
-        if (old.as_ref().map_or(0, |old| old.json.bytes().len())..bytes).contains(&(STATE_BYTES_MAX / 2)) {
+        let old_bytes = old.as_ref().map_or(0, |old| old.json.bytes().len());
+        if (old_bytes..bytes).contains(&(STATE_BYTES_MAX / 2)) {
             let MailboxAddress { namespace, name, key } = address.clone();
             view.notify(now, Notice::ActorStateLarge { namespace, name, key, bytes: bytes as u64 });
         }
+
         let schema = schema.or(old.as_ref().map(|old| old.schema)).unwrap_or(1);
         let mut extensions = old.map(|old| old.extensions.clone()).unwrap_or_default();
         extensions.keep((view.format() >= Format::SIX).then_some(&StateChangedAt(now)))?;
@@ -71,7 +76,7 @@ fn check_version(view: &mut View<'_>, address: &MailboxAddress, expected: Option
     Err(EngineError::invalid_input(format!("if_version: {address} now has {found}; read it again")))
 }
 
-/// Reads a mailbox at its owner. As any answer, this one waits until all that it has read is durable.
+/// Reads a mailbox through its partition's owner. Like any response, it is sent once all that it read is durable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReadMailbox {
     /// The mailbox.
@@ -98,7 +103,8 @@ impl Step for ReadMailbox {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<ActorRecords, Halt> {
-        let (view, key) = (&mut view.view, self.address.record_key(KeptKind::ActorState));
+        let view = &mut view.view;
+        let key = self.address.record_key(KeptKind::ActorState);
         let state = self.with_state.then(|| view.named::<ActorState>(&key)).flatten();
         Ok(ActorRecords {
             mailbox: Arc::new(open(view, &self.address)),
@@ -121,7 +127,7 @@ pub struct EditActor {
     pub if_version: Option<Uuid>,
     /// The new version.
     pub version: Uuid,
-    /// True to edit though a method has begun.
+    /// True to edit even though a method has started.
     pub force: bool,
 }
 
@@ -131,10 +137,12 @@ impl Step for EditActor {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<ActorSnapshot, Halt> {
-        let (view, address) = (&mut view.view, &self.address);
+        let view = &mut view.view;
+        let address = &self.address;
         MailboxPolicy::actor(&address.name, &address.key).address(&address.namespace)?;
         let mut mailbox = open(view, address);
         check_version(view, address, self.if_version)?;
+
         if let Some(front) = mailbox.front().filter(|_| !self.force).and_then(|id| view.find_execution(id))
             && (front.lease.is_some() || front.journal()?.is_some_and(|journal| journal.has_steps))
         {
@@ -146,6 +154,7 @@ impl Step for EditActor {
                           give the whole decoded state, through a client or a profile that has the codec";
             return Err(EngineError::invalid_input(detail).into());
         }
+
         mailbox.store(view, &self.state, (self.schema, self.version), on.context.now)?;
         mailbox.close(view, on.context.now)?;
         Ok(read(view, address))
@@ -167,13 +176,15 @@ impl Step for RemoveActor {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, address) = (&mut view.view, &self.address);
+        let view = &mut view.view;
+        let address = &self.address;
         let mut mailbox = open(view, address);
         check_version(view, address, self.if_version)?;
         if mailbox.count > 0 {
             let detail = format!("{address} has open messages ({}); let them end, or cancel them first", mailbox.count);
             return Err(EngineError::invalid_input(detail).into());
         }
+
         mailbox.remove_state(view);
         mailbox.forget(view, on.context, None)?;
         mailbox.resume(view, on.context.now);

@@ -1,4 +1,7 @@
-//! Lets messages join and leave, frees each front in its turn, and notices one that is stuck.
+//! Runs the messages of a mailbox one at a time.
+//!
+//! `join` queues a message as blocked, and `follow` removes it once it has settled. Both end in `Mailbox::close`, which
+//! unblocks the first message, the front, and sets the timer that detects a stuck mailbox.
 
 use super::kept::keeps_result;
 use super::queue::replayed_ahead;
@@ -28,19 +31,22 @@ pub(in crate::command) fn is_poison(view: &mut View<'_>, ended: &Execution) -> R
     Ok(message.is_some_and(|message| open(view, &message.address).poison() == Some(ended.id)))
 }
 
-/// Stages a new or replayed execution, and lists it if it is a message. Returns its state.
+/// Stages a new or replayed execution, and queues it in its mailbox if it is a message. Returns its state.
 pub(in crate::command) fn join(
     view: &mut View<'_>,
     mut next: Execution,
     now: TimestampMs,
 ) -> Result<PublicState, EngineError> {
-    let (id, state) = (next.id, next.vector().public_state());
+    let id = next.id;
+    let state = next.vector().public_state();
     let Some(mut message) = next.message()? else {
         view.put_execution(Arc::new(next));
         return Ok(state);
     };
+
     let mut mailbox = open(view, &message.address);
     if mailbox.poison() == Some(id) {
+        // The message that paused the mailbox returns to the front. A pause by an operator stays.
         match mailbox.pause.as_mut().filter(|pause| pause.is_ordered) {
             Some(pause) => pause.poison = None,
             None => mailbox.resume(view, now),
@@ -59,19 +65,24 @@ pub(in crate::command) fn join(
         mailbox.is_free = false;
     }
     next.set_extension(&message)?;
+
+    // Every message starts blocked, with any hold saved for later. `close` unblocks it if it is the front.
     let hold = standing::shown(&next);
     standing::write(view, &mut next, hold)?;
     let detail = format!("behind in the mailbox {}", message.address);
-    (next.delay_until, next.blocked_at, next.blocking_detail) = (None, Some(now), Some(detail));
+    next.delay_until = None;
+    next.blocked_at = Some(now);
+    next.blocking_detail = Some(detail);
     next.transition(next.vector().parked(Park::Blocked(BlockedBy::Dependencies)), now);
     view.put_execution(Arc::new(next));
+
     mailbox.close(view, now)?;
     Ok(view.execution(id)?.vector().public_state())
 }
 
-/// Takes the settled ones among the staged messages out of their mailboxes, and notes failed tries.
+/// Removes the staged messages that have settled from their mailboxes, and records failed tries.
 ///
-/// An ask that retries outside leaves for each backoff, and then joins the end.
+/// An ask that has used up its retries at the front leaves the queue for each further backoff, and rejoins at the end.
 pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
     let staged = view.staged().filter_map(|change| change.new.as_ref()?.as_execution());
     let mut changed = BTreeMap::new();
@@ -83,6 +94,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
                 execution.id
             )));
         }
+
         let is_settled = execution.is_settled()?;
         let matters = is_settled || has_failed_a_try(view, &execution);
         let Some(mut message) = execution.message()?.filter(|_| matters) else { continue };
@@ -90,11 +102,13 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
             returning.extend(execution.vector().is_eligible().then_some(execution));
             continue;
         };
+
         let mailbox = changed.entry(message.address.clone()).or_insert_with(|| open(view, &message.address));
         if is_settled {
             mailbox.leave(view, &execution, message, now)?;
         } else if backs_off_outside(&execution)? {
-            (mailbox.is_free, mailbox.has_failed) = (false, false);
+            mailbox.is_free = false;
+            mailbox.has_failed = false;
             mailbox.stuck_since.take_if(|_| mailbox.pause.is_none());
             mailbox.remove(view, execution.id, page)?;
             message.page = None;
@@ -105,6 +119,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
             mailbox.has_failed |= mailbox.front() == Some(execution.id);
         }
     }
+
     changed.into_values().try_for_each(|mailbox| mailbox.close(view, now))?;
     returning.into_iter().try_for_each(|ask| join(view, Arc::unwrap_or_clone(ask), now).map(drop))
 }
@@ -115,17 +130,17 @@ fn backs_off_outside(ask: &Execution) -> Result<bool, EngineError> {
     Ok(backs_off && ask.retries_outside() && ask.lingers_until()?.is_none())
 }
 
-/// Returns true if a front has ended with work undone that it was meant to do.
+/// Returns true if a finished message counts as failed for its `on_failure` policy.
 fn has_failed(ended: &Execution) -> bool {
     match ended.vector().public_state() {
         PublicState::Failed => !ended.is_rejected() || ended.is_stopped_by_cycle(),
-        // A deadline says that a message is of no use after it. Only one that was tried may have left something behind.
+        // Missing a deadline is a failure only if the message ran, because it may then have had partial effects.
         PublicState::Expired => ended.attempt.is_some() && !is_untried(ended),
         _ => false,
     }
 }
 
-/// Returns true if every worker that got a message has lacked its method.
+/// Returns true if every worker that claimed the message declined it for lack of its method.
 fn is_untried(message: &Execution) -> bool {
     matches!(message.last_decline(), Ok(Some(wait)) if u64::from(wait.count) == message.lease_epoch.0)
 }
@@ -139,6 +154,7 @@ fn has_failed_a_try(view: &View<'_>, execution: &Execution) -> bool {
 }
 
 impl Mailbox {
+    /// Removes a settled message, and pauses the mailbox if its failure calls for that.
     fn leave(
         &mut self,
         view: &mut View<'_>,
@@ -148,28 +164,34 @@ impl Mailbox {
     ) -> Result<(), EngineError> {
         let is_first = self.front() == Some(ended.id);
         if is_first {
-            (self.has_failed, self.stuck_since) = (false, self.stuck_since.filter(|_| self.pause.is_some()));
+            self.has_failed = false;
+            self.stuck_since = self.stuck_since.filter(|_| self.pause.is_some());
         }
         if is_first && std::mem::take(&mut self.is_free) {
             self.batch = self.batch.filter(|(front, _)| *front == ended.id);
             if has_failed(ended) && message.on_failure == OnFailure::Pause {
-                let (is_ordered, reason) = (self.pause.is_some(), self.pause.take().and_then(|pause| pause.reason));
+                let is_ordered = self.pause.is_some();
+                let reason = self.pause.take().and_then(|pause| pause.reason);
                 self.stop(view, MailboxPause { since: now, is_ordered, reason, poison: Some(ended.id) });
             } else if has_failed(ended) && self.is_period(ended.id) {
                 let reason = format!("{}: {}", self.address, last_error(ended).unwrap_or_default());
                 losses::note(view, LossCause::Period, ended, &reason, now)?;
             }
         }
+
         self.remove(view, ended.id, message.page.take().unwrap_or_default())?;
         self.reminders.retain_mut(|reminder| {
             reminder.message.take_if(|id| *id == ended.id);
             reminder.message.is_some() || reminder.due_at.is_some()
         });
+
+        // Remember which state its finished steps saw, so that a replay can detect a change.
         if message.is_actor && ended.is_lost() && ended.has_journal() && message.version.is_none() {
             // An ask inside a cycle runs again after its asker's yield, so the rule of a yield applies to it too.
             let is_bound = !ended.is_deadlocked() || keeps_result(view, ended, 0)?;
             message.version = is_bound.then(|| self.version(view));
         }
+
         let mut next = ended.clone();
         next.set_extension(&message)?;
         view.put_execution(Arc::new(next));
@@ -183,7 +205,8 @@ impl Mailbox {
 
     pub(super) fn stop(&mut self, view: &mut View<'_>, pause: MailboxPause) {
         let MailboxAddress { namespace, name, key } = self.address.clone();
-        let (poison, reason) = (pause.poison, pause.reason.clone());
+        let poison = pause.poison;
+        let reason = pause.reason.clone();
         view.notify(pause.since, Notice::MailboxPaused { namespace, name, key, poison, reason });
         self.mark_stuck(view, pause.since);
         self.pause = Some(pause);
@@ -205,11 +228,12 @@ impl Mailbox {
         }
     }
 
-    /// Frees the front if it is its turn, keeps the timer of the look in step, and stages the mailbox.
+    /// Stages the mailbox, after unblocking its front unless paused and updating the timer that detects a stuck front.
     pub(super) fn close(mut self, view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
         if let Some(id) = self.front().filter(|_| !self.is_free && self.pause.is_none()) {
-            self.is_free = free(view, &self, id, now)?;
+            self.is_free = unblock_front(view, &self, id, now)?;
         }
+
         match (self.look, self.front().filter(|_| self.stuck_since.is_none())) {
             (Some((at, _)), None) => {
                 view.cancel_timer(at, &self.timer_name(""));
@@ -222,9 +246,13 @@ impl Mailbox {
             }
             _ => {}
         }
+
         let key = self.key();
-        let (old, new) = (view.named::<Self>(&key), (!self.is_empty()).then(|| Arc::new(self)));
-        let [was_stuck, is_stuck] = [&old, &new].map(|side| Some(Arc::new(side.as_ref()?.stuck()?).into_record()));
+        let old = view.named::<Self>(&key);
+        let new = (!self.is_empty()).then(|| Arc::new(self));
+        let stuck_record = |mailbox: &Self| mailbox.stuck().map(|stuck| Arc::new(stuck).into_record());
+        let was_stuck = old.as_deref().and_then(stuck_record);
+        let is_stuck = new.as_deref().and_then(stuck_record);
         if was_stuck != is_stuck {
             view.set_derived(was_stuck, is_stuck);
         }
@@ -235,10 +263,15 @@ impl Mailbox {
     }
 }
 
-/// Lets the first message run, or shows its hold. Returns false if it has ended while it waited, or must not run.
-fn free(view: &mut View<'_>, mailbox: &Mailbox, id: ExecutionId, now: TimestampMs) -> Result<bool, EngineError> {
-    let lacks = || EngineError::corruption("mailbox", "front", &format!("{id} is missing"));
-    let mut next = Arc::unwrap_or_clone(view.find_execution(id).ok_or_else(lacks)?);
+/// Makes the first message claimable, or restores its saved hold. Returns false if it has finished or must not run.
+fn unblock_front(
+    view: &mut View<'_>,
+    mailbox: &Mailbox,
+    id: ExecutionId,
+    now: TimestampMs,
+) -> Result<bool, EngineError> {
+    let missing = || EngineError::corruption("mailbox", "front", &format!("{id} is missing"));
+    let mut next = Arc::unwrap_or_clone(view.find_execution(id).ok_or_else(missing)?);
     if next.vector().is_terminal() {
         return Ok(false);
     }
@@ -250,6 +283,7 @@ fn free(view: &mut View<'_>, mailbox: &Mailbox, id: ExecutionId, now: TimestampM
             next.set_extension(&Message { version: None, ..message })?;
         }
     }
+
     let hold = standing::read(view, &next, now)?;
     standing::write(view, &mut next, None)?;
     let park = standing::show(&mut next, hold, now);
@@ -261,7 +295,7 @@ fn free(view: &mut View<'_>, mailbox: &Mailbox, id: ExecutionId, now: TimestampM
     Ok(true)
 }
 
-/// The command of the timer that finds a front stuck.
+/// The timer command that marks a mailbox as stuck if its first message is still the same.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct LookAtMailbox {
     /// The mailbox.

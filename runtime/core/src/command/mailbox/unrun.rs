@@ -1,6 +1,7 @@
-//! Ends a front that must not run: the repeat of an earlier message, or one whose steps rest on an earlier state.
+//! Finishes the first message of a mailbox without running it: either it duplicates an earlier message, or its finished
+//! steps were computed from an older state of the actor.
 //!
-//! A timer ends it, so that a row of such messages does not end in one decision.
+//! A timer does this, so that a long series of such messages is spread over many decisions.
 
 use super::ending::{begin, end};
 use super::{fail_unrun, open};
@@ -16,14 +17,14 @@ use crate::state::PublicState;
 use crate::steps::{ChildRole, JsonText};
 use crate::view::View;
 
-/// The category of a repeat whose first message has no outcome to pass on.
+/// The failure category of a duplicate whose original has no outcome to copy.
 const REPEAT_UNANSWERED: &str = "repeat_unanswered";
 
 impl Mailbox {
     /// Returns true if this front must not run.
     fn refuses(&self, view: &mut View<'_>, front: &Execution) -> Result<bool, EngineError> {
-        let rests_on = front.message()?.and_then(|message| message.version);
-        Ok(front.has_extension::<RepeatOf>() || rests_on.is_some_and(|version| version != self.version(view)))
+        let seen_version = front.message()?.and_then(|message| message.version);
+        Ok(front.has_extension::<RepeatOf>() || seen_version.is_some_and(|version| version != self.version(view)))
     }
 
     /// Sets the timer that ends a front which must not run, and then returns true.
@@ -31,6 +32,7 @@ impl Mailbox {
         if !self.refuses(view, front)? {
             return Ok(false);
         }
+
         let name = [front.id.uuid().as_bytes(), b"unrun".as_slice()].concat();
         if view.get(&Timer::key_of(AT_ONCE, &name)).is_none() {
             view.set_timer(Timer::new(AT_ONCE, &name, StoredCommand::of(&EndUnrun { execution_id: front.id })?));
@@ -39,7 +41,7 @@ impl Mailbox {
     }
 }
 
-/// The command of that timer.
+/// The timer command that finishes a message without running it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct EndUnrun {
     /// The front.
@@ -60,8 +62,10 @@ impl Step for EndUnrun {
         if mailbox.front() != Some(id) || mailbox.pause.is_some() || !mailbox.refuses(view, &front)? {
             return Ok(());
         }
+
         mailbox.is_free = true;
         mailbox.close(view, on.context.now)?;
+
         if let Some(RepeatOf(first)) = front.extension()? {
             return Ok(answer_repeat(view, on.context, &front, first)?);
         }
@@ -74,7 +78,7 @@ impl Step for EndUnrun {
     }
 }
 
-/// Ends a repeat as its first message has ended. Nobody reads the outcome of a tell, so that just completes.
+/// Gives a duplicate ask the outcome of the original. A duplicate tell just completes, as nobody reads its outcome.
 fn answer_repeat(
     view: &mut View<'_>,
     context: &Context,
@@ -89,13 +93,15 @@ fn answer_repeat(
                 format!("its idempotency key belongs to {first_id}, which has not ended, or was removed or erased");
             return fail_unrun(view, context, repeat.id, REPEAT_UNANSWERED, reason);
         };
+
         if first.vector().public_state() != PublicState::Completed {
             let category = first.attempt.as_ref().and_then(|attempt| attempt.failure_category.as_deref());
-            // A stored deadlock is no new one, and must not make the asker yield.
+            // A copied deadlock error is not a new deadlock, and must not make the sender yield.
             let category = category.filter(|_| !first.is_deadlocked()).unwrap_or(REPEAT_UNANSWERED);
             let error = last_error(&first).unwrap_or_else(|| first.vector().public_state().as_str());
             return fail_unrun(view, context, repeat.id, category, error.to_owned());
         }
+
         let result = match &first.result {
             Some(ResultRef::Inline(bytes)) => Some(bytes.clone().into()),
             Some(ResultRef::Stored(_)) => view.blob(BlobKey { execution: first_id.uuid(), kind: BlobKind::Result }),
@@ -103,6 +109,7 @@ fn answer_repeat(
         };
         finished.result = result.and_then(JsonText::new);
     }
+
     let fence = begin(view, context, repeat.id, None)?;
     end(view, context, &finished, fence)
 }

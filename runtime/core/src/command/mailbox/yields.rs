@@ -1,6 +1,9 @@
 //! Lets a message that nobody waits for give way in a deadlock, instead of failing for good.
 //! See `docs/design/actors.md#deadlocks`.
 //!
+//! To yield, the message undoes its steps, lets the asks that it blocks run first, and is then replayed. This file
+//! records what a yield needs while the deadlock is detected; `give_way` carries it out.
+//!
 //! ```text
 //! a probe passes ── the waiting ask is noted ──▶ an ask fails as `deadlock` ──▶ the method does not catch that
 //!                                                                                        │
@@ -16,14 +19,15 @@ use crate::record::Execution;
 use crate::view::View;
 use std::sync::Arc;
 
-/// The most asks that pass a front in one yield.
+/// The maximum number of asks that overtake a message in one yield.
 const ASKS_MAX: usize = 32;
 
-/// The most yields in a row that no ask has used. A method whose own asks form the cycle would yield for ever.
+/// The maximum number of consecutive yields that let no ask pass. A method whose own asks form the cycle would
+/// otherwise yield forever.
 const FUTILE_MAX: u32 = 4;
 
 impl Mailbox {
-    /// Returns true for the message of a reminder with a period.
+    /// Returns true for the message of a periodic reminder.
     pub(in crate::command) fn is_period(&self, id: ExecutionId) -> bool {
         self.reminders.iter().any(|reminder| reminder.message == Some(id) && reminder.every_ms.is_some())
     }
@@ -35,9 +39,10 @@ fn may_yield(view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineE
     Ok(message.on_failure == OnFailure::Pause || open(view, &message.address).is_period(execution.id))
 }
 
-/// Ranks a front for the break of a cycle. The ask of the highest fails.
+/// Ranks a message as the victim of a deadlock. The ask sent by the highest-ranked message in the cycle fails.
 ///
-/// A waiting client can react, so it comes first. Of those that yield it is the youngest, so the oldest always ends.
+/// A client's ask ranks highest, because the client can handle the error. Next comes the youngest message that can
+/// yield, so the oldest always finishes.
 pub(in crate::command) fn stake(view: &mut View<'_>, front: &Execution) -> Result<i64, EngineError> {
     Ok(match may_yield(view, front)? {
         true => front.spec.created_at.0,
@@ -46,7 +51,7 @@ pub(in crate::command) fn stake(view: &mut View<'_>, front: &Execution) -> Resul
     })
 }
 
-/// Notes that an ask, which another message waits for, waits for this front.
+/// Records that `front` blocks `ask`, so that the ask goes first if `front` yields.
 pub(in crate::command) fn note_ask(
     view: &mut View<'_>,
     front: &Execution,
@@ -56,7 +61,8 @@ pub(in crate::command) fn note_ask(
     if yields.asks.contains(&ask) || !may_yield(view, front)? {
         return Ok(());
     }
-    // A cycle that stays is probed again, so the newest asks include its own.
+
+    // Drop the oldest. A cycle that persists is probed again, so its ask is among the newest.
     yields.asks.drain(..(yields.asks.len() + 1).saturating_sub(ASKS_MAX));
     yields.asks.push(ask);
     let mut next = front.clone();
