@@ -23,7 +23,7 @@ pub struct StoreSchedule {
     pub definition: Definition,
     /// A random value. A new schedule keeps it.
     pub salt: Uuid,
-    /// The number of the set that declares it. The command is ignored unless it is the highest so far.
+    /// The version number of the set that declares it. The command is ignored unless it is the highest so far.
     pub set_number: Option<u64>,
     /// True if that set was in force before. It needs format 5.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,17 +33,17 @@ pub struct StoreSchedule {
 /// A change that leaves the definition as it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ScheduleChange {
-    /// Drops all times until a resume.
+    /// Skips all scheduled times until a resume.
     Pause,
-    /// Ends a pause, or the rest after a step of the clock.
+    /// Ends a pause, or the wait of a schedule whose cursor is in the future after a clock jump.
     Resume,
     /// Deletes the schedule, unless a set declares it.
     Delete,
-    /// Takes in that the set of this number lacks the schedule.
+    /// Retires the schedule, because the set with this number no longer declares it.
     Retire(u64),
-    /// Answers `updated` if the schedule lacks its timer.
+    /// Returns `updated` if the schedule's timer is missing.
     Check {
-        /// Sets that timer.
+        /// True to set the missing timer.
         mend: bool,
     },
 }
@@ -66,7 +66,7 @@ pub struct ScheduleKept {
     pub schedule: Option<Arc<Schedule>>,
 }
 
-const fn kept(outcome: ScheduleOutcome, schedule: Option<Arc<Schedule>>) -> ScheduleKept {
+const fn response(outcome: ScheduleOutcome, schedule: Option<Arc<Schedule>>) -> ScheduleKept {
     ScheduleKept { outcome, schedule }
 }
 
@@ -75,7 +75,7 @@ fn find_target(view: &mut View<'_>, address: &Address) -> Result<Option<Arc<Sche
     loaded(view).map(|()| found)
 }
 
-fn tell(view: &mut View<'_>, address: &Address, change: &str, now: TimestampMs) {
+fn notify_change(view: &mut View<'_>, address: &Address, change: &str, now: TimestampMs) {
     let Address { namespace, name, .. } = address.clone();
     view.notify(now, Notice::ScheduleChanged { namespace, name, change: change.to_owned() });
 }
@@ -83,15 +83,16 @@ fn tell(view: &mut View<'_>, address: &Address, change: &str, now: TimestampMs) 
 /// Stages a changed schedule with its timer and its event.
 fn save(view: &mut View<'_>, mut schedule: Schedule, change: &str, now: TimestampMs) -> Result<Arc<Schedule>, Halt> {
     let at = if schedule.is_active() { next_due(&schedule, &Times::of(&schedule)?) } else { None };
-    (schedule.queued_ms, schedule.updated_at) = (0, now);
+    schedule.queued_ms = 0;
+    schedule.updated_at = now;
     arm(view, &mut schedule, at)?;
-    tell(view, &schedule.address, change, now);
+    notify_change(view, &schedule.address, change, now);
     view.put_named(schedule.clone());
     Ok(Arc::new(schedule))
 }
 
 impl StoreSchedule {
-    fn first(&self, now: TimestampMs) -> Schedule {
+    fn new_schedule(&self, now: TimestampMs) -> Schedule {
         Schedule {
             address: self.address.clone(),
             salt: self.salt.into_bytes(),
@@ -123,11 +124,15 @@ impl Step for StoreSchedule {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<ScheduleKept, Halt> {
-        let (view, now, Self { address, definition, set_number, .. }) = (&mut view.view, on.context.now, self);
-        let (stored, old_target) = (find(view, address)?, find_target(view, address)?);
+        let view = &mut view.view;
+        let now = on.context.now;
+        let Self { address, definition, set_number, .. } = self;
+        let stored = find(view, address)?;
+        let old_target = find_target(view, address)?;
         if set_number.is_some() && *set_number <= old_target.as_ref().and_then(|old| old.set_number) {
-            return Ok(kept(ScheduleOutcome::Unchanged, stored));
+            return Ok(response(ScheduleOutcome::Unchanged, stored));
         }
+
         let target =
             ScheduleTarget { address: address.clone(), set_number: *set_number, json: definition.target.clone() };
         let has_same_target = old_target.as_deref() == Some(&target);
@@ -135,19 +140,25 @@ impl Step for StoreSchedule {
             view.put_named(target);
         }
         let Some(stored) = stored else {
-            return Ok(kept(ScheduleOutcome::Created, Some(save(view, self.first(now), "created", now)?)));
+            return Ok(response(ScheduleOutcome::Created, Some(save(view, self.new_schedule(now), "created", now)?)));
         };
-        let mut next = (*stored).clone();
-        (next.timing, next.conduct, next.is_retired) = (definition.timing.clone(), definition.conduct, false);
+
+        let mut next = Schedule {
+            timing: definition.timing.clone(),
+            conduct: definition.conduct,
+            is_retired: false,
+            ..(*stored).clone()
+        };
         next.extensions.keep(definition.extensions.get::<ReplaceUnclaimed>()?.as_ref())?;
         if has_same_target && next == *stored {
-            return Ok(kept(ScheduleOutcome::Unchanged, Some(stored)));
+            return Ok(response(ScheduleOutcome::Unchanged, Some(stored)));
         }
+
         if next.timing != stored.timing || stored.is_retired {
             let from = if self.is_rollback == Some(true) { owed::rolled_back_to(&stored, now) } else { now };
             owed::carry(view, &stored, &mut next, from, now)?;
         }
-        Ok(kept(ScheduleOutcome::Updated, Some(save(view, next, "updated", now)?)))
+        Ok(response(ScheduleOutcome::Updated, Some(save(view, next, "updated", now)?)))
     }
 }
 
@@ -157,28 +168,32 @@ fn delete(view: &mut View<'_>, mut schedule: Schedule, now: TimestampMs) -> Resu
         let detail = format!("name: the set of {owner} declares it; pause it, or declare the set without it first");
         return Err(EngineError::invalid_input(detail).into());
     }
+
+    // Keep the set number as a tombstone, so that a late command from an old set cannot recreate the schedule.
     match find_target(view, &address)?.and_then(|target| target.set_number) {
         None => view.set(address.target_key(), None),
         set_number => view.put_named(ScheduleTarget { address: address.clone(), set_number, json: String::new() }),
     }
+
     arm(view, &mut schedule, None)?;
     view.set(address.key(), None);
-    tell(view, &address, "deleted", now);
-    Ok(kept(ScheduleOutcome::Deleted, None))
+    notify_change(view, &address, "deleted", now);
+    Ok(response(ScheduleOutcome::Deleted, None))
 }
 
-fn check(view: &mut View<'_>, mut schedule: Schedule, mend: bool) -> Result<ScheduleKept, Halt> {
+fn check(view: &mut View<'_>, mut schedule: Schedule, repair: bool) -> Result<ScheduleKept, Halt> {
     let due_at = next_due(&schedule, &Times::of(&schedule)?);
     let timer = schedule.timer_at.and_then(|at| view.get(&Timer::key_of(at, &schedule.address.timer_name())));
     if timer.is_some() || due_at.is_none() {
-        return Ok(kept(ScheduleOutcome::Unchanged, None));
+        return Ok(response(ScheduleOutcome::Unchanged, None));
     }
-    if mend {
+
+    if repair {
         schedule.queued_ms = 0;
         arm(view, &mut schedule, due_at)?;
         view.put_named(schedule);
     }
-    Ok(kept(ScheduleOutcome::Updated, None))
+    Ok(response(ScheduleOutcome::Updated, None))
 }
 
 impl Step for ChangeSchedule {
@@ -191,8 +206,10 @@ impl Step for ChangeSchedule {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<ScheduleKept, Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
-        let Some(stored) = find(view, &self.address)? else { return Ok(kept(ScheduleOutcome::NotFound, None)) };
+        let view = &mut view.view;
+        let now = on.context.now;
+        let Some(stored) = find(view, &self.address)? else { return Ok(response(ScheduleOutcome::NotFound, None)) };
+
         let mut next = (*stored).clone();
         let (outcome, change) = match self.change {
             ScheduleChange::Delete => return delete(view, next, now),
@@ -208,18 +225,19 @@ impl Step for ChangeSchedule {
             }
             ScheduleChange::Retire(number) => {
                 let target = find_target(view, &self.address)?.filter(|target| target.set_number < Some(number));
-                let Some(target) = target else { return Ok(kept(ScheduleOutcome::Unchanged, Some(stored))) };
+                let Some(target) = target else { return Ok(response(ScheduleOutcome::Unchanged, Some(stored))) };
                 view.put_named(ScheduleTarget { set_number: Some(number), ..(*target).clone() });
                 next.is_retired = true;
                 (ScheduleOutcome::Updated, "retired")
             }
             ScheduleChange::Pause | ScheduleChange::Resume => {
-                return Ok(kept(ScheduleOutcome::Unchanged, Some(stored)));
+                return Ok(response(ScheduleOutcome::Unchanged, Some(stored)));
             }
         };
+
         if stored.is_active() {
             owed::mark_rest(view, &mut next, now)?;
         }
-        Ok(kept(outcome, Some(save(view, next, change, now)?)))
+        Ok(response(outcome, Some(save(view, next, change, now)?)))
     }
 }

@@ -1,4 +1,7 @@
-//! `fire_schedule`: deals with the due times of a schedule, and sets its next timer.
+//! `fire_schedule`: starts the runs for a schedule's due times, and sets its next timer.
+//!
+//! The schedule's cursor is the last time that was handled. `Due::of` picks the later times that the catch-up policy
+//! keeps, and `Due::stage` starts, skips or queues each one according to the overlap policy.
 
 use super::overlap::LastRun;
 use super::runs::{self, Run};
@@ -15,11 +18,12 @@ use crate::text;
 use crate::time::TimestampMs;
 use crate::view::View;
 
-/// The first and the longest pause between two looks at the open run before a queued time.
-/// From format 5 on, the end of that run fires the schedule too.
-const QUEUED_MS: (u64, u64) = (1_000, 60_000);
+/// The initial and the maximum delay before a queued time checks the previous run again.
+/// From format 5 on, the schedule also fires when that run finishes.
+const QUEUED_MS_MIN: u64 = 1_000;
+const QUEUED_MS_MAX: u64 = 60_000;
 
-/// The command of a schedule's timer. A repeat finds nothing due.
+/// The command of a schedule's timer. It is idempotent: a second call finds nothing due.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct FireSchedule {
     /// The schedule.
@@ -42,7 +46,8 @@ pub(super) fn next_due(schedule: &Schedule, times: &Times) -> Option<TimestampMs
 
 /// Gives a schedule one timer at this time, or none.
 pub(super) fn arm(view: &mut View<'_>, schedule: &mut Schedule, at: Option<TimestampMs>) -> Result<(), EngineError> {
-    let (name, old) = (schedule.address.timer_name(), std::mem::replace(&mut schedule.timer_at, at));
+    let name = schedule.address.timer_name();
+    let old = std::mem::replace(&mut schedule.timer_at, at);
     if let Some(old) = old {
         if at == Some(old) && view.get(&Timer::key_of(old, &name)).is_some() {
             return Ok(());
@@ -58,25 +63,28 @@ pub(super) fn arm(view: &mut View<'_>, schedule: &mut Schedule, at: Option<Times
 /// The due times of a schedule at one instant.
 struct Due {
     times: Times,
-    /// The times after the cursor up to this instant are dropped unseen.
+    /// The times after the cursor, up to this instant, are counted as missed and get no run.
     dropped_until: TimestampMs,
-    /// The oldest of the others, as far as they fit one commit.
+    /// The runs for the oldest remaining times, as many as fit in one commit.
     runs: Vec<Run>,
 }
 
 impl Due {
     /// Jumps to the first time that counts, so the length of an outage does not matter.
     fn of(view: &mut View<'_>, schedule: &Schedule, now: TimestampMs) -> Result<Self, Halt> {
-        let (times, conduct) = (Times::of(schedule)?, schedule.conduct);
+        let times = Times::of(schedule)?;
+        let conduct = schedule.conduct;
         let Some(newest) = times.newest_due(now).filter(|time| *time > schedule.cursor && schedule.is_active()) else {
             return Ok(Self { times, dropped_until: schedule.cursor, runs: Vec::new() });
         };
+
         let outdated = (conduct.catch_up == CatchUp::Latest).then(|| newest.minus(1));
         let stale = conduct.catch_up_window_ms.and_then(|window| times.newest_due(now.minus(window).minus(1)));
         let dropped_until = outdated.into_iter().chain(stale).fold(schedule.cursor, TimestampMs::max);
+
         let target = runs::target(view, schedule)?;
-        let room = if conduct.overlap == Overlap::Allow { runs::per_commit(&target) } else { 1 };
-        let kept = times.after(dropped_until).take_while(|time| *time <= newest).take(room);
+        let runs_max = if conduct.overlap == Overlap::Allow { runs::per_commit(&target) } else { 1 };
+        let kept = times.after(dropped_until).take_while(|time| *time <= newest).take(runs_max);
         let runs = kept.map(|time| Run::of_time(schedule, &target, time)).collect::<Result<Vec<_>, _>>()?;
         for run in &runs {
             run.expect(view);
@@ -96,10 +104,11 @@ impl Due {
         let last = self.runs.first().map_or(Ok(None), |next| LastRun::of(&mut view.view, stored, next, now))?;
         let rule = last.as_ref().and_then(|last| last.rule);
         loaded(&view.view)?;
+
         let mut schedule = Schedule { cursor: self.dropped_until, queued_ms: 0, ..stored.clone() };
         let mut fired = ScheduleFired::default();
         for run in &self.runs {
-            // After a step of the clock, a time may come a second time.
+            // After a clock jump, the same time may come due twice.
             if rule == Some(Overlap::Skip) || run.stored(&mut view.view).is_some() {
                 fired.counts.skipped += 1;
             } else if let Some(error) = refusal {
@@ -108,9 +117,10 @@ impl Due {
             } else if let Some(last) = &last
                 && !last.make_way(view, on, run)?
             {
+                // Queue this time: leave the cursor before it, and fire again later.
                 let fire = StoredCommand::of(&FireSchedule { address: stored.address.clone() })?;
                 last.fire_afterwards(&mut view.view, fire)?;
-                schedule.queued_ms = (stored.queued_ms * 2).clamp(QUEUED_MS.0, QUEUED_MS.1);
+                schedule.queued_ms = (stored.queued_ms * 2).clamp(QUEUED_MS_MIN, QUEUED_MS_MAX);
                 break;
             } else {
                 let id = run.create(view, on, &mut schedule, RunCause::Time)?;
@@ -124,23 +134,30 @@ impl Due {
             }
             schedule.cursor = run.time;
         }
+
         let view = &mut view.view;
         let at =
             if schedule.queued_ms > 0 { Some(now.plus(schedule.queued_ms)) } else { next_due(&schedule, &self.times) };
         arm(view, &mut schedule, at)?;
-        // Counting may take milliseconds, so only the last try does it.
+
+        // Counting may take milliseconds, so skip it if the rule must rerun after a load anyway.
         loaded(view)?;
         fired.counts.missed = self.times.count(stored.cursor, self.dropped_until);
-        self.tell(view, &schedule, fired.counts, now);
-        let (sum, new) = (&mut schedule.counts, fired.counts);
-        (sum.started, sum.skipped) = (sum.started + new.started, sum.skipped + new.skipped);
-        (sum.missed, sum.refused) = (sum.missed + new.missed, sum.refused + new.refused);
+        self.log_times_without_run(view, &schedule, fired.counts, now);
+
+        let new = fired.counts;
+        schedule.counts.started += new.started;
+        schedule.counts.skipped += new.skipped;
+        schedule.counts.missed += new.missed;
+        schedule.counts.refused += new.refused;
+
         let is_held_up = rule == Some(Overlap::Skip) || schedule.queued_ms > 0;
         if new.started > 0 {
             schedule.extensions.remove::<DroppedInARow>();
         } else if is_held_up && view.format() >= Format::FIVE {
             schedule.extensions.set(&DroppedInARow(stored.dropped_in_a_row()? + new.skipped + new.missed))?;
         }
+
         owed::trim(&mut schedule)?;
         if schedule != *stored {
             view.put_named(schedule);
@@ -148,8 +165,13 @@ impl Due {
         Ok(fired)
     }
 
-    /// Logs the times that got no run.
-    fn tell(&self, view: &mut View<'_>, schedule: &Schedule, counts: ScheduleCounts, now: TimestampMs) {
+    fn log_times_without_run(
+        &self,
+        view: &mut View<'_>,
+        schedule: &Schedule,
+        counts: ScheduleCounts,
+        now: TimestampMs,
+    ) {
         let dropped = [
             ("missed", counts.missed, self.dropped_until),
             ("overlap", counts.skipped, schedule.cursor),

@@ -29,7 +29,7 @@ const fn home(address: &Address) -> Subject {
     Subject::Partition(Partition::flow(address.partition))
 }
 
-/// Stops a rule that has looked at something outside memory.
+/// Halts the rule if it has asked for a record that is not in memory. The rule reruns once that is loaded.
 const fn loaded(view: &View<'_>) -> Result<(), Halt> {
     if view.is_missing_something() { Err(Halt::Missing) } else { Ok(()) }
 }
@@ -39,7 +39,7 @@ fn find(view: &mut View<'_>, address: &Address) -> Result<Option<Arc<Schedule>>,
     loaded(view).map(|()| found)
 }
 
-/// Logs times that got no run. Each item has a reason, a count and the instant up to which the times lie.
+/// Logs scheduled times that got no run. Each item is (reason, count, end of the affected period).
 fn log_dropped(
     view: &mut View<'_>,
     address: &Address,

@@ -1,7 +1,8 @@
-//! Decides what the last run of a schedule means for its next time.
+//! Applies a schedule's overlap policy when a time is due and the previous run has not settled.
 //!
-//! No run starts before the last one has unwound. An execution after an execution is created at once, and waits as
-//! its successor. A successor has only one predecessor, so with a flow on either side the time waits instead.
+//! Unless overlap is allowed, no run starts before the previous one has finished its undos. If both runs are single
+//! executions, the new one is created at once and waits as the successor. An execution can wait for only one
+//! predecessor, so if either run is a flow, creating the new run is postponed instead.
 
 use super::loaded;
 use super::runs::{self, Run};
@@ -17,12 +18,12 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// The last run, as a due time finds it.
+/// The state of the previous run when the next time is due.
 pub(super) struct LastRun {
     id: RunId,
-    /// The rule that applies to it; `None` once it has ended.
+    /// The overlap policy that applies to it; `None` once it has finished.
     pub rule: Option<Overlap>,
-    /// Those of its executions that are open or unwind.
+    /// Its executions that are unfinished or still unwinding.
     unsettled: Vec<Arc<Execution>>,
 }
 
@@ -47,7 +48,10 @@ impl LastRun {
         let is_open = runs::is_open(view, id) == Some(true);
         let executions = executions(view, schedule, id, next.members().unwrap_or(0));
         loaded(view)?;
-        let (mut is_unclaimed, mut lacks_handler, mut unsettled) = (true, false, Vec::new());
+
+        let mut is_unclaimed = true;
+        let mut lacks_handler = false;
+        let mut unsettled = Vec::new();
         for execution in executions {
             let declined =
                 execution.unhandled()?.filter(|_| execution.total_attempt_count == 1 && !execution.has_journal());
@@ -58,19 +62,21 @@ impl LastRun {
                 unsettled.push(execution);
             }
         }
-        // A deployment may have renamed the kind. Its last run would then drop every later time.
+
+        // A deploy may have renamed the task. A run that no worker can handle would then skip every later time.
         let gives_way = is_unclaimed && (schedule.replaces_unclaimed() || (lacks_handler && overlap == Overlap::Skip));
         let rule = is_open.then_some(if gives_way { Overlap::Replace } else { overlap });
         Ok(Some(Self { id, rule, unsettled }))
     }
 
-    /// Cancels it if its rule says so. Returns true if `next` may be created in this commit.
+    /// Cancels the previous run if the policy is `replace`. Returns true if `next` may be created in this commit.
     pub fn make_way(&self, view: &mut FlowView<'_>, on: &On<'_>, next: &Run) -> Result<bool, Halt> {
         match self.rule {
             Some(Overlap::Replace) => runs::cancel(view, on, self.id)?,
             Some(_) => return Ok(false),
             None => {}
         }
+
         if matches!(self.id, RunId::Flow(_)) || next.members().is_some() {
             for execution in &self.unsettled {
                 if execution.has_journal() || execution.predecessor()?.is_some() {

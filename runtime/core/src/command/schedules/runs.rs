@@ -1,4 +1,6 @@
 //! Creates, finds and cancels the runs of a schedule.
+//!
+//! A run's id derives from the schedule and the time, so a second attempt to start it finds the first.
 
 use super::loaded;
 use crate::command::flow::{CancelFlow, DecideFlow, FlowCommand, FlowView, Halt, On, SetFlowTag, member_step};
@@ -17,10 +19,10 @@ use crate::trace::TraceContext;
 use crate::view::{Need, View};
 use uuid::Uuid;
 
-/// The most runs that one commit creates.
+/// The maximum number of runs that one commit creates.
 const RUNS_MAX: usize = 16;
 
-/// The runs that a schedule remembers.
+/// The number of recent runs that a schedule lists.
 const REMEMBERED: usize = 10;
 
 /// Reads the target of a schedule.
@@ -35,7 +37,7 @@ pub(super) fn per_commit(target: &Target) -> usize {
     (SCHEDULE_FLOW_ITEMS_MAX / target.items().max(1)).clamp(1, RUNS_MAX)
 }
 
-/// Returns `None` for a run that is not stored, and else true while it is open.
+/// Returns whether a run is still unfinished, or `None` if it is not stored.
 pub(super) fn is_open(view: &mut View<'_>, id: RunId) -> Option<bool> {
     match id {
         RunId::Execution(id) => view.find_execution(id).map(|execution| !execution.vector().is_terminal()),
@@ -53,11 +55,13 @@ pub(super) fn counts(view: &mut View<'_>, id: FlowId) -> Option<StateCounts> {
 
 /// Cancels an open run in favour of a new one.
 pub(super) fn cancel(view: &mut FlowView<'_>, on: &On<'_>, id: RunId) -> Result<(), Halt> {
-    let (reason, source) = ("replaced by the next run of its schedule".to_owned(), "schedule".to_owned());
+    let reason = "replaced by the next run of its schedule".to_owned();
+    let source = "schedule".to_owned();
     match id {
         RunId::Execution(execution_id) => {
             let notice = Notice::CancelRequested { reason: reason.clone(), source: source.clone() };
-            let (source, fence) = (CommandSource::Custom(source), FenceTriple::default());
+            let source = CommandSource::Custom(source);
+            let fence = FenceTriple::default();
             member_step::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
             view.view.notify_of(execution_id, on.context.now, notice);
         }
@@ -92,11 +96,13 @@ impl Run {
         order: TimestampMs,
         key: Option<&str>,
     ) -> Result<Self, EngineError> {
-        let (address, salt) = (&schedule.address, &schedule.salt);
+        let address = &schedule.address;
+        let salt = &schedule.salt;
         let hash = digest(&[salt, &order.0.to_be_bytes(), key.unwrap_or_default().as_bytes()]).to_be_bytes();
         let random = std::array::from_fn(|at| hash[at]);
         let id: Uuid = uuid::Builder::from_unix_timestamp_millis(order.since(TimestampMs(0)), &random).into_uuid();
         let id = address.config().moved(id, address.partition);
+
         let command = match target {
             Target::Execution(execution) => execution.create(address, id, time)?.into_command(),
             Target::Flow(flow) => flow.build(address, salt, id, time)?.into_command(),
@@ -113,7 +119,7 @@ impl Run {
         }
     }
 
-    /// Returns the creates of its executions.
+    /// Returns the commands that create its executions.
     fn creates(&self) -> Vec<&CreateExecution> {
         match &self.command {
             Command::CreateExecution(create) => vec![create],
@@ -135,7 +141,7 @@ impl Run {
         }
     }
 
-    /// Asks for all that the run reads. One load must do, because a later try may meet a later time.
+    /// Requests all records that the run reads. They must load together, because a rerun may find a later time due.
     pub fn expect(&self, view: &mut View<'_>) {
         let own = self.ids.map(|id| match id {
             RunId::Execution(id) => RecordKey::Execution(id.uuid()),
@@ -159,7 +165,7 @@ impl Run {
     ) -> Result<RunId, Halt> {
         let id = if let Command::Flow(command) = &self.command {
             let flow_id = command.flow_id();
-            // The mark of a removed flow would answer in place of the new one.
+            // The tombstone of a removed flow would make the new flow look like a duplicate.
             if view.view.get(&RemovedFlow::key_of(flow_id)).is_some() {
                 view.view.set(RemovedFlow::key_of(flow_id), None);
             }

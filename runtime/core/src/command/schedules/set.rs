@@ -1,6 +1,7 @@
-//! `declare_schedules`: judges an owner's set, and sends its differences to the schedules.
+//! `declare_schedules`: compares an owner's declared schedules with the current set, and sends out the changes.
 //!
-//! During a deployment old and new workers declare different sets. The one that was seen first is the older.
+//! During a deploy, old and new workers declare different sets. A set never seen before takes effect at once. An
+//! earlier set takes effect again, as a rollback, only after nobody has declared the current set for `ROLLBACK_MS`.
 
 use super::change::{ChangeSchedule, ScheduleChange, StoreSchedule};
 use super::loaded;
@@ -23,7 +24,7 @@ use uuid::Uuid;
 /// The number of earlier sets that are recognised.
 const EARLIER_MAX: usize = 8;
 
-/// The time after which an earlier set wins, unless the present one is declared. Workers declare each minute.
+/// The delay before an earlier set replaces a set that nobody declares. Workers declare every minute.
 const ROLLBACK_MS: u64 = 180_000;
 
 /// Arguments of `declare_schedules`.
@@ -50,7 +51,7 @@ pub struct SetDeclared {
     pub changed: Vec<String>,
     /// The full names of the schedules that are retired.
     pub retired: Vec<String>,
-    /// The time from which a superseded set may win.
+    /// The time from which a superseded set may take effect again.
     pub wins_at: Option<TimestampMs>,
 }
 
@@ -66,17 +67,20 @@ fn digest_of(members: &BTreeMap<String, u64>) -> u64 {
     members.iter().fold(0, add) as u64
 }
 
-/// Answers a declaration that does not win, and notes or ends challenges.
-fn judge(set: &mut ScheduleSet, members: &BTreeMap<String, u64>, now: TimestampMs) -> Option<SetDeclared> {
+/// Returns the response if the current set stays, or `None` if the declared set replaces it.
+///
+/// Declaring an earlier set starts its rollback wait. Declaring the current set cancels all such waits.
+fn keep_current(set: &mut ScheduleSet, members: &BTreeMap<String, u64>, now: TimestampMs) -> Option<SetDeclared> {
     if set.members == *members {
         for earlier in &mut set.earlier {
             earlier.challenged_at = None;
         }
         return Some(SetDeclared::new(ScheduleOutcome::Unchanged, None));
     }
+
     let digest = digest_of(members);
     let earlier = set.earlier.iter_mut().find(|earlier| earlier.digest == digest)?;
-    // After a step of the clock backwards, the wait begins again.
+    // If the clock has jumped backward, the wait starts again.
     let since = earlier.challenged_at.map_or(now, |since| since.min(now));
     earlier.challenged_at = Some(since);
     let wins_at = since.plus(ROLLBACK_MS);
@@ -92,9 +96,11 @@ impl DeclareSet {
         members: BTreeMap<String, u64>,
     ) -> Result<SetDeclared, EngineError> {
         let mut declared = SetDeclared::new(ScheduleOutcome::Created, None);
-        let (old, new) = (digest_of(&set.members), digest_of(&members));
+        let old = digest_of(&set.members);
+        let new = digest_of(&members);
         let is_earlier = set.earlier.iter().any(|earlier| earlier.digest == new);
         let is_rollback = (is_earlier && view.format() >= Format::FIVE).then_some(true);
+
         if set.number > 0 {
             let others = set.earlier.iter().map(|earlier| earlier.digest).filter(|digest| *digest != new);
             let digests = std::iter::once(old).chain(others).take(EARLIER_MAX);
@@ -102,11 +108,13 @@ impl DeclareSet {
             declared.outcome = ScheduleOutcome::Updated;
         }
         set.number += 1;
+
         let leaving: BTreeSet<_> =
             set.members.iter().filter(|(name, _)| !members.contains_key(*name)).map(|(_, own)| *own).collect();
         let address = |name| Address::new(self.partitions, self.namespace.clone(), format!("{}:{name}", self.owner));
         for (name, definition) in self.members.iter().filter(|(name, _)| set.members.get(*name) != members.get(*name)) {
-            let (address, definition) = (address(name), definition.clone());
+            let address = address(name);
+            let definition = definition.clone();
             let salt = Uuid::from_u128(digest(&[self.salt.as_bytes(), name.as_bytes()]));
             declared.changed.push(address.name.clone());
             // A schedule that was only renamed has run its times under the other name.
@@ -114,10 +122,12 @@ impl DeclareSet {
             let store = StoreSchedule { address, definition, salt, set_number: Some(set.number), is_rollback };
             view.send(StoredCommand::of(&store)?);
         }
+
         for address in set.members.keys().filter(|name| !members.contains_key(*name)).map(address) {
             declared.retired.push(address.name.clone());
             view.send(StoredCommand::of(&ChangeSchedule { address, change: ScheduleChange::Retire(set.number) })?);
         }
+
         view.put_named(ScheduleSet { members, ..set });
         Ok(declared)
     }
@@ -137,18 +147,25 @@ impl Step for DeclareSet {
         let view = &mut view.view;
         let stored: Option<Arc<ScheduleSet>> = view.named(&ScheduleSet::key_of(&self.namespace, &self.owner));
         loaded(view)?;
+
         let mut members = BTreeMap::new();
         for (name, definition) in &self.members {
             members.insert(name.clone(), digest(&[&encode(definition)?]) as u64);
         }
+
         let Some(stored) = stored else {
-            let (namespace, owner, extensions) = (self.namespace.clone(), self.owner.clone(), Extensions::default());
-            let none =
+            let namespace = self.namespace.clone();
+            let owner = self.owner.clone();
+            let extensions = Extensions::default();
+            let empty =
                 ScheduleSet { namespace, owner, number: 0, members: BTreeMap::new(), earlier: Vec::new(), extensions };
-            return Ok(self.win(view, none, members)?);
+            return Ok(self.win(view, empty, members)?);
         };
+
         let mut set = (*stored).clone();
-        let Some(answer) = judge(&mut set, &members, on.context.now) else { return Ok(self.win(view, set, members)?) };
+        let Some(answer) = keep_current(&mut set, &members, on.context.now) else {
+            return Ok(self.win(view, set, members)?);
+        };
         if set != *stored {
             view.put_named(set);
         }

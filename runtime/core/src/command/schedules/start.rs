@@ -1,4 +1,4 @@
-//! `trigger_schedule` and `backfill_schedule`: create runs on demand, whatever the pause and the overlap say.
+//! `trigger_schedule` and `backfill_schedule`: create runs on demand, ignoring any pause and the overlap policy.
 
 use super::runs::{self, Run};
 use super::{find, home, loaded};
@@ -40,16 +40,20 @@ impl Step for TriggerRun {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(ScheduleOutcome, Option<RunId>), Halt> {
         text::name("idempotency_key", &self.key)?;
         let Some(schedule) = find(&mut view.view, &self.address)? else { return Ok((ScheduleOutcome::NotFound, None)) };
-        let (target, order) = (runs::target(&mut view.view, &schedule)?, self.minted_at.unwrap_or(schedule.created_at));
+
+        let target = runs::target(&mut view.view, &schedule)?;
+        let order = self.minted_at.unwrap_or(schedule.created_at);
         let mut run = Run::new(&schedule, &target, on.context.now, order, Some(&self.key))?;
         if let Some(trace) = &self.trace {
             run.attach(trace);
         }
+
         run.expect(&mut view.view);
         loaded(&view.view)?;
         if let Some(id) = run.stored(&mut view.view) {
             return Ok((ScheduleOutcome::Duplicate, Some(id)));
         }
+
         let mut schedule = Arc::unwrap_or_clone(schedule);
         let id = run.create(view, on, &mut schedule, RunCause::Trigger)?;
         view.view.put_named(schedule);
@@ -57,7 +61,7 @@ impl Step for TriggerRun {
     }
 }
 
-/// Arguments of one commit of `backfill_schedule`. It answers `None` for an unknown schedule.
+/// Arguments of one commit of `backfill_schedule`. Returns `None` for an unknown schedule.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BackfillRuns {
     /// The schedule.
@@ -68,7 +72,7 @@ pub struct BackfillRuns {
     pub until_at: TimestampMs,
     /// Also creates runs that retention may have removed.
     pub again: bool,
-    /// The most times to deal with.
+    /// The maximum number of scheduled times to handle.
     pub limit: u32,
 }
 
@@ -97,37 +101,45 @@ impl Step for BackfillRuns {
             return Err(EngineError::invalid_input("until_at: give a time after from_at").into());
         }
         let Some(schedule) = find(&mut view.view, &self.address)? else { return Ok(None) };
-        let (times, target) = (Times::of(&schedule)?.without_holes(), runs::target(&mut view.view, &schedule)?);
-        // The timer still owes the times after the cursor. It would repeat one whose run was removed meanwhile.
-        let (after, now) = (self.from_at.minus(1), on.context.now);
+        let times = Times::of(&schedule)?.without_holes();
+        let target = runs::target(&mut view.view, &schedule)?;
+
+        // Leave the due times after the cursor to the timer. It would run one again if retention removed our run first.
+        let after = self.from_at.minus(1);
+        let now = on.context.now;
         let owed_until = if schedule.is_active() { now } else { schedule.rests_since()? };
         let cursor = schedule.cursor;
         let past = times.after(after).take_while(|time| *time <= cursor).chain(times.after(after.max(owed_until)));
-        let mut left = past.take_while(|time| *time < self.until_at && *time <= now);
-        let taken = left.by_ref().take(runs::per_commit(&target).min(self.limit as usize));
+        let mut remaining = past.take_while(|time| *time < self.until_at && *time <= now);
+
+        let taken = remaining.by_ref().take(runs::per_commit(&target).min(self.limit as usize));
         let runs = taken.map(|time| Run::of_time(&schedule, &target, time)).collect::<Result<Vec<_>, _>>()?;
         for run in &runs {
             run.expect(&mut view.view);
         }
         let horizon = view.view.named::<Horizon>(&Horizon::record_key()).filter(|_| !self.again);
         loaded(&view.view)?;
+
         let mut schedule = Arc::unwrap_or_clone(schedule);
-        let mut done = RunsBackfilled { next: left.next(), ..RunsBackfilled::default() };
+        let mut done = RunsBackfilled { next: remaining.next(), ..RunsBackfilled::default() };
         for mut run in runs {
             if run.stored(&mut view.view).is_some() {
                 done.existing += 1;
                 continue;
             }
             if let Some(horizon) = horizon.as_ref().filter(|horizon| run.time <= horizon.up_to) {
-                let (time, up_to) = (Rfc3339(run.time), Rfc3339(horizon.up_to));
+                let time = Rfc3339(run.time);
+                let up_to = Rfc3339(horizon.up_to);
                 let remedy = format!("begin after {up_to}, or set `again`");
                 let detail = format!("from_at: {time} may have had a run that retention has removed; {remedy}");
                 return Err(EngineError::invalid_input(detail).into());
             }
+
             run.is_repeat = self.again;
             run.create(view, on, &mut schedule, RunCause::Backfill)?;
             done.created += 1;
         }
+
         if done.created > 0 {
             view.view.put_named(schedule);
         }
