@@ -1,8 +1,8 @@
 //! `issue_claim_grant`: promise an eligible execution to one worker for a
 //! short time.
 //!
-//! The execution stays eligible and in its queue, so that a grant nobody uses
-//! heals by its expiry. One kind of grant serves fresh and resumed claims.
+//! The execution stays eligible and in its queue, so an unused grant needs no cleanup: it just expires. The same kind
+//! of grant serves fresh and resumed claims.
 
 use crate::capability::CapabilitySet;
 use crate::command::{Decide, grants, lanes};
@@ -72,6 +72,7 @@ impl Decide for IssueClaimGrant {
             grant_ttl_ms: self.grant_ttl_ms,
         };
         terms.validate()?;
+
         let execution = view.execution(self.execution_id)?;
         if !execution.vector().is_eligible() {
             return Err(ContentionKind::ExecutionNotEligible.into());
@@ -84,6 +85,7 @@ impl Decide for IssueClaimGrant {
         }
         grants::require_capabilities(view, &execution, &self.capabilities, now)?;
         lanes::require_open(view, &execution)?;
+
         let expires_at = grants::issue(view, &execution, &terms, now);
         Ok(GrantIssued { execution_id: self.execution_id, expires_at })
     }

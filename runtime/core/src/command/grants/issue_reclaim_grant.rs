@@ -43,7 +43,7 @@ pub enum IssueReclaimOutcome {
     Granted {
         /// The execution.
         execution_id: ExecutionId,
-        /// The lane it stands in.
+        /// The execution's lane.
         lane_id: LaneId,
         /// The last millisecond in which the grant may be used.
         expires_at: TimestampMs,
@@ -82,6 +82,7 @@ impl Decide for IssueReclaimGrant {
             grant_ttl_ms: self.grant_ttl_ms,
         };
         terms.validate()?;
+
         let execution_id = self.execution_id;
         let execution = view.execution(execution_id)?;
         if !execution.vector().is_reclaimable() {
@@ -99,6 +100,7 @@ impl Decide for IssueReclaimGrant {
             return Ok(IssueReclaimOutcome::NotReclaimable { execution_id, detail });
         }
         lanes::require_open(view, &execution)?;
+
         let expires_at = grants::issue(view, &execution, &terms, now);
         Ok(IssueReclaimOutcome::Granted { execution_id, lane_id: execution.lane_id.clone(), expires_at })
     }

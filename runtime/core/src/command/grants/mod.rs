@@ -1,6 +1,7 @@
 //! Issues and consumes grants, and records capability mismatches.
 //!
-//! The commands of the grant cycle claim in two steps. Fleets use `claim`, which takes one.
+//! A grant reserves an execution for one worker, which then claims it in a second call. Fleets use `claim` instead,
+//! which needs only one call.
 
 pub(super) mod claim_execution;
 pub(super) mod claim_resumed_execution;
@@ -19,9 +20,8 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// A worker that lacks a capability leaves a mark at most once in so many
-/// milliseconds, so that a flood of mismatches does not buy a flood of
-/// commits.
+/// The minimum interval between recording two capability mismatches on an execution, so that many mismatches do not
+/// cause as many commits.
 pub const MISMATCH_STAMP_INTERVAL_MS: u64 = 1000;
 
 /// The terms of a new grant.
@@ -36,7 +36,7 @@ pub(super) struct Terms<'a> {
 }
 
 impl Terms<'_> {
-    /// Refuses texts that no store may see.
+    /// Validates the text fields before they are stored.
     pub fn validate(&self) -> Result<(), EngineError> {
         text::optional(text::label, "capability_hash", self.capability_hash)?;
         text::optional(text::document, "route_snapshot_json", self.route_snapshot_json)?;
@@ -44,7 +44,7 @@ impl Terms<'_> {
     }
 }
 
-/// Stages a grant in the place of none or a void one. Returns its expiry.
+/// Stages a grant, replacing any expired one. Returns its expiry.
 pub(super) fn issue(view: &mut View<'_>, execution: &Execution, terms: &Terms<'_>, now: TimestampMs) -> TimestampMs {
     let expires_at = now.plus(terms.grant_ttl_ms);
     let mut next = execution.clone();
@@ -68,7 +68,7 @@ pub(super) fn issue(view: &mut View<'_>, execution: &Execution, terms: &Terms<'_
 pub(super) enum Standing {
     /// A grant it may use.
     Live,
-    /// A grant that ran out.
+    /// An expired grant.
     Void,
     /// None, or one for another worker or purpose.
     Absent,
@@ -102,8 +102,7 @@ pub(super) fn withdraw(view: &mut View<'_>, execution: &Execution, now: Timestam
     view.put_execution(Arc::new(next));
 }
 
-/// Checks that the named worker holds a live claim grant. A void one is
-/// deleted, although the call fails.
+/// Checks that the worker holds a live claim grant. An expired one is deleted, although the call fails.
 pub(super) fn require(
     view: &mut View<'_>,
     execution: &Execution,
@@ -132,6 +131,7 @@ pub(super) fn note_mismatch(
     if execution.spec.requirements.is_subset_of(offered) {
         return None;
     }
+
     let recent = execution.last_capability_mismatch_at.is_some_and(|at| now.since(at) < MISMATCH_STAMP_INTERVAL_MS);
     if !recent {
         let mut next = execution.clone();
