@@ -1,4 +1,6 @@
-//! Stores posts with their cause, and applies each once at its target.
+//! Sends and receives posts: messages between partitions that take effect exactly once.
+//!
+//! A post is stored in the same commit as its cause, and resent until the target partition has applied it.
 
 mod receive;
 mod send;

@@ -1,4 +1,7 @@
-//! Applies the posts of one sender in order, and moves its mark in the same commit.
+//! Applies the posts from one sending partition, in order and exactly once.
+//!
+//! A `PostMark` records the last post applied from that sender. It advances in the same commit as the posts' effects,
+//! so a redelivered post is recognised and skipped.
 
 use super::send::decode;
 use crate::command::deferred::is_fault;
@@ -16,7 +19,7 @@ use crate::view::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Applies the first of some posts, and answers with their number. Repeats count, and change nothing.
+/// Applies as many posts as fit in one decision, and returns their number, including skipped duplicates.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReceivePosts {
     /// The partition that applies them.
@@ -28,8 +31,11 @@ pub struct ReceivePosts {
 }
 
 fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> {
-    let (id, context, now) = (post.to, on.context, on.context.now);
+    let id = post.to;
+    let context = on.context;
+    let now = on.context.now;
     let plain = &mut view.view;
+
     match &post.body {
         PostBody::Create(create) => {
             let (create, seed) = decode(create)?;
@@ -82,14 +88,16 @@ fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampM
 fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPlace, Arc<Post>)]) -> Result<usize, Halt> {
     let mut reached = BTreeMap::new();
     for (index, (_, post)) in posts.iter().enumerate() {
-        // An execution makes one transition in a decision. The ends of its children only append entries.
+        // An execution may change state only once per decision, so stop at a second post to it. `Ended` posts only
+        // append journal entries, so several of those can share a decision.
         let appends = matches!(post.body, PostBody::Ended { .. });
         if reached.insert(post.to, appends).is_some_and(|appended| !(appended && appends)) {
             return Ok(index);
         }
+
         match apply(view, on, post) {
             Ok(()) => {}
-            // This try counts for nothing. It goes on, so that one load serves all posts.
+            // The decision will rerun after a load. Continue, so that one load fetches the records of all posts.
             Err(_) if view.view.is_missing_something() => {}
             // Changes can only be taken back as a whole, so a refused post gets a decision of its own.
             Err(_) if index > 0 => {
@@ -103,7 +111,9 @@ fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPlace, Arc<Po
             }
             Err(fault) => return Err(fault),
         }
-        // A further decision would resolve the end of a flow's member again. Half the rows are for what follows.
+
+        // Stop after a flow member, because applying another post would resolve its dependents again. Also leave half
+        // of the row limit for the changes that follow from these posts.
         let ends_member = !appends && view.view.find_execution(post.to).is_some_and(|found| found.flow_id.is_some());
         if ends_member || 2 * view.view.staged_set().rows() >= on.limits.rows {
             return Ok(index + 1);
@@ -138,15 +148,17 @@ impl Step for ReceivePosts {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<usize, Halt> {
         let first = || PostMark { sender: self.sender, last: None, extensions: Extensions::default() };
         let mut mark = view.view.named(&PostMark::key_of(self.sender)).map_or_else(first, Arc::unwrap_or_clone);
-        let repeats = self.posts.iter().take_while(|(place, post)| !mark.is_new(*place, post)).count();
-        let new = &self.posts[repeats..];
+
+        let duplicates = self.posts.iter().take_while(|(place, post)| !mark.is_new(*place, post)).count();
+        let new = &self.posts[duplicates..];
         let count = apply_first(view, on, new)?;
+
         for (place, post) in &new[..count] {
             mark.pass(*place, post);
         }
         if count > 0 {
             view.view.put_named(mark);
         }
-        Ok(repeats + count)
+        Ok(duplicates + count)
     }
 }

@@ -1,4 +1,4 @@
-//! Checks what a post will carry while its sender can still be refused.
+//! Encodes the contents of posts, and checks their size while the sending command can still be refused.
 
 use crate::command::{CreateExecution, steps};
 use crate::error::EngineError;
@@ -8,7 +8,7 @@ use crate::record::{Execution, PostBody, Seed};
 use crate::time::TimestampMs;
 use crate::view::View;
 
-/// Opens a create that has a seed. Any other begins with the version of the inbox.
+/// The first byte of an encoded create that has a seed. Any other starts with the inbox encoding's version.
 const SEEDED: u8 = 0xFF;
 
 /// Checks a create, and returns it as a post holds it.
