@@ -1,4 +1,4 @@
-//! Refuses a write that is malformed whatever the store holds.
+//! Validates a `write_steps` request: its sizes, and the fields of each journal entry. It reads no stored state.
 
 use crate::error::{EngineError, ValidationKind};
 use crate::steps::{
@@ -49,6 +49,7 @@ pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
             ));
         }
     }
+
     let mut bytes = 0;
     for (index, new) in write.entries.iter().enumerate() {
         entry(new, write.seen, index + 1 == write.entries.len()).map_err(|error| at_entry(index, error))?;
@@ -56,15 +57,16 @@ pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
         bytes += new.child.iter().chain(&new.undo).map(|child| child.size()).sum::<usize>();
     }
     size("the values of the write", bytes, VALUE_BYTES_MAX)?;
+
     let waits_for = write.park.as_ref().map_or(&[][..], |park| &park.waits_for);
     at_most("park.waits_for", waits_for.len(), AWAITED_MAX)?;
     waits_for.iter().try_for_each(|awaited| text::label("park.waits_for.name", &awaited.name))
 }
 
-/// Refuses a field that the kind does not have, and the lack of one that it needs.
+/// Refuses an entry that lacks a field its kind requires, or has one its kind does not allow.
 fn fields(new: &NewEntry) -> Result<(), EngineError> {
     const TIME: &str = "sleep_ms or wake_at";
-    let (needs, may_have): (&[&str], &[&str]) = match new.kind {
+    let (required, optional): (&[&str], &[&str]) = match new.kind {
         EntryKind::Result if new.names.is_some() => (&["name", "names"], &["value", "took_ms"]),
         EntryKind::Result => (&["name"], &["value", "took_ms", "undo", "of"]),
         EntryKind::Error => (&["reason"], &["name", "category", "took_ms", TIME]),
@@ -81,6 +83,7 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
             return invalid("kind: a worker writes result, error, sleep, spawn, forget, woke, gave_up or close");
         }
     };
+
     let given = [
         ("name", new.name.is_some()),
         ("value", new.bytes().is_some()),
@@ -96,8 +99,9 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
         ("topic", new.topic.is_some()),
         ("floor", new.floor.is_some()),
     ];
+
     for (field, is_given) in given {
-        if is_given != needs.contains(&field) && !may_have.contains(&field) {
+        if is_given != required.contains(&field) && !optional.contains(&field) {
             let verb = if is_given { "takes no" } else { "needs" };
             return invalid(format!("this `{}` {verb} {field}", new.kind.as_str()));
         }
@@ -115,16 +119,19 @@ fn entry(new: &NewEntry, seen: u64, is_last: bool) -> Result<(), EngineError> {
     text::optional(text::label, "category", new.category.as_deref())?;
     size("value", new.bytes().map_or(0, bytes::Bytes::len), VALUE_BYTES_MAX)?;
     size("undo", new.undo.as_deref().map_or(0, ChildRequest::size), MESSAGE_BYTES_MAX)?;
+
     if let (Some(child), Some(_)) = (&new.child, &new.undo)
         && (child.detached || !child.routing()?.is_posted())
     {
         return invalid("this `spawn` takes no undo; only an attached child with `mailbox` or `spread` has one");
     }
+
     let names = new.names.as_deref().unwrap_or_default();
     if names.len() > FORGET_NAMES_MAX {
         return invalid(format!("names: {}, at most {FORGET_NAMES_MAX} in one entry", names.len()));
     }
     names.iter().try_for_each(|name| text::name("names", name))?;
+
     for (field, seq, max) in [("of", new.of, seen), ("from", new.from, seen.saturating_add(1))] {
         if let Some(seq) = seq.filter(|seq| !(1..=max).contains(seq)) {
             return invalid(format!("{field}: {seq}, but the write has seen the entries 1 to {seen}"));

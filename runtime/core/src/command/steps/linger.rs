@@ -1,8 +1,7 @@
-//! Lets the lease of a cancelled or timed-out attempt linger while its handler may still run.
+//! Makes the lease of a cancelled or timed-out attempt *linger*, because its handler may still be running.
 //!
-//! Meanwhile no undo, retry or next message starts, and its slot of a quota stays taken.
-//!
-//! The worker lets go by `give_back`. A timer does that for it once the lease would have lapsed.
+//! While a lease lingers, no undo, retry or next message starts, and its quota slot stays taken. The worker releases it
+//! with `give_back`. If it does not, a timer does so when the lease would have expired.
 
 use crate::command::{CommandSource, GiveBack};
 use crate::decision::Context;
@@ -25,7 +24,7 @@ pub(super) fn is_of(execution: &Execution, fence: LeaseFence) -> Result<bool, En
     Ok(execution.extension::<Linger>()?.is_some_and(|linger| linger.lease == (fence.lease_id, fence.lease_epoch)))
 }
 
-/// Lets a lease linger until another time, and stages the execution if that is new.
+/// Makes a lease linger until `until`, and stages the execution if that is a change.
 pub(super) fn keep(
     view: &mut View<'_>,
     next: &mut Execution,
@@ -35,6 +34,7 @@ pub(super) fn keep(
     if next.lingers_until()? == Some(until) {
         return Ok(());
     }
+
     end(view, next)?;
     view.set_timer(Timer::new(until, &timer_name(next.id), StoredCommand::of(&GiveBack::new(next.id, fence))?));
     next.set_extension(&Linger { lease: (fence.lease_id, fence.lease_epoch), until })?;
@@ -42,7 +42,7 @@ pub(super) fn keep(
     Ok(())
 }
 
-/// Lets a lease that lingers do so at least until a time.
+/// Extends a lingering lease to `until`. Never shortens it.
 pub(in crate::command) fn prolong_linger(
     view: &mut View<'_>,
     next: &mut Execution,
@@ -77,6 +77,8 @@ pub(super) fn begin(
     let Some(lease) = old.lease.as_ref().filter(|_| is_cut_off && !old.vector().is_reclaimable()) else {
         return Ok(());
     };
+
+    // Linger only if something waits for the handler: the next message, a quota slot, undos or a parent.
     let is_awaited = new.is_message()
         || (old.gate().seated && view.format() >= Format::SIX)
         || new.journal()?.is_some_and(|journal| journal.last_write.is_some())
@@ -96,11 +98,12 @@ pub(in crate::command) fn linger_after_timeout(
     let is_exclusive = (old.is_message() || old.gate().seated) && view.format() >= Format::SIX;
     let lease = old.lease.as_ref().filter(|lease| !old.vector().is_reclaimable() && context.lease_is_live(lease));
     let Some(lease) = lease.filter(|_| is_exclusive) else { return Ok(()) };
+
     let mut next = Arc::unwrap_or_clone(view.execution(old.id)?);
     keep(view, &mut next, lease.fence(), context.lease_expires_at(lease))
 }
 
-/// Ends a lingering lease once an operator has let the retry start regardless. A journal has one writer.
+/// Ends a lingering lease if an operator has let the retry start anyway, because a journal must have only one writer.
 pub(super) fn end_at_claim(view: &mut View<'_>, new: &Execution) -> Result<(), EngineError> {
     if new.lease.is_some() && new.has_extension::<Linger>() {
         let mut next = new.clone();
@@ -120,6 +123,7 @@ pub(in crate::command) fn let_go(
     if !is_of(&execution, fence)? {
         return Ok(None);
     }
+
     let mut next = (*execution).clone();
     end(view, &mut next)?;
     view.put_execution(Arc::new(next));

@@ -1,8 +1,11 @@
-//! Finds and breaks deadlocks.
+//! Detects and breaks deadlocks between durable actors.
 //!
-//! A message waits for its front, and an execution that has not completed waits for its open children and its undo.
-//! Only a child that joins a mailbox can close a cycle of these waits, so a probe starts there and nothing polls.
-//! All probes of one cycle choose the same message to break it.
+//! A queued message waits for the first message of its mailbox, the front. An execution that has not completed waits
+//! for its open children and its undo. A *probe* is a post that follows these waits across partitions and records its
+//! path. If it reaches an execution twice, it has found a cycle.
+//!
+//! Only a child that joins a mailbox can close a cycle, so a probe starts there and nothing polls. All probes of one
+//! cycle choose the same victim.
 
 use super::ledger;
 use crate::command::mailbox::yields;
@@ -20,13 +23,13 @@ use crate::time::TimestampMs;
 use crate::view::{Need, View};
 use std::sync::Arc;
 
-/// The most executions on the path of a probe.
+/// The maximum number of executions on a probe's path.
 const DEPTH_MAX: usize = 256;
 
-/// The most entries that a probe and all its branches read.
+/// The maximum number of journal entries that a probe and all its branches read.
 const ENTRIES_MAX: u32 = 1024;
 
-/// The entries of one load.
+/// The number of journal entries loaded at once.
 const PAGE_ENTRIES: usize = 16;
 
 /// Returns the link of a child that a message still waits for.
@@ -53,6 +56,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
     let waiting = changed.filter(|(_, new)| new.has_extension::<BlocksMailbox>() && new.is_behind_in_mailbox());
     let waited = |old: &Arc<Execution>| old.has_extension::<BlocksMailbox>() && old.is_behind_in_mailbox();
     let joined = waiting.filter(|(old, _)| !old.as_ref().and_then(Record::as_execution).is_some_and(waited));
+
     for child in joined.map(|(_, new)| Arc::clone(new)).collect::<Vec<_>>() {
         let front = front_before(view, &child)?.and_then(|front| view.find_execution(front));
         if front.is_some_and(|front| front.has_open_children()) {
@@ -75,12 +79,13 @@ fn open_child(view: &mut View<'_>, stored: &StoredStep) -> Result<Option<Executi
     Ok(is_open.then_some(id))
 }
 
-/// Searches a journal backwards for the children that it waits for, and takes each entry from `entries`.
+/// Searches a journal backward for the children that it waits for. Each entry read decrements `entries`.
 fn open_children(view: &mut View<'_>, parent: &Execution, entries: &mut u32) -> Result<Vec<ExecutionId>, EngineError> {
     let waits = parent.vector().public_state() != PublicState::Completed;
     let Some(journal) = parent.journal()?.filter(|journal| waits && journal.open_children > 0) else {
         return Ok(Vec::new());
     };
+
     let seqs: Vec<_> = (journal.restarted_at + 1..=journal.length).rev().take(*entries as usize).collect();
     let mut found = Vec::new();
     for page in seqs.chunks(PAGE_ENTRIES) {
@@ -107,30 +112,40 @@ pub(in crate::command) fn visit(
 ) -> Result<(), EngineError> {
     let mut path = path.to_vec();
     let mut stakes = stakes.to_vec();
-    // A probe from before format 6 has none.
+    // A probe from before format 6 carries no stakes.
     stakes.resize(path.len(), 0);
-    let Some(mut at) = view.find_execution(id) else { return Ok(()) };
-    let Some(link) = awaited(&at)? else { return Ok(()) };
+
+    let Some(mut current) = view.find_execution(id) else { return Ok(()) };
+    let Some(link) = awaited(&current)? else { return Ok(()) };
     loop {
-        if let Some(first) = path.iter().position(|hop| hop.id == at.id) {
+        if let Some(first) = path.iter().position(|hop| hop.id == current.id) {
             choose_victim(view, &mut path[first..], &stakes[first..], now);
             return Ok(());
         }
         if path.len() >= DEPTH_MAX {
             return Ok(());
         }
-        let behind = front_before(view, &at)?;
-        path.push(Hop { id: at.id, label: label(&at)?, behind, is_undo: at.id == id && link.role == ChildRole::Undo });
-        stakes.push(yields::stake(view, &at)?);
+
+        let behind = front_before(view, &current)?;
+        path.push(Hop {
+            id: current.id,
+            label: label(&current)?,
+            behind,
+            is_undo: current.id == id && link.role == ChildRole::Undo,
+        });
+        stakes.push(yields::stake(view, &current)?);
         let Some(front) = behind else { break };
-        at = view.execution(front)?;
-        if at.has_open_children() {
-            yields::note_ask(view, &at, id)?;
+        current = view.execution(front)?;
+        if current.has_open_children() {
+            yields::note_ask(view, &current, id)?;
         }
     }
-    let children = open_children(view, &at, &mut entries)?;
+
+    // Continue with one probe per child. They share the remaining read budget.
+    let children = open_children(view, &current, &mut entries)?;
     for child in &children {
-        let (path, entries) = (path.clone(), entries / children.len() as u32);
+        let path = path.clone();
+        let entries = entries / children.len() as u32;
         let probe = if view.format() >= Format::SIX {
             PostBody::RankedProbe { path, stakes: stakes.clone(), entries }
         } else {
@@ -141,15 +156,20 @@ pub(in crate::command) fn visit(
     Ok(())
 }
 
-/// Posts the break of a cycle to the waiting message whose asker has the highest stake. An undo comes last.
+/// Picks the queued message to fail, and posts `Break` to it: the one whose sender has the highest `yields::stake`. An
+/// undo is picked last.
 ///
-/// The asker is the front that follows the waiting message before it. The cycle is broken once that front has ended.
+/// A queued message's sender is the hop after the previous queued message in the cycle. The cycle is broken once that
+/// sender has finished.
 fn choose_victim(view: &mut View<'_>, cycle: &mut [Hop], stakes: &[i64], now: TimestampMs) {
     let waiting: Vec<_> = cycle.iter().enumerate().filter_map(|(at, hop)| Some((at, hop, hop.behind?))).collect();
-    let before = waiting.iter().cycle().skip(waiting.len().saturating_sub(1));
-    let ranked = waiting.iter().zip(before).map(|((at, hop, front), (before, ..))| {
-        (!hop.is_undo, stakes[(before + 1) % stakes.len()], hop.id.uuid(), hop.id, *front, *at)
+    let predecessors = waiting.iter().cycle().skip(waiting.len().saturating_sub(1));
+    let ranked = waiting.iter().zip(predecessors).map(|((at, hop, front), (previous, ..))| {
+        let sender_stake = stakes[(previous + 1) % stakes.len()];
+        // The id breaks ties, so that every probe picks the same victim.
+        (!hop.is_undo, sender_stake, hop.id.uuid(), hop.id, *front, *at)
     });
+
     if let Some((.., victim, front, at)) = ranked.max() {
         cycle.rotate_left(at + 1);
         let labels: Vec<_> = cycle.iter().map(|hop| hop.label.as_str()).collect();
@@ -168,11 +188,13 @@ pub(in crate::command) fn break_at(
     let Some(victim) = view.find_execution(id) else { return Ok(()) };
     let still_waits = front_before(view, &victim)? == Some(front);
     let Some(link) = awaited(&victim)?.filter(|_| still_waits) else { return Ok(()) };
+
     view.notify_of(id, context.now, Notice::DeadlockBroken { cycle: cycle.to_owned() });
     if link.role != ChildRole::Undo {
         let reason = format!("deadlock: {cycle}; ask in a fixed order of keys, or tell instead");
         return mailbox::fail_unrun(view, context, id, DEADLOCK, reason);
     }
+
     let mut undo = Arc::unwrap_or_clone(victim);
     undo.remove_extension::<BlocksMailbox>();
     view.put_execution(Arc::new(undo));

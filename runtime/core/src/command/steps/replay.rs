@@ -13,9 +13,10 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Refuses a replay that would go behind a parent's back, and tells the parent of an undo. Ends all waits for the end.
+/// Checks that an execution may be replayed without its parent, ends its lingering lease and releases its successors.
+/// If it is an undo, links it to its parent again.
 ///
-/// Only a replay that names a child may run it alone. Among many, its parent may have dealt with its failure.
+/// A child may run alone only if the replay names it by id. In a bulk replay, its parent may have handled the failure.
 pub(in crate::command) fn before_replay(
     view: &mut View<'_>,
     context: &Context,
@@ -25,9 +26,10 @@ pub(in crate::command) fn before_replay(
     if view.format() < Format::FIVE {
         return execution.check_replay();
     }
-    let (heard, is_awaited) = match execution.parent()? {
+
+    let (local_parent, is_awaited) = match execution.parent()? {
         None => (None, false),
-        // The service has read its parent: `Execution::check_replay_of`.
+        // The parent may be in another partition. The service has checked it with `Execution::check_replay_of`.
         Some(link) if execution.is_posted() => (None, !link.is_reported),
         Some(link) => {
             let parent = Ledger::of_parent(view, &link)?;
@@ -37,11 +39,13 @@ pub(in crate::command) fn before_replay(
     };
     let runs_alone = selection == Selection::Named && !is_awaited;
     if runs_alone { execution.check_unwound() } else { execution.check_replay() }?;
+
     let mut next = execution.clone();
     linger::end(view, &mut next)?;
     view.put_execution(Arc::new(next.clone()));
     succession::release(view, &next)?;
-    match heard {
+
+    match local_parent {
         // The replay of a flow is checked beforehand, and must meet no refusal here.
         Some((link, parent)) if link.role == ChildRole::Undo && link.is_reported && execution.flow_id.is_none() => {
             undo_again(view, context, execution, &link, parent)
@@ -50,9 +54,9 @@ pub(in crate::command) fn before_replay(
     }
 }
 
-/// Passes the replay of a failed, posted undo to its parent, and then returns true.
+/// Forwards the replay of a failed undo to its parent's partition, if the undo was posted. Returns true if it did.
 ///
-/// A replayed parent relies on the step. Only its own partition can put the two replays in an order.
+/// A replayed parent reuses the step that the undo reverses, and only its partition can order the two replays.
 pub(in crate::command) fn ask_replay(
     view: &mut View<'_>,
     undo: &Execution,
@@ -67,7 +71,7 @@ pub(in crate::command) fn ask_replay(
     Ok(true)
 }
 
-/// Gives the undo of a kept step a new spawn, so that its completion forgets the step.
+/// Adds a new spawn entry for a replayed undo, so that the parent forgets the step once the undo completes.
 fn undo_again(
     view: &mut View<'_>,
     context: &Context,
@@ -84,7 +88,7 @@ fn undo_again(
 }
 
 impl Ledger {
-    /// Returns true if it keeps the step of this undo. Refuses the undo's replay if it relies on that step.
+    /// Returns true if the parent still keeps the step that `undo` reverses. Refuses if the parent now relies on it.
     pub(super) fn keeps_step_of(
         &self,
         undo: ExecutionId,

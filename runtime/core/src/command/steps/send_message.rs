@@ -24,7 +24,7 @@ impl Decide for SendMessage {
     }
 
     fn further_keys(&self) -> Vec<RecordKey> {
-        // A key that is refused may not fit a store.
+        // Do not load an invalid key: the store may not accept it, and `decide` refuses it anyway.
         let key = self.key().filter(|key| text::label("", key).is_ok());
         key.map(|key| MessageKey::key_of(self.execution_id, key)).into_iter().collect()
     }
@@ -35,6 +35,8 @@ impl Decide for SendMessage {
         text::optional(text::label, "idempotency_key", self.key())?;
         check::not_both("value and value_base64", self.value.is_some(), self.value_base64.is_some())?;
         check::size("value", self.bytes().map_or(0, bytes::Bytes::len), MESSAGE_BYTES_MAX)?;
+
+        // Check for a duplicate first, so that a retry succeeds even after the execution has finished.
         let execution = view.execution(execution_id)?;
         if let Some(first) = self.key().and_then(|key| view.named::<MessageKey>(&MessageKey::key_of(execution_id, key)))
         {
@@ -43,6 +45,7 @@ impl Decide for SendMessage {
         if execution.vector().is_terminal() {
             return Err(fencing::not_active(&execution).into());
         }
+
         let policy = execution.spec.policy.as_ref();
         let max = policy.map_or(DEFAULT_MAX_SIGNALS_PER_EXECUTION, |policy| policy.max_signals_per_execution.into());
         let mut ledger = Ledger::open(execution)?;
@@ -51,6 +54,7 @@ impl Decide for SendMessage {
             let source = Box::new(fencing::not_active(&ledger.execution));
             return Err(EngineError::Contextual { source, context }.into());
         }
+
         let (held, remedy) = if view.format() >= Format::FIVE {
             (ledger.marks.untaken, "untaken messages; receive them")
         } else {
@@ -60,6 +64,7 @@ impl Decide for SendMessage {
             let detail = format!("the journal holds at most {max} {remedy}, or raise max_signals_per_execution");
             return Err(EngineError::validation(ValidationKind::SignalLimitExceeded, detail).into());
         }
+
         let Self { topic, value, value_base64, .. } = self.clone();
         let entry = StepEntry { topic: Some(topic), value, value_base64, ..StepEntry::new(EntryKind::Message) };
         let seq = ledger.append(view, entry, context.now);

@@ -1,7 +1,7 @@
-//! Ends the wait for a posted child whose creation or end was lost with one shard of the store.
+//! Unblocks a parent whose child in another partition, or the child's outcome, was lost with one shard of the store.
 //!
-//! Every posted cancel gets a response: the child's end, or the news that the child is missing. Posts keep their order,
-//! so an end that was merely on its way arrives first, and the parent then ignores the response.
+//! Every posted cancel gets a response: the child's outcome, or that the child is missing. Posts keep their order, so
+//! an outcome that was only delayed arrives first, and the parent then ignores the response.
 
 use super::ledger::{self, Ledger};
 use super::{follow, posted};

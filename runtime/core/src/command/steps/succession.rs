@@ -1,6 +1,7 @@
-//! Starts the successor under a key or a schedule only once its predecessor has settled.
+//! Makes an execution wait until its predecessor, under the same key or schedule, has finished along with its undos.
 //!
-//! The successor is delayed without a time whenever it would become eligible. Both lie in one partition.
+//! Both are in one partition. The successor stores a `Predecessor`, and is delayed indefinitely whenever it would
+//! become eligible. The predecessor lists its successors in `Awaiting`, and releases them when it settles.
 
 use crate::command::promote_delayed;
 use crate::error::EngineError;
@@ -20,8 +21,13 @@ fn set_predecessor(view: &mut View<'_>, successor: &Execution, id: Option<Execut
     Ok(())
 }
 
-fn await_end(view: &mut View<'_>, of: &Execution, change: impl FnOnce(&mut Awaiting)) -> Result<(), EngineError> {
-    let (mut next, mut awaiting) = (of.clone(), of.extension()?.unwrap_or_default());
+fn update_awaiting(
+    view: &mut View<'_>,
+    execution: &Execution,
+    change: impl FnOnce(&mut Awaiting),
+) -> Result<(), EngineError> {
+    let mut next = execution.clone();
+    let mut awaiting = execution.extension()?.unwrap_or_default();
     change(&mut awaiting);
     next.set_extension(&awaiting)?;
     view.put_execution(Arc::new(next));
@@ -37,18 +43,21 @@ pub(in crate::command) fn start_after(
     let Some(mut holder) = view.find_execution(holder_id).filter(|_| view.format() >= Format::FIVE) else {
         return Ok(());
     };
-    // A holder that has ended while it waited passes its place on, so that no chain grows.
+
+    // If the holder finished while it was itself waiting, wait for its predecessor instead, so no chain builds up.
     if let Some(earlier) = holder.predecessor()?.filter(|_| holder.vector().is_terminal()) {
         set_predecessor(view, &holder, None)?;
         holder = view.execution(earlier)?;
     }
-    // The unwinding of a holder that this decision has ended begins after the rule.
+
+    // A holder that this decision has just ended may look settled, because its unwinding begins after this rule.
     let is_staged =
         view.staged().filter_map(|change| change.new.as_ref()?.as_execution()).any(|new| new.id == holder.id);
     if holder.id == successor_id || (holder.is_settled()? && !(is_staged && holder.has_journal())) {
         return Ok(());
     }
-    await_end(view, &holder, |awaiting| {
+
+    update_awaiting(view, &holder, |awaiting| {
         awaiting.successors.retain(|id| *id != holder_id);
         awaiting.successors.push(successor_id);
     })?;
@@ -56,7 +65,7 @@ pub(in crate::command) fn start_after(
     set_predecessor(view, &successor, Some(holder.id))
 }
 
-/// Decides a command once an execution has settled. It replaces an earlier command. Does nothing before format 5.
+/// Runs a command once an execution has settled, replacing any earlier command. Does nothing before format 5.
 pub(in crate::command) fn when_settled(
     view: &mut View<'_>,
     id: ExecutionId,
@@ -67,20 +76,22 @@ pub(in crate::command) fn when_settled(
     if is_set || view.format() < Format::FIVE {
         return Ok(());
     }
-    await_end(view, &execution, |awaiting| awaiting.command = Some(command))
+    update_awaiting(view, &execution, |awaiting| awaiting.command = Some(command))
 }
 
-/// Frees all that waits for an execution. Returns its successors.
+/// Releases the successors and the command that wait for an execution. Returns the successors.
 pub(super) fn release(view: &mut View<'_>, execution: &Execution) -> Result<Vec<ExecutionId>, EngineError> {
     let Some(Awaiting { successors, command }) = execution.extension()? else { return Ok(Vec::new()) };
     let mut next = execution.clone();
     next.remove_extension::<Awaiting>();
     view.put_execution(Arc::new(next));
+
     if let Some(command) = command {
         let name = [b"settled".as_slice(), execution.id.uuid().as_bytes()].concat();
         view.cancel_timer(AT_ONCE, &name);
         view.set_timer(Timer::new(AT_ONCE, &name, command));
     }
+
     for id in &successors {
         if let Some(successor) = view.find_execution(*id)
             && successor.predecessor()? == Some(execution.id)
@@ -101,7 +112,9 @@ pub(super) fn is_covered(execution: &Execution) -> bool {
 pub(super) fn follow(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), EngineError> {
     let Some(execution) = view.find_execution(id) else { return Ok(()) };
     let Some(Predecessor(before)) = execution.extension()? else { return Ok(()) };
-    let (vector, mut next) = (*execution.vector(), Arc::unwrap_or_clone(execution));
+
+    let vector = *execution.vector();
+    let mut next = Arc::unwrap_or_clone(execution);
     if before.is_some() && vector.is_eligible() {
         next.delay_until = Some(NEVER);
         next.transition(vector.parked(Park::Until(DelayReason::Requested)), now);

@@ -1,4 +1,6 @@
-//! `write_steps`: a worker appends entries to the journal, and may park.
+//! `write_steps`: a worker appends entries to an execution's journal, and may park it, which gives up the lease.
+//!
+//! The writes under one lease are numbered. The journal remembers the last one, so a retried write appends nothing.
 
 use super::ledger::{self, Ledger};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
@@ -27,7 +29,7 @@ use uuid::Uuid;
 pub struct AppendSteps {
     /// The write.
     pub write: WriteSteps,
-    /// A fresh uuid for each spawn, in order. A repeat may bring others.
+    /// A fresh uuid for each spawn, in order. A retry may carry different ones.
     pub child_ids: Vec<Uuid>,
 }
 
@@ -42,7 +44,7 @@ impl AppendSteps {
         Self { write, child_ids }
     }
 
-    /// Digests enough of the write to tell a repeat from a mistake in the numbering.
+    /// Hashes enough of the write to tell a retry from a different write that reuses its sequence number.
     fn digest(&self) -> u64 {
         let words = self.write.entries.iter().flat_map(|new| [new.kind.as_str(), new.name.as_deref().unwrap_or("")]);
         words.fold(self.write.seen, |sum, word| fnv1a64(&(sum ^ fnv1a64(word.as_bytes())).to_be_bytes()))
@@ -57,8 +59,13 @@ impl AppendSteps {
             && execution.attempt.as_ref().is_some_and(|attempt| attempt.lease_id == fence.lease_id)
     }
 
-    /// Proves the lease. Returns true if it lingers, and then prolongs it.
-    fn hold(&self, view: &mut View<'_>, context: &Context, execution: &mut Execution) -> Result<bool, Rejection> {
+    /// Validates the lease. If it is lingering, extends it and returns true.
+    fn check_lease(
+        &self,
+        view: &mut View<'_>,
+        context: &Context,
+        execution: &mut Execution,
+    ) -> Result<bool, Rejection> {
         let WriteSteps { execution_id, fence, linger_ms, .. } = self.write;
         if let Some(ms) = linger_ms
             && linger::is_of(execution, fence)?
@@ -66,6 +73,7 @@ impl AppendSteps {
             linger::keep(view, execution, fence, context.now.plus(ms))?;
             return Ok(true);
         }
+
         let source = &Source::LeaseHolder;
         fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnLapse::Report)?;
         if linger_ms.is_some() {
@@ -74,7 +82,7 @@ impl AppendSteps {
         Ok(false)
     }
 
-    /// Returns true for a repeat. Refuses a write that is out of order, or that has missed a step.
+    /// Returns true for a retry of the last write. Refuses a write that is out of order, or has not seen the last step.
     fn check_order(&self, journal: &Journal) -> Result<bool, EngineError> {
         let WriteSteps { fence, sequence, seen, .. } = self.write;
         let detail = match journal.last_write.filter(|last| last.lease_epoch == fence.lease_epoch) {
@@ -91,6 +99,7 @@ impl AppendSteps {
         Err(EngineError::invalid_input(detail))
     }
 
+    /// Builds the response, which includes entries that the worker has not seen.
     fn answer(&self, view: &View<'_>, outcome: WriteOutcome, length: u64) -> StepsWritten {
         let after_seen = self.write.seen.saturating_add(1)..=length;
         StepsWritten::new(outcome, length, items(self.write.execution_id, after_seen, false, &|key| view.peek(key)))
@@ -102,7 +111,8 @@ impl AppendSteps {
             let appended = match &new.child {
                 Some(child) => {
                     let uuid = child_ids.next().ok_or_else(|| EngineError::invalid_input("child_ids: too few"))?;
-                    let (name, undo) = (new.name.clone(), new.undo.clone());
+                    let name = new.name.clone();
+                    let undo = new.undo.clone();
                     let entry = StepEntry { name, undo, of: new.of, ..StepEntry::new(new.kind) };
                     ledger.spawn(view, context, entry, (child, *uuid))
                 }
@@ -110,6 +120,7 @@ impl AppendSteps {
             };
             appended.map_err(|rejection| check::at_entry(index, rejection.error))?;
         }
+
         if self.write.entries.iter().any(|new| new.kind != EntryKind::Woke) {
             ledger.check_room()?;
         }
@@ -118,8 +129,10 @@ impl AppendSteps {
 
     /// Parks the execution, unless it has nothing to wait for. Returns true if the lease has ended.
     fn park(&self, view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool {
-        let (Ledger { execution, journal, .. }, entries) = (ledger, &self.write.entries);
-        let place = match &self.write.park {
+        let Ledger { execution, journal, .. } = ledger;
+        let entries = &self.write.entries;
+        let parked_as = match &self.write.park {
+            // An entry with a floor restarts the handler, which can run again at once.
             _ if entries.last().is_some_and(|last| last.floor.is_some()) => Park::Eligible,
             Some(park) if journal.length < park.until_length => {
                 let wake_at = entries.iter().filter_map(|new| wake_at(new, now)).chain(park.wake_at).min();
@@ -129,14 +142,15 @@ impl AppendSteps {
             }
             _ => return false,
         };
+
         journal.parked_at = journal.length;
-        // A suspension may have used a part of the time before this lease.
+        // Give the next run the full attempt timeout. A run before a suspension may have used part of it.
         match leasing::policy_attempt_timeout_ms(execution) {
             Some(ms) => execution.attempt_timeout = Some(AttemptTimeout::Remaining(ms)),
             None => leasing::restore_time(execution),
         }
         execution.reset_allowance();
-        leasing::interrupt(view, execution, "parked", place, now);
+        leasing::interrupt(view, execution, "parked", parked_as, now);
         true
     }
 }
@@ -146,6 +160,7 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
     let wake_at = wake_at(new, now);
     let NewEntry { kind, name, value, value_base64, took_ms, undo, of, reason, category, names, from, floor, .. } =
         new.clone();
+
     spawn::check_undo(view, &ledger.execution, undo.as_deref())?;
     if kind == EntryKind::Result && names.is_some() {
         view.format().require(Format::SIX, "write_steps")?;
@@ -156,6 +171,8 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
     if kind == EntryKind::Close && ledger.marks.closed.len() >= CLOSED_MAX {
         return Err(EngineError::invalid_input(format!("at most {CLOSED_MAX} topics are closed between two restarts")));
     }
+
+    // A finished step is progress, so earlier lost leases no longer count toward the reclaim limit.
     if kind == EntryKind::Result && ledger.execution.vector().is_active() {
         ledger.execution.lease_reclaim_count = 0;
     }
@@ -167,6 +184,7 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
         let notice = Notice::StepFailed { name: name.clone(), reason, category: category.clone(), retry_at: wake_at };
         view.notify_of(ledger.execution.id, now, notice);
     }
+
     seeds::note_entry(view, &mut ledger.execution, new)?;
     let floor = floor.map(|floor| floor.max(ledger.journal.floor));
     let from = floor.map_or(from, |_| Some(1));
@@ -190,15 +208,21 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
     floor.map_or(Ok(()), |floor| restart(view, ledger, floor))
 }
 
-/// Raises the floor, detaches all children, and gives the execution all its retries again.
+/// Restarts the handler: discards the entries below `floor`, detaches all children, and resets the retry count.
 fn restart(view: &mut View<'_>, ledger: &mut Ledger, floor: u64) -> Result<(), EngineError> {
     let journal = &mut ledger.journal;
     if floor > journal.floor {
-        let (all, below) = (journal.sums(), ledger::read(view, ledger.execution.id, floor)?.before);
-        (journal.bytes, journal.messages) = (all.bytes - below.bytes, all.messages - below.messages);
-        (journal.floor, journal.below) = (floor, below);
+        let all = journal.sums();
+        let below = ledger::read(view, ledger.execution.id, floor)?.before;
+        journal.bytes = all.bytes - below.bytes;
+        journal.messages = all.messages - below.messages;
+        journal.floor = floor;
+        journal.below = below;
     }
-    (journal.restarted_at, journal.open_children, journal.spawns) = (journal.length, 0, None);
+
+    journal.restarted_at = journal.length;
+    journal.open_children = 0;
+    journal.spawns = None;
     ledger.marks.untaken = ledger.marks.untaken.min(journal.messages);
     ledger.execution.retry_count = 0;
     Ok(())
@@ -218,21 +242,28 @@ impl Decide for AppendSteps {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<StepsWritten, Rejection> {
-        let (&WriteSteps { execution_id, fence, sequence, .. }, now) = (&self.write, context.now);
+        let &WriteSteps { execution_id, fence, sequence, .. } = &self.write;
+        let now = context.now;
         check::write(&self.write)?;
+
+        // Parking ends the lease, so recognise a retry of that write before checking the lease.
         let mut ledger = Ledger::open(view.execution(execution_id)?)?;
         if self.has_parked(&ledger.execution, &ledger.journal) {
             return Ok(self.answer(view, WriteOutcome::Parked, ledger.journal.length));
         }
-        let lingers = self.hold(view, context, &mut ledger.execution)?;
+        let lingers = self.check_lease(view, context, &mut ledger.execution)?;
         if self.check_order(&ledger.journal)? || (lingers && self.write.entries.is_empty()) {
             return Ok(self.answer(view, WriteOutcome::Written, ledger.journal.length));
         }
+
         let is_first = ledger.require(STEPS_CAPABILITY)?;
         self.append_all(view, context, &mut ledger)?;
-        let (has_parked, length) = (self.park(view, &mut ledger, now), ledger.journal.length);
+        let has_parked = self.park(view, &mut ledger, now);
+        let length = ledger.journal.length;
+
         if is_first || has_parked || !self.write.entries.is_empty() {
-            let (lease_epoch, digest) = (fence.lease_epoch, self.digest());
+            let lease_epoch = fence.lease_epoch;
+            let digest = self.digest();
             ledger.journal.last_write = Some(LastWrite { lease_epoch, sequence, digest, has_parked });
             if !lingers {
                 ledger.execution.last_mutation_at = now;
