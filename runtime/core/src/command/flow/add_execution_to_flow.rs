@@ -1,4 +1,4 @@
-//! `add_execution_to_flow`: make an execution a member, for life.
+//! `add_execution_to_flow`: adds an existing execution to a flow. Membership is permanent.
 
 use super::view::{FlowView, Halt, missing};
 use super::{DecideFlow, On};
@@ -20,7 +20,7 @@ pub struct AddExecutionToFlow {
     pub flow_id: FlowId,
     /// The partition it hashes to.
     pub partition: u16,
-    /// Which execution; one that has ended may join.
+    /// The execution to add. It may already have finished.
     pub execution_id: ExecutionId,
 }
 
@@ -43,7 +43,7 @@ pub enum AddOutcome {
     },
 }
 
-/// Refuses an execution that does not live where the flow does.
+/// Refuses an execution that is not in the flow's partition.
 pub(super) fn check_home(partition: u16, execution_id: ExecutionId) -> Result<(), EngineError> {
     if execution_id.partition() != partition {
         return Err(EngineError::invalid_input(format!(
@@ -60,7 +60,8 @@ impl DecideFlow for AddExecutionToFlow {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<AddOutcome, Halt> {
-        let (flow_id, execution_id) = (self.flow_id, self.execution_id);
+        let flow_id = self.flow_id;
+        let execution_id = self.execution_id;
         check_home(self.partition, execution_id)?;
         let flow = view.growing_flow(flow_id)?;
         let execution = view.execution(execution_id)?;
@@ -72,12 +73,14 @@ impl DecideFlow for AddExecutionToFlow {
         }
         let ordinal = flow.node_count;
         check_nodes(ordinal as usize + 1)?;
+
         let now = on.context.now;
         let mut next = (*flow).clone();
         next.node_count += 1;
         next.graph_revision += 1;
         next.last_mutation_at = now;
         view.put(next);
+
         let key = FlowKey::MemberPage(flow_id, ordinal / PAGE_MEMBERS);
         let mut page = if ordinal.is_multiple_of(PAGE_MEMBERS) {
             MemberPage { flow_id, page: ordinal / PAGE_MEMBERS, members: Vec::new() }
@@ -87,6 +90,7 @@ impl DecideFlow for AddExecutionToFlow {
         page.members.push(execution_id);
         view.put(page);
         view.put(Member::new(flow_id, execution_id, ordinal, now));
+
         let mut stamped = (*execution).clone();
         stamped.flow_id = Some(flow_id);
         stamped.last_mutation_at = now;

@@ -1,8 +1,7 @@
-//! `apply_dependency_to_child`: make an execution wait for a staged
-//! dependency.
+//! `apply_dependency_to_child`: makes an execution wait for a dependency that `stage_dependency_edge` has added.
 //!
-//! An upstream that has ended already resolves the dependency in the same
-//! step, and the apply that completes the group lets it be judged.
+//! If the upstream has already finished, the same step resolves the dependency. The member's join is evaluated once all
+//! of its staged dependencies are applied.
 
 use super::cascade::Cascade;
 use super::edges::data_ref;
@@ -33,11 +32,11 @@ pub struct ApplyDependencyToChild {
     pub downstream_execution_id: ExecutionId,
     /// The member that must succeed, as staged.
     pub upstream_execution_id: ExecutionId,
-    /// The revision the caller knows; noted, not compared.
+    /// The graph revision that the caller knows. It is stored but not checked.
     pub graph_revision: u64,
-    /// As staged.
+    /// Must match the staged dependency.
     pub dependency_kind: String,
-    /// As staged.
+    /// Must match the staged dependency.
     pub data_passing_ref: Option<String>,
 }
 
@@ -80,17 +79,20 @@ impl DecideFlow for ApplyDependencyToChild {
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<ApplyOutcome, Halt> {
         text::optional(text::label, "data_passing_ref", self.data_passing_ref.as_deref())?;
-        let (flow_id, child) = (self.flow_id, self.downstream_execution_id);
+        let flow_id = self.flow_id;
+        let child = self.downstream_execution_id;
         let execution = view.execution(child)?;
         if execution.flow_id.is_some_and(|other| other != flow_id) {
             return Err(ConflictKind::ExecutionAlreadyInFlow.into());
         }
+
         let edge = view.find_edge(FlowKey::Edge(flow_id, self.edge_id))?.ok_or_else(|| invalid("not staged"))?;
         if edge.downstream == child && view.member(flow_id, child)?.inbound.slot(edge.slot) != Some(SlotState::Staged) {
             return Ok(ApplyOutcome::AlreadyApplied);
         }
         self.check_staged(&edge)?;
         view.growing_flow(flow_id)?;
+
         let mut member = (*view.member(flow_id, child)?).clone();
         if member.inbound.state != GroupState::Pending {
             return Err(ConflictKind::EdgeGroupAlreadyFired.into());
@@ -100,10 +102,12 @@ impl DecideFlow for ApplyDependencyToChild {
         if execution.vector().is_runnable() {
             let detail = format!("{} dep(s) unresolved incl {}", member.inbound.running(), self.edge_id);
             let before = parking::block(view, &execution, detail, on.context)?;
+            // Save its hold or delay only at the first block. After that, `beneath` already has it.
             if execution.vector().eligibility_state() != EligibilityState::BlockedByDependencies {
                 member.beneath = before;
             }
         }
+
         let outcome = view.execution(edge.upstream)?.vector().terminal_outcome();
         let resolution = member.inbound.evaluate(on.context.now);
         let mut cascade = Cascade::open(view, on.context, on.limits, flow_id, Vec::new())?;

@@ -1,10 +1,8 @@
-//! `build_flow`: one part of a flow that was declared as a whole.
+//! `build_flow`: stores one part of a flow whose whole graph is declared up front.
 //!
-//! A large flow does not fit into one change set. It is built in parts, and
-//! none of its members runs before the last part has sealed it: until then
-//! each waits as if for a dependency. A flow that is never sealed is cancelled
-//! when its time is out. Whoever declares the flow has checked the graph as a
-//! whole, so no cycle is searched for here.
+//! A large flow does not fit in one commit, so it is built in parts. Its members stay blocked until the last part
+//! *seals* the flow. A flow that is not sealed in time is cancelled. The caller has already validated the whole graph,
+//! so this command does not search for cycles.
 
 use super::add_execution_to_flow::check_home;
 use super::cascade::Cascade;
@@ -37,7 +35,7 @@ pub struct NewNode {
     pub name: String,
     /// The execution to create.
     pub create: CreateExecution,
-    /// Its join; all must succeed without one.
+    /// Its join policy. Without one, all upstreams must succeed.
     #[serde(default, with = "crate::wire::join")]
     pub policy: Option<EdgeGroupPolicy>,
 }
@@ -59,7 +57,7 @@ pub struct BuildFlow {
     pub flow_kind: String,
     /// Keeps tenants apart.
     pub namespace: Namespace,
-    /// Tells this declaration from others, so that a repeat is recognised.
+    /// A hash of the whole declaration, which tells a retry from another flow with the same id.
     pub digest: u64,
     /// Which part, from 0.
     pub part: u32,
@@ -84,27 +82,34 @@ pub struct BuildOutcome {
     pub sealed: bool,
 }
 
+/// Tells a new part from a retry.
+enum PartStatus {
+    /// It is the next part. Holds the flow's header and the progress of the build.
+    New(Box<Flow>, FlowBuild),
+    /// It is already stored, and this is the response.
+    Duplicate(BuildOutcome),
+}
+
 impl BuildFlow {
-    /// The header and the state of the build this part goes on with; none when
-    /// the part is there already.
-    fn begin(
-        &self,
-        view: &mut FlowView<'_>,
-        now: TimestampMs,
-    ) -> Result<Result<(Flow, FlowBuild), BuildOutcome>, Halt> {
+    /// Compares this part with the progress of the build. The first part starts a new flow.
+    fn begin(&self, view: &mut FlowView<'_>, now: TimestampMs) -> Result<PartStatus, Halt> {
         let flow_id = self.flow_id;
         let Some(flow) = view.find_flow(FlowKey::Flow(flow_id))? else {
             if self.part > 0 {
                 return Err(EngineError::not_found(crate::error::Entity::Flow).into());
             }
+
+            // A retry must not rebuild a flow that retention has already removed.
             let removed = view.view.named::<RemovedFlow>(&RemovedFlow::key_of(flow_id));
             let Some(removed) = removed.filter(|removed| now < removed.expires_at) else {
-                return Ok(Ok(self.open(view, now)));
+                let (flow, build) = self.open(view, now);
+                return Ok(PartStatus::New(Box::new(flow), build));
             };
             self.check_repeat(Some(removed.digest), removed.is_cancelled)?;
             let RemovedFlow { node_count, edge_count, .. } = *removed;
-            return Ok(Err(BuildOutcome { repeated: true, node_count, edge_count, sealed: true }));
+            return Ok(PartStatus::Duplicate(BuildOutcome { repeated: true, node_count, edge_count, sealed: true }));
         };
+
         self.check_repeat(flow.digest, flow.cancelled.is_some())?;
         let repeated = BuildOutcome {
             repeated: true,
@@ -113,18 +118,19 @@ impl BuildFlow {
             sealed: flow.sealed,
         };
         if flow.sealed {
-            return Ok(Err(repeated));
+            return Ok(PartStatus::Duplicate(repeated));
         }
+
         let key = FlowKey::Build(flow_id);
         let build = view.find_build(key)?.ok_or_else(|| missing(key, flow_id))?;
         if self.part < build.next_part {
-            return Ok(Err(repeated));
+            return Ok(PartStatus::Duplicate(repeated));
         }
         if self.part > build.next_part {
             let detail = format!("part: {} is to follow, not {}", build.next_part, self.part);
             return Err(EngineError::invalid_input(detail).into());
         }
-        Ok(Ok(((*flow).clone(), (*build).clone())))
+        Ok(PartStatus::New(Box::new((*flow).clone()), (*build).clone()))
     }
 
     /// Returns the refusal of a declaration whose digest is not the stored one.
@@ -152,6 +158,7 @@ impl BuildFlow {
     fn add_nodes(&self, view: &mut FlowView<'_>, on: &On<'_>, flow: &mut Flow) -> Result<(), Halt> {
         check_nodes(flow.node_count as usize + self.nodes.len())?;
         view.need(self.further_keys().into_iter().map(Need::Record))?;
+
         let flow_id = self.flow_id;
         let mut pages: BTreeMap<u32, MemberPage> = BTreeMap::new();
         for node in &self.nodes {
@@ -163,6 +170,7 @@ impl BuildFlow {
             if !matches!(created, CreateOutcome::Created { .. }) {
                 return Err(RefusalCause::IdTaken.error(&[&execution_id]).into());
             }
+
             let ordinal = flow.node_count;
             flow.node_count += 1;
             let mut stamped = (*view.execution(execution_id)?).clone();
@@ -174,12 +182,13 @@ impl BuildFlow {
                 name: Some(node.name.clone()),
                 ..Member::new(flow_id, execution_id, ordinal, on.context.now)
             });
+
             let page = match pages.entry(ordinal / PAGE_MEMBERS) {
                 Entry::Occupied(page) => page.into_mut(),
-                Entry::Vacant(place) => {
-                    let page = *place.key();
+                Entry::Vacant(vacant) => {
+                    let page = *vacant.key();
                     let key = FlowKey::MemberPage(flow_id, page);
-                    place.insert(if ordinal.is_multiple_of(PAGE_MEMBERS) {
+                    vacant.insert(if ordinal.is_multiple_of(PAGE_MEMBERS) {
                         MemberPage { flow_id, page, members: Vec::new() }
                     } else {
                         (*view.find_member_page(key)?.ok_or_else(|| missing(key, flow_id))?).clone()
@@ -188,6 +197,7 @@ impl BuildFlow {
             };
             page.members.push(execution_id);
         }
+
         for page in pages.into_values() {
             view.put(page);
         }
@@ -202,6 +212,7 @@ impl BuildFlow {
             let member = |id: ExecutionId| Need::flow(FlowKey::Member(flow_id, id.uuid()));
             [member(edge.upstream), member(edge.downstream)]
         }))?;
+
         for edge in &self.edges {
             text::optional(text::label, "data_passing_ref", edge.data_passing_ref.as_deref())?;
             connect(view, flow_id, edge, Counts::Now, on.context.now)?;
@@ -216,8 +227,7 @@ impl DecideFlow for BuildFlow {
         self.flow_id
     }
 
-    /// A declaration names its nodes, which are asked for together with the
-    /// flow.
+    /// Loads the keys of this part's executions together with the flow.
     fn further_keys(&self) -> Vec<RecordKey> {
         let keys = |node: &NewNode| {
             let mut keys = node.create.further_keys();
@@ -228,7 +238,7 @@ impl DecideFlow for BuildFlow {
         self.nodes.iter().flat_map(keys).chain(removed).collect()
     }
 
-    /// The first part makes the flow; each makes its nodes.
+    /// The first part creates the flow, and every part creates its executions.
     fn minted(&self) -> Vec<RecordKey> {
         let mut keys: Vec<_> = self.nodes.iter().flat_map(|node| node.create.minted()).collect();
         if self.part == 0 {
@@ -242,16 +252,19 @@ impl DecideFlow for BuildFlow {
         text::label("flow_kind", &self.flow_kind)?;
         let now = on.context.now;
         let (mut flow, mut build) = match self.begin(view, now)? {
-            Ok(begun) => begun,
-            Err(repeated) => return Ok(repeated),
+            PartStatus::New(flow, build) => (*flow, build),
+            PartStatus::Duplicate(outcome) => return Ok(outcome),
         };
+
         self.add_nodes(view, on, &mut flow)?;
         self.add_edges(view, on, &mut flow)?;
         flow.graph_revision = u64::from(flow.node_count) + u64::from(flow.edge_count);
         flow.last_mutation_at = now;
         flow.sealed = self.last;
-        let (node_count, edge_count) = (flow.node_count, flow.edge_count);
+        let node_count = flow.node_count;
+        let edge_count = flow.edge_count;
         view.put(flow);
+
         build.next_part += 1;
         if self.last {
             if self.part > 0 {

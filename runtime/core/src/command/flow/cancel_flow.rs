@@ -1,11 +1,9 @@
-//! `cancel_flow`, `cancel_flow_header` and `ack_cancel_member`: no further
-//! member or dependency joins, and the members that the policy selects end
-//! cancelled.
+//! `cancel_flow`, `cancel_flow_header` and `ack_cancel_member`: close a flow to new members and dependencies, and
+//! cancel the members that the policy selects.
 //!
-//! Which members are selected is settled when the flow is cancelled. The list
-//! is a record, worked off in bounded turns; a selected member that moves
-//! before its turn comes is cancelled before it moves. A flow that is still
-//! being built is cancelled as a whole, whatever the policy.
+//! The selection is fixed when the flow is cancelled, and stored as `PendingCancels`. `cancel_flow` starts on that list
+//! at once, in bounded steps. `cancel_flow_header` first gives the caller a grace period to cancel and acknowledge the
+//! members itself. If any command reaches a selected member earlier, `member_step` cancels the member first.
 
 use super::cascade::{Cascade, members_at};
 use super::view::{FlowView, Halt};
@@ -21,7 +19,7 @@ use crate::view::Need;
 /// The time that callers have to end the members after `cancel_flow_header`. After it, the engine ends them.
 pub const CANCEL_GRACE_MS: u64 = 30_000;
 
-/// The longest grace that every store and client can carry exactly.
+/// The longest grace period that every store and client can represent exactly.
 pub const GRACE_MS_MAX: u64 = (1 << 53) - 1;
 
 /// The maximum number of members that a repeated cancellation returns.
@@ -36,11 +34,11 @@ pub const CANCEL_WAIT_MS_MAX: u64 = 300_000;
 pub struct CancelFlowHeader {
     /// The id of the flow.
     pub flow_id: FlowId,
-    /// For people; at most [`text::REASON_BYTES_MAX`] bytes.
+    /// A human-readable reason; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: String,
     /// The policy that selects the members to cancel. In an unsealed flow, all are cancelled.
     pub cancellation_policy: CancellationPolicy,
-    /// When the engine ends members by itself; usually [`CANCEL_GRACE_MS`].
+    /// The delay before the engine cancels the members itself; usually [`CANCEL_GRACE_MS`].
     pub grace_ms: u64,
 }
 
@@ -50,7 +48,7 @@ pub struct CancelFlowHeader {
 pub struct CancelFlow {
     /// The id of the flow.
     pub flow_id: FlowId,
-    /// For people; at most [`text::REASON_BYTES_MAX`] bytes.
+    /// A human-readable reason; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: String,
     /// The policy that selects the members to cancel. In an unsealed flow, all are cancelled.
     pub cancellation_policy: CancellationPolicy,
@@ -92,6 +90,7 @@ const fn selects(policy: CancellationPolicy, vector: &StateVector) -> bool {
     }
 }
 
+/// Marks the flow as cancelled, and stores the members that the engine cancels from `due_at` on.
 fn cancel(
     view: &mut FlowView<'_>,
     flow_id: FlowId,
@@ -109,8 +108,8 @@ fn cancel(
             members: members_at(view, flow_id, &(0..named).collect::<Vec<_>>())?,
         });
     }
-    // Nobody but the sealing lets members of an unsealed flow go, so they end
-    // with it whatever the policy.
+
+    // An unsealed flow will now never be sealed, so its members could never run. Cancel them all.
     let policy = if flow.sealed { policy } else { CancellationPolicy::CancelAll };
     let members = members_at(view, flow_id, &(0..flow.node_count).collect::<Vec<_>>())?;
     let mut selected = Vec::new();
@@ -124,6 +123,7 @@ fn cancel(
             }
         }
     }
+
     let mut next = (*flow).clone();
     next.cancelled = Some(FlowCancellation { at: now, reason: reason.to_owned(), policy });
     next.last_mutation_at = now;
@@ -131,6 +131,7 @@ fn cancel(
     if !flow.sealed && view.find_build(FlowKey::Build(flow_id))?.is_some() {
         view.delete(FlowKey::Build(flow_id));
     }
+
     if !selected.is_empty() {
         view.put(PendingCancels { flow_id, members: ordinals, due_at });
         let mut summary = (*view.summary(flow_id)?).clone();
@@ -160,6 +161,7 @@ impl DecideFlow for CancelFlowHeader {
             )
             .into());
         }
+
         let now = on.context.now;
         cancel(view, self.flow_id, &self.reason, self.cancellation_policy, now, now.plus(self.grace_ms))
     }
@@ -179,9 +181,8 @@ impl DecideFlow for CancelFlow {
     }
 }
 
-/// Arguments of `ack_cancel_member`: somebody ended a member, or found that
-/// there is nothing to end. A member that has not ended stays selected all the
-/// same. Never refused.
+/// Arguments of `ack_cancel_member`: removes a finished or missing member from the pending cancellations. An unfinished
+/// member stays on the list. Never refused.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AckCancelMember {
     /// The id of the flow.
@@ -198,9 +199,8 @@ impl DecideFlow for AckCancelMember {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         if view.find_flow(FlowKey::Flow(self.flow_id))?.is_some()
             && let Some(member) = view.find_member(self.flow_id, self.execution_id)?
-            // Joins pass over members that are about to be cancelled, so one
-            // that left the list alive would wait for ever or go on in a
-            // cancelled flow.
+            // Dependencies are not resolved for members on the list. One that left it unfinished would wait forever, or
+            // continue in a cancelled flow.
             && view.find_execution(self.execution_id)?.is_none_or(|execution| execution.vector().is_terminal())
         {
             let mut cascade = Cascade::open(view, on.context, on.limits, self.flow_id, Vec::new())?;
@@ -223,7 +223,7 @@ pub enum CancelWait {
 }
 
 impl CancelWait {
-    /// After how long the wait is over; none when there is none.
+    /// Returns the maximum wait, or `None` if the caller does not wait.
     pub const fn deadline_ms(self) -> Option<u64> {
         match self {
             Self::NoWait => None,
@@ -243,7 +243,7 @@ pub enum CancelWaited {
         /// In any order.
         failed: Vec<ExecutionId>,
     },
-    /// Time was up first.
+    /// The wait timed out.
     Overran,
 }
 
@@ -304,6 +304,7 @@ pub fn cancel_flow_outcome(
     if selected.is_empty() {
         return Ok(CancelFlowOutcome::Cancelled { cancellation_policy, members });
     }
+
     match waited {
         CancelWaited::NotAtAll => {
             let member_count = members.len() as u32;

@@ -1,11 +1,12 @@
-//! Propagates the end of one member to the other members.
+//! Propagates the outcome of a finished member through its flow.
 //!
-//! An end resolves the dependencies that leave the member; a join that fires
-//! lets its execution run or skips it; a skip is an end again. All of it is a
-//! stack of work, done piece by piece while the change set has room. What is
-//! left when it is full becomes the flow's [`Continuation`], written by the
-//! same commit. Every piece looks at the member anew before it acts, so it may
-//! be repeated, and it may meet a member that has moved on in between.
+//! A finished member resolves its outgoing dependencies. Each downstream has a *join*, the condition on its incoming
+//! dependencies. The join *fires* when it becomes satisfied, which unblocks the member, or impossible, which skips it.
+//! A skipped member has finished too, so the process repeats.
+//!
+//! The work is a stack of items, processed until the change set is full. The same commit stores the rest as the flow's
+//! [`Continuation`]. Each item rereads its member first, so it is safe to repeat, or to run after the member has
+//! changed.
 //!
 //! ```text
 //!  ended ──▶ Resolve ──▶ join ──▶ Pending      counters
@@ -14,9 +15,8 @@
 //!    └─────────────────────────────┴──────── CancelSiblings ◀────┘
 //! ```
 //!
-//! The stack is worked from its top, and a member is taken off before its last
-//! dependency is followed, so it holds no more entries than the longest path
-//! has members.
+//! The traversal is depth-first, and a member leaves the stack before its last dependency is followed. So the stack is
+//! no deeper than the longest path in the graph.
 
 use super::edges::{in_page, out_page, upstreams};
 use super::view::{FlowView, Halt};
@@ -37,9 +37,9 @@ use std::sync::Arc;
 /// The size limits of a change set. Work beyond them is left for later commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Rows or keys.
+    /// The maximum number of rows or keys written.
     pub rows: usize,
-    /// Bytes of payloads that results become.
+    /// The maximum bytes of results copied into payloads.
     pub bytes: usize,
 }
 
@@ -69,13 +69,15 @@ pub(super) struct Cascade<'v, 'a> {
     context: &'v Context,
     limits: Limits,
     flow_id: FlowId,
+    /// The stack of work. The last item runs first.
     work: Vec<Work>,
+    /// The members that the flow's cancellation still has to cancel.
     pending: Option<PendingCancels>,
     pub(super) tally: Tally,
 }
 
 impl<'v, 'a> Cascade<'v, 'a> {
-    /// Takes up what earlier steps left; `fresh` work is done after it.
+    /// Loads the work that earlier steps left. `fresh` work goes below it on the stack, so it runs afterward.
     pub(super) fn open(
         view: &'v mut FlowView<'a>,
         context: &'v Context,
@@ -90,6 +92,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         {
             work.extend(left.work.iter().cloned());
         }
+
         let pending = if summary.cancels_pending {
             view.find_pending_cancels(FlowKey::PendingCancels(flow_id))?.map(|pending| (*pending).clone())
         } else {
@@ -98,8 +101,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         Ok(Self { view, context, limits, flow_id, work, pending, tally: Tally::default() })
     }
 
-    /// Works until nothing is left or the change set is full. One piece is
-    /// done in any case, so that every step gets further.
+    /// Works until nothing is left or the change set is full. Always processes one item, so every step makes progress.
     pub(super) fn run(mut self) -> Result<Tally, Halt> {
         let mut acted = false;
         while !acted || self.has_room() {
@@ -118,12 +120,13 @@ impl<'v, 'a> Cascade<'v, 'a> {
         self.close()
     }
 
-    /// Writes down what is left without doing any of it.
+    /// Stores the remaining work without doing any of it.
     pub(super) fn close(self) -> Result<Tally, Halt> {
         let summary = self.view.summary(self.flow_id)?;
         let mut next = (*summary).clone();
         next.work_left = !self.work.is_empty();
         next.cancels_pending = self.pending.is_some();
+
         if next.work_left {
             self.view.put(Continuation { flow_id: self.flow_id, work: self.work });
         } else if summary.work_left {
@@ -134,6 +137,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             None if summary.cancels_pending => self.view.delete(FlowKey::PendingCancels(self.flow_id)),
             None => {}
         }
+
         if next != *summary {
             next.last_summary_update_at = self.context.now;
             self.view.put(next);
@@ -160,13 +164,14 @@ impl<'v, 'a> Cascade<'v, 'a> {
         }
     }
 
-    /// Lets the next member run that waits for nothing, or resolves what
-    /// depends on the next one that ended before the seal.
+    /// After the seal, handles the first member from ordinal `next` on that needs it: unblocks one without
+    /// dependencies, or resolves the dependents of one that finished before the seal.
     fn release(&mut self, next: u32) -> Result<(), Halt> {
         let count = self.view.flow(self.flow_id)?.node_count;
         let ahead: Vec<u32> = (next..count).take(self.room()).collect();
         let ids = members_at(self.view, self.flow_id, &ahead)?;
         self.need_members(&ids)?;
+
         for (ordinal, id) in ahead.iter().zip(&ids) {
             let mut member = (*self.view.member(self.flow_id, *id)?).clone();
             let execution = self.view.execution(*id)?;
@@ -174,6 +179,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             if member.inbound.applied > 0 && !ended {
                 continue;
             }
+
             if ordinal + 1 < count {
                 self.work.push(Work::Release { next: ordinal + 1 });
             }
@@ -185,19 +191,21 @@ impl<'v, 'a> Cascade<'v, 'a> {
             self.view.put(member);
             return Ok(());
         }
+
         if let Some(last) = ahead.last().filter(|last| *last + 1 < count) {
             self.work.push(Work::Release { next: last + 1 });
         }
         Ok(())
     }
 
-    /// Resolves one dependency that leaves a member.
+    /// Resolves a member's outgoing dependency number `next`, and queues the one after it.
     fn resolve_next(&mut self, upstream: ExecutionId, next: u32, outcome: TerminalOutcome) -> Result<(), Halt> {
         let Some(bucket) = Bucket::of(outcome) else { return Ok(()) };
         let member = self.view.member(self.flow_id, upstream)?;
         if next >= member.out_edges {
             return Ok(());
         }
+
         let page;
         let edges = match Listed::at(next) {
             Listed::Own(at) => member.first_out.get(at..),
@@ -208,6 +216,8 @@ impl<'v, 'a> Cascade<'v, 'a> {
         };
         let edges = edges.unwrap_or_default();
         let Some(edge) = edges.first() else { return Err(unlisted(&member, "out_edges", next)) };
+
+        // Load the following downstreams too, to avoid one load per dependency.
         self.view.need(edges.iter().take(self.room()).flat_map(|edge| {
             let child = edge.downstream.uuid();
             [Need::flow(FlowKey::Member(self.flow_id, child)), Need::execution(edge.downstream)]
@@ -231,8 +241,11 @@ impl<'v, 'a> Cascade<'v, 'a> {
         if !is_open || self.is_cancel_pending(child.ordinal) {
             return Ok(Resolution::AlreadyResolved);
         }
+
         let resolution = child.inbound.resolve(edge.slot, bucket, self.context.now)?;
         self.tally.resolved += 1;
+
+        // A join over all upstreams takes each result in turn. Any other takes only the one that satisfies it.
         let passes = edge.passes_data && bucket == Bucket::Succeeded;
         let copies = match child.inbound.policy() {
             EdgeGroupPolicy::AllOf | EdgeGroupPolicy::Always => {
@@ -243,20 +256,23 @@ impl<'v, 'a> Cascade<'v, 'a> {
         if passes && copies {
             passing::pass_one(self.view, upstream, edge.downstream)?;
         }
+
         self.settle(child, resolution)?;
         Ok(resolution)
     }
 
-    /// Stages a member whose group has moved, with what its firing does.
+    /// Stages a member whose join has changed. If the join fired, unblocks or skips the member.
     pub(super) fn settle(&mut self, mut child: Member, resolution: Resolution) -> Result<(), Halt> {
         child.last_dependency_update_at = self.context.now;
         let fired = matches!(resolution, Resolution::Satisfied | Resolution::Impossible);
-        let (id, out_edges, cancels) =
-            (child.execution_id, child.out_edges, child.inbound.policy().cancels_remaining());
+        let id = child.execution_id;
+        let out_edges = child.out_edges;
+        let cancels = child.inbound.policy().cancels_remaining();
+
         if resolution == Resolution::Satisfied {
             let execution = self.view.execution(id)?;
             passing::pass_all(self.view, self.flow_id, &execution)?;
-            // An ended member keeps its hold and its date for a replay.
+            // A finished member keeps its saved hold and start time for a replay.
             let beneath = child.beneath.take_if(|_| !execution.vector().is_terminal());
             parking::unblock(self.view, &execution, beneath, self.context)?;
         }
@@ -264,7 +280,8 @@ impl<'v, 'a> Cascade<'v, 'a> {
         if resolution == Resolution::Impossible {
             self.skip(id, out_edges)?;
         }
-        // A cancelled flow ends those its policy selected and nobody else.
+
+        // In a cancelled flow, only the cancellation policy decides which members are cancelled.
         if fired && cancels && self.view.flow(self.flow_id)?.cancelled.is_none() {
             self.flag_siblings(id, resolution)?;
         }
@@ -276,6 +293,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         if execution.vector().is_terminal() {
             return Ok(());
         }
+
         let now = self.context.now;
         let mut next = (*execution).clone();
         let why = Some("dependency_impossible");
@@ -284,29 +302,33 @@ impl<'v, 'a> Cascade<'v, 'a> {
         leasing::release(&mut self.view.view, &mut next, "skipped", now);
         leasing::terminate(&mut self.view.view, &mut next, TerminalOutcome::Skipped, false, now);
         self.view.view.put_execution(Arc::new(next));
+
         self.tally.skipped += 1;
         self.ended(id, out_edges, TerminalOutcome::Skipped);
         Ok(())
     }
 
+    /// Queues the resolution of a finished member's outgoing dependencies.
     fn ended(&mut self, upstream: ExecutionId, out_edges: u32, outcome: TerminalOutcome) {
         if out_edges > 0 {
             self.work.push(Work::Resolve { upstream, next: 0, outcome });
         }
     }
 
-    /// Replays as many members as there is room for. Their joins are judged after the last one.
+    /// Replays as many members as fit in the change set. Their joins are evaluated after the last one.
     fn replay(&mut self, mut replays: Box<Replays>) -> Result<(), Halt> {
         if self.view.flow(self.flow_id)?.cancelled.is_some() {
             return Ok(());
         }
         let ahead: Vec<_> = replays.steps.iter().take(self.room()).map(|step| step.execution_id).collect();
         self.need_members(&ahead)?;
+
         let mut done = 0;
         while done < ahead.len() && (done == 0 || self.has_room()) {
             self.work.extend(replay_step::step(self.view, self.context, self.flow_id, &replays, replays.steps[done])?);
             done += 1;
         }
+
         replays.steps.drain(..done);
         if !replays.steps.is_empty() {
             self.work.push(Work::Replay(replays));
@@ -322,6 +344,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             if member.inbound.slot(slot) != Some(SlotState::Unsatisfied) {
                 continue;
             }
+
             let page;
             let edges = match Listed::at(slot) {
                 Listed::Own(at) => member.first_in.get(at..),
@@ -333,10 +356,12 @@ impl<'v, 'a> Cascade<'v, 'a> {
             let edges = edges.unwrap_or_default();
             self.view.need(edges.iter().map(|edge| Need::execution(edge.upstream)))?;
             let Some(edge) = edges.first() else { return Err(unlisted(&member, "inbound", slot)) };
+
             let outcome = self.view.execution(edge.upstream)?.vector().terminal_outcome();
             let Some(bucket) = Bucket::of(outcome) else { continue };
             self.work.push(Work::Recheck { downstream, next: slot + 1 });
-            let (edge_id, passes_data) = (edge.edge_id, edge.passes_data);
+            let edge_id = edge.edge_id;
+            let passes_data = edge.passes_data;
             self.resolve(edge.upstream, &OutEdge { edge_id, downstream, slot, passes_data }, bucket)?;
             return Ok(());
         }
@@ -355,11 +380,12 @@ impl<'v, 'a> Cascade<'v, 'a> {
         if members.is_empty() {
             return Ok(());
         }
+
         let reason = match resolution {
             Resolution::Satisfied => "sibling_quorum_satisfied",
             _ => "sibling_quorum_impossible",
         };
-        // From the end, so that the earliest is cancelled first.
+        // The list is consumed from its end, so reverse it to cancel in id order.
         members.reverse();
         let reason = reason.to_owned();
         self.view.put(SiblingCancels { flow_id: self.flow_id, downstream, reason, members });
@@ -375,6 +401,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         let mut ended = Vec::new();
         let ahead: Vec<_> = left.members.iter().rev().take(self.room()).copied().collect();
         self.need_members(&ahead)?;
+
         for id in ahead {
             if !ended.is_empty() && !self.has_room() {
                 break;
@@ -382,12 +409,14 @@ impl<'v, 'a> Cascade<'v, 'a> {
             left.members.pop();
             ended.extend(self.cancel(id, &left.reason, CommandSource::OperatorOverride)?);
         }
+
         if left.members.is_empty() {
             self.view.delete(key);
         } else {
             self.view.put(left);
             self.work.push(Work::CancelSiblings { downstream });
         }
+
         for id in ended.into_iter().rev() {
             let out_edges = self.view.member(self.flow_id, id)?.out_edges;
             self.ended(id, out_edges, TerminalOutcome::Cancelled);
@@ -395,12 +424,12 @@ impl<'v, 'a> Cascade<'v, 'a> {
         Ok(())
     }
 
-    /// Ends the next member that the cancellation of the flow selected; false
-    /// when none is left or its time has not come.
+    /// Cancels the next member that the flow's cancellation selected. Returns false if none is left or due.
     fn cancel_next(&mut self) -> Result<bool, Halt> {
         let Some(pending) = self.pending.as_ref().filter(|pending| pending.due_at <= self.context.now) else {
             return Ok(false);
         };
+
         let flow = self.view.flow(self.flow_id)?;
         let ahead: Vec<u32> = pending.members.iter().take(self.room()).collect();
         let members = members_at(self.view, self.flow_id, &ahead)?;
@@ -409,6 +438,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             self.pending = None;
             return Ok(false);
         };
+
         let reason = flow.cancelled.as_ref().map_or("flow_cancelled", |cancelled| &cancelled.reason);
         if let Some(id) = self.cancel(*id, reason, CommandSource::FlowCascade)? {
             let out_edges = self.view.member(self.flow_id, id)?.out_edges;
@@ -418,7 +448,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         Ok(true)
     }
 
-    /// Takes a member off the list of those the cancellation has to end.
+    /// Removes a member from the pending cancellations.
     pub(super) fn acknowledge(&mut self, ordinal: u32) {
         if let Some(pending) = &mut self.pending {
             pending.members.remove(ordinal);
@@ -428,8 +458,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         }
     }
 
-    /// Cancels a member; none when it is gone or has ended already, which is
-    /// an acknowledgement as good as any.
+    /// Cancels a member and returns its id. Returns `None` if it is missing or has already finished.
     fn cancel(&mut self, id: ExecutionId, reason: &str, source: CommandSource) -> Result<Option<ExecutionId>, Halt> {
         if self.view.find_execution(id)?.is_none_or(|execution| execution.vector().is_terminal()) {
             return Ok(None);
@@ -450,7 +479,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
     }
 }
 
-/// Cancels a member by the rule every cancellation follows.
+/// Cancels a member with the ordinary `cancel_execution` rule.
 pub(super) fn cancel_member(
     view: &mut FlowView<'_>,
     context: &Context,
@@ -463,7 +492,7 @@ pub(super) fn cancel_member(
     args.decide(&mut view.view, context).map(drop)
 }
 
-/// A member counts a dependency that is listed nowhere.
+/// Returns the corruption error for a dependency that a member counts but does not list.
 fn unlisted(member: &Member, field: &'static str, place: u32) -> Halt {
     let id = member.execution_id;
     EngineError::corruption("flow_member", field, &format!("dependency {place} of {id} is missing")).into()

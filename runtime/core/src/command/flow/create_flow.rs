@@ -1,4 +1,4 @@
-//! `create_flow`: an empty flow.
+//! `create_flow`: creates an empty flow, to which members and dependencies are added one by one.
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
@@ -45,6 +45,7 @@ impl DecideFlow for CreateFlow {
         if view.find_flow(FlowKey::Flow(flow_id))?.is_some() {
             return Ok(CreateFlowOutcome::AlreadySatisfied { flow_id });
         }
+
         let now = on.context.now;
         view.put(Flow::new(flow_id, self.partition, self.flow_kind.clone(), self.namespace.clone(), now));
         view.put(FlowSummary::new(flow_id, now));

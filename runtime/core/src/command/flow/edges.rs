@@ -1,4 +1,7 @@
 //! Adds dependencies to the graph and looks up those of a member.
+//!
+//! Both ends list a dependency. A member's first few are in its own record, and the rest in pages. A dependency's
+//! *slot* is its index among the downstream's incoming ones.
 
 use super::view::{FlowView, Halt, missing};
 use crate::error::StateKind;
@@ -22,7 +25,7 @@ pub struct NewEdge {
     pub data_passing_ref: Option<String>,
 }
 
-/// When a dependency counts for what waits.
+/// When a new dependency starts to block its downstream.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Counts {
     /// At once.
@@ -31,7 +34,7 @@ pub(super) enum Counts {
     Later,
 }
 
-/// An empty reference is none.
+/// Treats an empty `data_passing_ref` as absent.
 pub(super) fn data_ref(reference: Option<&str>) -> Option<String> {
     reference.filter(|reference| !reference.is_empty()).map(str::to_owned)
 }
@@ -48,7 +51,9 @@ pub(super) fn connect(
     counts: Counts,
     now: TimestampMs,
 ) -> Result<(), Halt> {
-    let (edge_id, upstream, downstream) = (edge.edge_id, edge.upstream, edge.downstream);
+    let edge_id = edge.edge_id;
+    let upstream = edge.upstream;
+    let downstream = edge.downstream;
     let data_passing_ref = data_ref(edge.data_passing_ref.as_deref());
     let passes_data = data_passing_ref.is_some();
 
@@ -61,7 +66,7 @@ pub(super) fn connect(
     match Listed::at(slot) {
         Listed::Own(_) => to.first_in.push(entry),
         Listed::Page(page, at) => {
-            // A page that begins with this one is new; nobody has to look for it.
+            // The first entry starts a new page, so there is nothing to load.
             let mut next = match at {
                 0 => InPage { flow_id, downstream, page, edges: Vec::new() },
                 _ => (*in_page(view, &to, page)?).clone(),
@@ -112,6 +117,7 @@ pub(super) fn downstreams(
     view.need(layer.iter().map(|id| Need::flow(FlowKey::Member(flow_id, id.uuid()))))?;
     let members = layer.iter().map(|id| view.member(flow_id, *id)).collect::<Result<Vec<_>, _>>()?;
     view.need(members.iter().flat_map(|member| member.out_pages()).map(Need::flow))?;
+
     let mut found = Vec::new();
     for member in members {
         found.extend(member.first_out.iter().map(|edge| edge.downstream));

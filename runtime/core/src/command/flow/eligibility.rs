@@ -68,6 +68,7 @@ impl DecideFlow for EvaluateFlowEligibility {
         if vector.is_terminal() {
             return Ok(FlowEligibility::Terminal);
         }
+
         let member = match execution.flow_id {
             Some(flow_id) => view.find_member(flow_id, self.execution_id)?,
             None => None,
@@ -82,8 +83,7 @@ impl DecideFlow for EvaluateFlowEligibility {
 
 /// Arguments of `project_flow_summary`. Never refused.
 ///
-/// The commits that move members keep the counts, so nothing is left to
-/// project; the answer tells whether there is anything to see.
+/// Every commit keeps the flow's counts up to date, so this only returns whether the flow has any members.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ProjectFlowSummary {
     /// The id of the flow.

@@ -1,4 +1,7 @@
-//! Runs an execution's own rule, with the work that its flow, if any, requires before and after it.
+//! Runs a command on an execution, and keeps the execution's flow, if it has one, consistent with the result.
+//!
+//! Before the command, a pending cancellation of the member is applied. After it, the member is blocked again if it
+//! must wait for dependencies, and the dependents of every member that finished are resolved.
 
 use super::build_flow::NOT_SEALED;
 use super::cascade::{self, Cascade};
@@ -30,6 +33,7 @@ pub(in crate::command) fn decide<C: Decide>(
     if let (Some(execution), Some(flow_id)) = (&before, member_of) {
         cancel_first(view, on, execution, flow_id)?;
     }
+
     let mut result = command.decide(&mut view.view, on.context);
     if let (Ok(reply), Some(execution), Some(flow_id)) = (&mut result, &before, member_of) {
         match C::IN_FLOW {
@@ -38,6 +42,7 @@ pub(in crate::command) fn decide<C: Decide>(
             Some(InFlow::Beneath(rule))
                 if view.execution(id)?.vector().public_state() == PublicState::WaitingChildren =>
             {
+                // The member is blocked by dependencies, so apply the command to its saved hold or delay.
                 let member = view.member(flow_id, id)?;
                 let mut beneath = member.beneath.clone();
                 *reply = rule(command, &mut beneath);
@@ -48,14 +53,15 @@ pub(in crate::command) fn decide<C: Decide>(
             _ => {}
         }
     }
+
+    // Some refusals still commit their changes, which may have finished a member.
     if result.as_ref().is_ok() || result.as_ref().is_err_and(|rejection| rejection.keeps_changes) {
         follow_ends(view, on)?;
     }
     result.map_err(|rejection: Rejection| rejection.into())
 }
 
-/// A member that the cancellation of its flow selected is cancelled before it
-/// makes another step, so nothing starts or goes on inside a cancelled flow.
+/// Applies a member's pending cancellation before any other command, so it cannot continue in a cancelled flow.
 fn cancel_first(view: &mut FlowView<'_>, on: &On<'_>, execution: &Execution, flow_id: FlowId) -> Result<(), Halt> {
     if !view.summary(flow_id)?.cancels_pending {
         return Ok(());
@@ -66,6 +72,7 @@ fn cancel_first(view: &mut FlowView<'_>, on: &On<'_>, execution: &Execution, flo
     if !pending.members.contains(ordinal) {
         return Ok(());
     }
+
     if !execution.vector().is_terminal() {
         let reason = flow.cancelled.as_ref().map_or("flow_cancelled", |cancelled| &cancelled.reason);
         cascade::cancel_member(view, on.context, execution.id, reason, CommandSource::FlowCascade)?;
@@ -75,8 +82,7 @@ fn cancel_first(view: &mut FlowView<'_>, on: &On<'_>, execution: &Execution, flo
     cascade.close().map(drop)
 }
 
-/// An attempt that waits for its children goes on at once only if nothing is
-/// left to wait for.
+/// Blocks an attempt that asked to wait for its children, if any dependency is still unresolved.
 fn wait_for_dependencies(
     view: &mut FlowView<'_>,
     on: &On<'_>,
@@ -94,9 +100,9 @@ fn wait_for_dependencies(
     Ok(())
 }
 
-/// A member with an unsatisfied join waits for it again; those whose
-/// upstream has ended since are looked at by the next step. While the flow is
-/// built a replay waits for the seal, as every member does.
+/// Blocks a replayed member again if its join is not satisfied, or if the flow is not sealed yet.
+///
+/// Upstreams that have finished in the meantime are rechecked by the flow's next step.
 fn replay(
     view: &mut FlowView<'_>,
     on: &On<'_>,
@@ -108,6 +114,7 @@ fn replay(
     if flow.cancelled.is_some() {
         return Err(StateKind::FlowAlreadyTerminal.into());
     }
+
     let member = view.member(flow_id, before.id)?;
     if !flow.sealed {
         let execution = view.execution(before.id)?;
@@ -119,6 +126,7 @@ fn replay(
     if member.inbound.applied == 0 || member.inbound.state == GroupState::Satisfied {
         return Ok(());
     }
+
     check_upstreams(view, &member)?;
     let mut member = (*view.member(flow_id, before.id)?).clone();
     let reopened = member.inbound.reopen(on.context.now);
@@ -131,6 +139,7 @@ fn replay(
         *state = PublicState::WaitingChildren;
     }
     view.put(member);
+
     if let Some(next) = reopened.first() {
         let work = vec![Work::Recheck { downstream: before.id, next: *next }];
         Cascade::open(view, on.context, on.limits, flow_id, work)?.close()?;
@@ -152,11 +161,13 @@ pub(in crate::command) fn follow_upstreams(
     if !matches!(member.inbound.policy(), EdgeGroupPolicy::AllOf | EdgeGroupPolicy::Always) {
         return Ok(());
     }
+
     let is_counted = |slot| matches!(member.inbound.slot(slot), Some(SlotState::Satisfied | SlotState::Impossible));
     let counted = (0..).zip(in_edges(view, &member)?).filter(|(slot, _)| is_counted(*slot));
     let counted: Vec<_> = counted.map(|(_, edge)| edge.upstream).collect();
     view.need(counted.iter().copied().map(Need::execution))?;
     let counted = counted.into_iter().map(|id| view.execution(id)).collect::<Result<Vec<_>, _>>()?;
+
     if counted.iter().any(|upstream| runs_again(upstream)) {
         replay_step::reset_join(view, on.context, &member)?;
         if counted.iter().any(|upstream| upstream.vector().is_terminal()) {
@@ -175,6 +186,7 @@ fn check_upstreams(view: &mut FlowView<'_>, member: &Member) -> Result<(), Halt>
         edges.filter(|(slot, _)| matches!(join.slot(*slot), Some(SlotState::Impossible | SlotState::Unsatisfied)));
     let unmet: Vec<_> = unmet.map(|(_, edge)| edge.upstream).collect();
     view.need(unmet.iter().copied().map(Need::execution))?;
+
     let mut lost = Vec::new();
     for id in unmet {
         if !matches!(view.execution(id)?.vector().terminal_outcome(), TerminalOutcome::None | TerminalOutcome::Success)
@@ -185,6 +197,7 @@ fn check_upstreams(view: &mut FlowView<'_>, member: &Member) -> Result<(), Halt>
     if lost.len() <= join.policy().tolerates(join.staged()) as usize {
         return Ok(());
     }
+
     let names = lost.iter().take(NAMES_SHOWN).map(|id| Ok(view.member(member.flow_id, *id)?.label()));
     let names = names.collect::<Result<Vec<_>, Halt>>()?;
     Err(replay_first(member, &name_list(names, lost.len())).into())
@@ -201,15 +214,16 @@ fn waits_for_seal(view: &mut FlowView<'_>, flow_id: FlowId, outcome: TerminalOut
     Ok(!flow.sealed && flow.cancelled.is_none())
 }
 
-/// Resolves what waits for the members that this step ended.
+/// Resolves the dependents of the members that finished in this step.
 fn follow_ends(view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
     let mut ended: BTreeMap<FlowId, Vec<(ExecutionId, TerminalOutcome)>> = BTreeMap::new();
     for (old, new) in view.changed_executions() {
-        let was = old.is_some_and(|old| old.vector().is_terminal());
-        if let Some(flow_id) = new.flow_id.filter(|_| new.vector().is_terminal() && !was) {
+        let was_terminal = old.is_some_and(|old| old.vector().is_terminal());
+        if let Some(flow_id) = new.flow_id.filter(|_| new.vector().is_terminal() && !was_terminal) {
             ended.entry(flow_id).or_default().push((new.id, new.vector().terminal_outcome()));
         }
     }
+
     for (flow_id, members) in ended {
         let mut work = Vec::new();
         for (upstream, outcome) in members {
@@ -224,18 +238,19 @@ fn follow_ends(view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
     Ok(())
 }
 
-/// Moves the counts of flows along with their members.
+/// Updates each flow's counts by state for the members that changed state.
 pub(in crate::command) fn count(view: &mut FlowView<'_>, context: &Context) -> Result<(), Halt> {
     let mut moves: BTreeMap<FlowId, Vec<(Option<PublicState>, PublicState)>> = BTreeMap::new();
     for (old, new) in view.changed_executions() {
-        let stood = |execution: &Arc<Execution>| execution.vector().public_state();
+        let state_of = |execution: &Arc<Execution>| execution.vector().public_state();
         let Some(flow_id) = new.flow_id else { continue };
-        let from = old.filter(|old| old.flow_id.is_some()).map(|old| stood(&old));
-        let to = stood(&new);
+        let from = old.filter(|old| old.flow_id.is_some()).map(|old| state_of(&old));
+        let to = state_of(&new);
         if from != Some(to) {
             moves.entry(flow_id).or_default().push((from, to));
         }
     }
+
     for (flow_id, moves) in moves {
         let mut next = (*view.summary(flow_id)?).clone();
         for (from, to) in moves {

@@ -1,9 +1,7 @@
-//! Flows: one command per operation, each a pure decision, and what a step of
-//! a member does to its flow.
+//! Holds the rules of flows, which are graphs of executions (members) joined by dependencies.
 //!
-//! Whatever ends a member, by whichever command, resolves what waits for it in
-//! the same change set, and whatever moves a member moves the counts of its
-//! flow.
+//! A flow and its members share a partition. So whichever command finishes a member, the same change set resolves its
+//! dependents (`member_step`, `cascade`) and updates the flow's counts.
 
 mod add_execution_to_flow;
 mod apply_dependency_to_child;
@@ -60,7 +58,7 @@ use crate::record::{RecordKey, Storable};
 /// The inputs of a flow's step other than records.
 #[derive(Clone, Copy, Debug)]
 pub struct On<'c> {
-    /// Time and chance.
+    /// The current time and randomness.
     pub context: &'c Context,
     /// The size limits of a change set.
     pub limits: Limits,
@@ -70,11 +68,11 @@ pub struct On<'c> {
 pub(crate) trait DecideFlow: Yields {
     /// The flow it is about.
     fn flow_id(&self) -> FlowId;
-    /// Records it names besides those of the flow.
+    /// Returns the records to load besides the flow's header and summary.
     fn further_keys(&self) -> Vec<RecordKey> {
         Vec::new()
     }
-    /// Under what nothing is stored if its ids were minted for it.
+    /// Returns the keys that cannot exist yet if the command's ids were freshly generated.
     fn minted(&self) -> Vec<RecordKey> {
         Vec::new()
     }
@@ -82,11 +80,12 @@ pub(crate) trait DecideFlow: Yields {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Self::Outcome, Halt>;
 }
 
-/// The records every flow has from its first moment.
+/// Returns the keys of the two records that every flow has.
 fn header(flow_id: FlowId) -> [RecordKey; 2] {
     [FlowKey::Flow(flow_id).into(), FlowKey::Summary(flow_id).into()]
 }
 
+/// Generates `FlowCommand` and `FlowReply` from rows of: arguments => outcome, operation name, first store format.
 macro_rules! flow_commands {
     ($($name:ident => $outcome:ty, $wire:literal, $since:ident;)+) => {
         /// Every operation on one flow, with its arguments.
@@ -95,7 +94,7 @@ macro_rules! flow_commands {
             $(#[doc = concat!("`", $wire, "`.")] $name(Box<$name>),)+
         }
 
-        /// The answers, one kind per operation.
+        /// The responses, with one variant per operation.
         #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum FlowReply {
             $(#[doc = concat!("Of `", $wire, "`.")] $name($outcome),)+
@@ -123,14 +122,14 @@ macro_rules! flow_commands {
                 match self { $(Self::$name(args) => args.flow_id()),+ }
             }
 
-            /// The records it begins with.
+            /// Returns the records to load before the rule runs.
             pub(super) fn keys(&self) -> Vec<RecordKey> {
                 let mut keys = match self { $(Self::$name(args) => args.further_keys()),+ };
                 keys.extend(header(self.flow_id()));
                 keys
             }
 
-            /// The records it makes under ids of its own.
+            /// Returns the keys of the records that it creates.
             pub(super) fn minted(&self) -> Vec<RecordKey> {
                 match self { $(Self::$name(args) => args.minted()),+ }
             }

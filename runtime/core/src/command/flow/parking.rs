@@ -9,8 +9,7 @@ use crate::record::flow::Beneath;
 use crate::state::{BlockedBy, EligibilityState, Park};
 use std::sync::Arc;
 
-/// Makes a runnable execution wait for its dependencies. Gives what kept it
-/// back before and must do so again.
+/// Blocks a runnable execution on its dependencies. Returns the hold or delay it had, which `unblock` must restore.
 pub(super) fn block(
     view: &mut FlowView<'_>,
     execution: &Execution,
@@ -19,6 +18,7 @@ pub(super) fn block(
 ) -> Result<Option<Beneath>, EngineError> {
     let vector = execution.vector();
     let beneath = standing::shown(execution);
+
     let mut next = execution.clone();
     next.grant = None;
     next.delay_until = None;
@@ -28,14 +28,14 @@ pub(super) fn block(
         .filter(|_| vector.eligibility_state() == EligibilityState::BlockedByDependencies)
         .or(Some(context.now));
     next.blocking_detail = Some(detail);
+
     let vector = next.vector().parked(Park::Blocked(BlockedBy::Dependencies));
     next.transition(vector, context.now);
     view.view.put_execution(Arc::new(next));
     Ok(beneath)
 }
 
-/// Lets an execution that waits for its dependencies go: into the queue, or
-/// back to what kept it back before.
+/// Unblocks an execution that waits for its dependencies. It becomes eligible, unless `beneath` has a hold or delay.
 pub(super) fn unblock(
     view: &mut FlowView<'_>,
     execution: &Execution,
@@ -46,6 +46,7 @@ pub(super) fn unblock(
     if !(execution.vector().is_runnable() && waits) {
         return Ok(());
     }
+
     let mut next = execution.clone();
     let park = standing::show(&mut next, beneath, context.now);
     next.count_start_from(next.delay_until, context.now)?;

@@ -1,4 +1,6 @@
 //! Turns the results of upstreams into the payload of a downstream.
+//!
+//! Either one result replaces the payload (`pass_one`), or the member has asked for all results by name (`pass_all`).
 
 use super::edges::upstreams;
 use super::view::{FlowView, Halt};
@@ -53,9 +55,12 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
     view.need(upstreams.iter().map(|id| Need::flow(FlowKey::Member(flow_id, id.uuid()))))?;
     let payload = key(downstream.id, BlobKind::Payload);
     let mut results = Results::emptied(&view.blob(payload)?.unwrap_or_default());
-    let (mut sized, mut stored) = (Vec::new(), Vec::new());
+
+    let mut sized = Vec::new();
+    let mut stored = Vec::new();
     for id in upstreams {
-        let (name, execution) = (view.member(flow_id, id)?.label(), view.execution(id)?);
+        let name = view.member(flow_id, id)?.label();
+        let execution = view.execution(id)?;
         match (execution.vector().public_state(), &execution.result) {
             _ if execution.is_erased() => drop(results.missing.insert(name, crate::erasure::ERASED.to_owned())),
             (PublicState::Completed, Some(ResultRef::Stored(bytes))) => sized.push((*bytes as usize, name, id, true)),
@@ -64,6 +69,7 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
             (state, _) => drop(results.missing.insert(name, state.as_str().to_owned())),
         }
     }
+
     // Smallest first, so that as many as possible fit.
     sized.sort_unstable();
     let mut total = 0;
@@ -77,6 +83,7 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
             fitting.push((name, id));
         }
     }
+
     view.need(stored)?;
     for (name, id) in fitting {
         results.insert(name, &result(view, id)?.unwrap_or_default());

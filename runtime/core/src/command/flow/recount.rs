@@ -1,4 +1,4 @@
-//! Counts the members of a flow again, by their own records.
+//! Checks and repairs a flow's counts by state, by reading every member.
 
 use super::view::missing;
 use super::{FlowView, Halt, On};
@@ -12,7 +12,7 @@ use crate::view::Need;
 
 /// Compares the counts of a flow with the states of its members. The outcome is true if they were wrong.
 ///
-/// One step reads all members, so no move can come between the count and the repair.
+/// One step reads all members, so none can change state between the count and the repair.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecountFlow {
     /// The flow.
@@ -39,17 +39,19 @@ impl Step for RecountFlow {
         for key in pages {
             members.extend_from_slice(&view.find_member_page(key)?.ok_or_else(|| missing(key, flow_id))?.members);
         }
+
         view.need(members.iter().copied().map(Need::execution))?;
         let mut counts = StateCounts::default();
         for id in members {
             counts.moved(None, Some(view.execution(id)?.vector().public_state()));
         }
+
         let stored = view.summary(flow_id)?;
         let is_wrong = stored.counts != counts;
         if is_wrong && self.mends {
             let summary = FlowSummary { counts, ..(*stored).clone() };
             if summary.ended_at().is_some() {
-                // Retention may have passed it over for its counts.
+                // Retention may have skipped the flow because of its wrong counts.
                 retention::remind(&mut view.view, Reminder::at_once(Reminded::FlowAgain(flow_id)));
             }
             view.put(summary);

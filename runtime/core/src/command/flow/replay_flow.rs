@@ -47,7 +47,7 @@ pub struct ReplayedMember {
 pub enum ReplayFlowOutcome {
     /// These members run again, upstreams first.
     Replayed(Vec<ReplayedMember>),
-    /// Earlier ends are not worked off yet. One step of that was done; repeat the command.
+    /// The flow still had deferred work. This call did one step of it; send the command again.
     Behind,
 }
 
@@ -60,16 +60,19 @@ impl DecideFlow for ReplayFlow {
         text::optional(text::name, "from", self.from.as_deref())?;
         text::optional(text::label, "requested_by", self.requested_by.as_deref())?;
         text::optional(text::reason, "reason", self.reason.as_deref())?;
+
         let flow = view.growing_flow(self.flow_id)?;
         if view.summary(self.flow_id)?.work_left {
             Cascade::open(view, on.context, on.limits, self.flow_id, Vec::new())?.run()?;
             return Ok(ReplayFlowOutcome::Behind);
         }
+
         let steps = graph(view, &flow)?.plan_replay(self.from.as_deref())?;
         let mut members = Vec::new();
         for execution_id in steps.iter().filter(|step| step.replay_count.is_some()).map(|step| step.execution_id) {
             members.push(ReplayedMember { execution_id, name: view.member(self.flow_id, execution_id)?.name.clone() });
         }
+
         let replays = Replays { steps, requested_by: self.requested_by.clone(), reason: self.reason.clone() };
         Cascade::open(view, on.context, on.limits, self.flow_id, vec![Work::Replay(Box::new(replays))])?.run()?;
         Ok(ReplayFlowOutcome::Replayed(members))
@@ -82,9 +85,11 @@ fn graph(view: &mut FlowView<'_>, flow: &Flow) -> Result<Graph, Halt> {
     view.need(ids.iter().flat_map(|id| [Need::flow(FlowKey::Member(flow_id, id.uuid())), Need::execution(*id)]))?;
     let members = ids.iter().map(|id| view.member(flow_id, *id)).collect::<Result<Vec<_>, _>>()?;
     view.need(members.iter().flat_map(|member| member.in_pages()).map(Need::flow))?;
+
     let mut nodes = Vec::with_capacity(members.len());
     for member in members {
-        let (execution, edges) = (view.execution(member.execution_id)?, in_edges(view, &member)?);
+        let execution = view.execution(member.execution_id)?;
+        let edges = in_edges(view, &member)?;
         nodes.push((member, execution, edges));
     }
     Ok(Graph::new(nodes)?)

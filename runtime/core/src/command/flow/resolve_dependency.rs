@@ -1,8 +1,7 @@
 //! `resolve_dependency` and `cascade_completion`: apply the outcome of an upstream to its downstreams.
 //!
-//! The commit that ends an execution has done both already, so here they
-//! mostly find nothing left to do. They remain for callers that drive a flow
-//! by hand, and they repeat safely.
+//! The commit that finishes an execution already does this, so both usually find nothing to do. They are idempotent,
+//! and exist for callers that drive a flow manually. The engine itself uses `advance_flow` to continue deferred work.
 
 use super::cascade::Cascade;
 use super::view::{FlowView, Halt};
@@ -50,6 +49,7 @@ impl DecideFlow for ResolveDependency {
             Some(SlotState::Satisfied | SlotState::Impossible) => return Ok(Resolution::AlreadyResolved),
             Some(SlotState::Unsatisfied) => {}
         }
+
         let out = OutEdge {
             edge_id: edge.edge_id,
             downstream: edge.downstream,
@@ -95,6 +95,7 @@ impl DecideFlow for CascadeCompletion {
         if !execution.vector().is_terminal() || execution.flow_id != Some(self.flow_id) {
             return Ok(nothing);
         }
+
         let outcome = execution.vector().terminal_outcome();
         let work = vec![Work::Resolve { upstream: self.execution_id, next: 0, outcome }];
         let tally = Cascade::open(view, on.context, on.limits, self.flow_id, work)?.run()?;
@@ -102,8 +103,7 @@ impl DecideFlow for CascadeCompletion {
     }
 }
 
-/// Arguments of `advance_flow`: one bounded turn of what is left to do.
-/// Never refused. The owner's own.
+/// Arguments of `advance_flow`, with which the partition's owner does one bounded step of deferred work. Never refused.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AdvanceFlow {
     /// The id of the flow.
@@ -130,6 +130,7 @@ impl DecideFlow for AdvanceFlow {
         {
             cancel_flow::give_up(view, self.flow_id, on.context.now)?;
         }
+
         Cascade::open(view, on.context, on.limits, self.flow_id, Vec::new())?.run()?;
         let summary = view.summary(self.flow_id)?;
         let cancels_due = summary.cancels_pending

@@ -1,4 +1,4 @@
-//! `set_edge_group_policy`: how many upstreams of a member must succeed.
+//! `set_edge_group_policy`: sets how many of a member's upstreams must succeed before it runs.
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
@@ -48,6 +48,7 @@ impl DecideFlow for SetEdgeGroupPolicy {
         if member.inbound.policy == Some(policy) {
             return Ok(SetPolicyOutcome::AlreadySet);
         }
+
         let mut next = (*member).clone();
         next.inbound.policy = Some(policy);
         next.last_dependency_update_at = on.context.now;

@@ -40,6 +40,7 @@ impl DecideFlow for SetFlowTag {
         if flow.tags.get(&self.key) == Some(&self.value) {
             return Ok(done);
         }
+
         let mut tags = (*flow.tags).clone();
         tags.insert(self.key.clone(), self.value.clone());
         validate_tags(&tags)?;

@@ -1,8 +1,8 @@
-//! `drain_sibling_cancel_group` and `reconcile_sibling_cancel_group`: the
-//! list of upstreams that a fired join still has to cancel.
+//! `drain_sibling_cancel_group` and `reconcile_sibling_cancel_group`: delete the list of upstreams that a join still
+//! has to cancel, such as the losers of an any-of join.
 //!
-//! The engine works the list off by itself; both remain for callers that
-//! cancel by hand.
+//! Draining deletes the list unconditionally, and reconciling only once it is obsolete. The engine processes these
+//! lists itself; both commands exist for callers that cancel manually.
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
@@ -105,6 +105,7 @@ impl DecideFlow for ReconcileSiblingCancelGroup {
             view.delete(key);
             return Ok(ReconcileOutcome::SremmedStale);
         }
+
         view.need(group.members.iter().map(|id| Need::execution(*id)))?;
         for id in &group.members {
             if view.find_execution(*id)?.is_some_and(|execution| !execution.vector().is_terminal()) {

@@ -1,9 +1,7 @@
-//! The overlay a step of a flow works on: the overlay of commands, with the
-//! records of flows, and a way to stop where something has to be loaded.
+//! Wraps a command's `View` with typed access to flow records, and halts the rule when a record must be loaded.
 //!
-//! A walk over a graph goes on from what it finds, so unlike a rule over a few
-//! named records it stops at the first thing that is missing, after asking for
-//! everything that it knows to need next.
+//! In a graph walk, each read depends on the previous one. So a read of a record that is not in memory returns
+//! `Halt::Missing`, and the rule reruns after the load. Rules call `need` first to fetch many records in one load.
 
 use crate::decision::Rejection;
 use crate::error::{ConflictKind, ContentionKind, EngineError, Entity, StateKind};
@@ -20,7 +18,7 @@ use std::sync::Arc;
 /// Why a step stopped.
 #[derive(Clone, Debug)]
 pub enum Halt {
-    /// Something has to be loaded; the overlay knows what.
+    /// A record must be loaded before the rule can rerun. The view lists which.
     Missing,
     /// It is refused.
     Refused(Rejection),
@@ -38,7 +36,7 @@ macro_rules! halts {
 
 halts!(Rejection, EngineError, StateKind, ConflictKind, ContentionKind);
 
-/// An overlay for the time of one step.
+/// The records as one step sees them: the stored ones with its staged changes on top.
 pub struct FlowView<'a> {
     /// All records, blobs and events.
     pub(in crate::command) view: View<'a>,
@@ -53,7 +51,7 @@ macro_rules! finders {
             ///
             /// # Errors
             ///
-            /// That it has to be loaded first.
+            /// `Halt::Missing` if the record must be loaded first.
             pub(super) fn $name(&mut self, key: FlowKey) -> Result<Option<Arc<$type>>, Halt> {
                 match self.get(key)? {
                     None => Ok(None),
@@ -66,7 +64,7 @@ macro_rules! finders {
 }
 
 impl<'a> FlowView<'a> {
-    /// A step within a decision.
+    /// Creates a view without staged changes.
     pub(in crate::command) fn new(source: &'a dyn Source, format: Format) -> Self {
         Self { view: View::in_format(source, format), blob_bytes: 0 }
     }
@@ -80,19 +78,19 @@ impl<'a> FlowView<'a> {
     ///
     /// # Errors
     ///
-    /// That something is missing.
+    /// `Halt::Missing` if anything must be loaded first.
     pub(super) fn need(&mut self, needs: impl IntoIterator<Item = Need>) -> Result<(), Halt> {
         self.view.expect(needs);
-        self.go_on()
+        self.halt_if_missing()
     }
 
-    const fn go_on(&self) -> Result<(), Halt> {
+    const fn halt_if_missing(&self) -> Result<(), Halt> {
         if self.view.is_missing_something() { Err(Halt::Missing) } else { Ok(()) }
     }
 
     fn get(&mut self, key: FlowKey) -> Result<Option<FlowRecord>, Halt> {
         let found = self.view.get(&RecordKey::Flow(key));
-        self.go_on()?;
+        self.halt_if_missing()?;
         match found {
             None => Ok(None),
             Some(Record::Flow(record)) => Ok(Some(record)),
@@ -134,7 +132,7 @@ impl<'a> FlowView<'a> {
         self.find_flow(FlowKey::Flow(id))?.ok_or_else(|| EngineError::not_found(Entity::Flow).into())
     }
 
-    /// The header of a flow that takes members and dependencies.
+    /// The header of a flow that accepts new members and dependencies.
     ///
     /// # Errors
     ///
@@ -163,7 +161,7 @@ impl<'a> FlowView<'a> {
         Ok(found.filter(|member| member.execution_id == id))
     }
 
-    /// A member that other records name.
+    /// A member that must exist, because other records refer to it.
     pub(super) fn member(&mut self, flow: FlowId, id: ExecutionId) -> Result<Arc<Member>, Halt> {
         self.find_member(flow, id)?.ok_or_else(|| missing(FlowKey::Member(flow, id.uuid()), id))
     }
@@ -171,7 +169,7 @@ impl<'a> FlowView<'a> {
     /// An execution, or none.
     pub(super) fn find_execution(&mut self, id: ExecutionId) -> Result<Option<Arc<Execution>>, Halt> {
         let found = self.view.find_execution(id);
-        self.go_on()?;
+        self.halt_if_missing()?;
         Ok(found)
     }
 
@@ -182,18 +180,18 @@ impl<'a> FlowView<'a> {
     /// `execution_not_found`.
     pub(super) fn execution(&mut self, id: ExecutionId) -> Result<Arc<Execution>, Halt> {
         let found = self.view.execution(id);
-        self.go_on()?;
+        self.halt_if_missing()?;
         Ok(found?)
     }
 
-    /// Bytes beside an execution, as this step leaves them.
+    /// An execution's payload or result, including this step's changes.
     pub(super) fn blob(&mut self, key: BlobKey) -> Result<Option<Blob>, Halt> {
         let found = self.view.blob(key);
-        self.go_on()?;
+        self.halt_if_missing()?;
         Ok(found)
     }
 
-    /// Stages bytes beside an execution.
+    /// Stages an execution's payload or result.
     pub(super) fn put_blob(&mut self, key: BlobKey, bytes: Blob) {
         self.blob_bytes += bytes.len();
         self.view.put_blob(key, Some(bytes));
@@ -223,7 +221,7 @@ impl<'a> FlowView<'a> {
     }
 }
 
-/// A record that others name does not exist.
+/// Returns the corruption error for a record that others refer to but that does not exist.
 pub(super) fn missing(key: FlowKey, name: impl std::fmt::Display) -> Halt {
     EngineError::corruption(key.kind(), "record", &format!("{name} is missing")).into()
 }
