@@ -1,4 +1,4 @@
-//! Defines the place and the results of a walk that compares derived data with the records.
+//! The cursor and results of a store audit: a paged scan that checks indexes and other derived data against records.
 
 use leasehold_core::partition::Partition;
 use uuid::Uuid;
@@ -6,7 +6,7 @@ use uuid::Uuid;
 /// The approximate number of rows or entries that one call checks.
 pub const AUDIT_PAGE: usize = 128;
 
-/// A place in the walk. Each store gives the fields their meaning.
+/// The cursor of an audit. Each store defines what the fields mean.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuditPlace {
     /// The number of the pass.
@@ -18,7 +18,8 @@ pub struct AuditPlace {
 }
 
 impl AuditPlace {
-    /// Returns the place behind the last row of a full page, or else the start of the next of so many passes.
+    /// Returns the cursor after `last`, the last row of a full page. Without one, returns the start of the next pass,
+    /// or `None` after the final pass.
     pub fn next(&self, last: Option<(Partition, Uuid)>, passes: u8) -> Option<Self> {
         match last {
             Some((partition, id)) => {
@@ -34,20 +35,20 @@ impl AuditPlace {
 pub struct AuditPage {
     /// The number of rows or entries checked.
     pub checked: usize,
-    /// The flaws among them.
+    /// The inconsistencies that were found.
     pub flaws: Vec<Flaw>,
-    /// The place of the next call; `None` after the last.
+    /// The cursor for the next call; `None` when the audit is complete.
     pub next: Option<AuditPlace>,
 }
 
-/// The kinds of flaws.
+/// The kinds of inconsistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FlawKind {
     /// An index entry is missing or contradicts its record.
     Misindexed,
     /// An index entry, a blob or an attempt has lost its record.
     Orphan,
-    /// An execution cannot be decoded, or is stored in the place of another. It is never mended.
+    /// An execution cannot be decoded, or is stored under the wrong id. This is never repaired automatically.
     Unreadable,
 }
 
@@ -62,7 +63,7 @@ pub struct Flaw {
     pub partition: Partition,
     /// The execution concerned, if any.
     pub execution: Option<Uuid>,
-    /// The values that the store needs for mending.
+    /// The values that the store needs for the repair.
     pub evidence: Vec<Vec<u8>>,
 }
 

@@ -1,4 +1,9 @@
-//! A commit: change sets of several partitions that become durable together.
+//! Defines how a node writes to a store.
+//!
+//! A committer sends a [`Batch`] with one [`Part`] per partition. Each part is atomic, and is fenced by the
+//! partition's *head*: its ownership epoch, its owner's nonce and its commit count ([`Expected`]). The store refuses
+//! a part whose head does not match, so a former owner cannot write. If a response is lost, [`Commits::landed`] finds
+//! out which parts were applied.
 
 use crate::error::{StoreError, StoreResult};
 use crate::inspect::Capacity;
@@ -12,19 +17,22 @@ use leasehold_core::time::TimestampMs;
 /// Applies batches of changes.
 #[async_trait]
 pub trait Commits {
-    /// Returns the number of committers per node, at least one. Each has one batch in flight.
-    /// A partition may change its committer, but only after the answer to its last commit.
+    /// Returns the number of committers per node, at least one. Each has one batch in flight. A partition may switch
+    /// committers, but only after the response to its last commit.
     ///
-    /// With several, one batch is built while another is applied. A store that numbers batches must return one,
-    /// because a wrapper may pass on only this and [`commit`](Self::commit).
+    /// With several, one batch is built while another is applied. A store that tracks [`Batch::seq`] must return 1
+    /// here and use [`committers_max`](Self::committers_max), because a wrapper may forward only this method and
+    /// [`commit`](Self::commit), which does not identify the committer.
     fn committers(&self) -> usize;
 
-    /// Returns the number of committers that call [`commit_as`](Self::commit_as). A node asks once in each life.
+    /// Returns the number of committers that call [`commit_as`](Self::commit_as). It is read once per node
+    /// incarnation.
     fn committers_max(&self) -> usize {
         self.committers()
     }
 
-    /// Returns the committers that may take a partition's next commit, at least one. It is asked for each commit.
+    /// Returns the non-empty range of committers that may send a partition's next commit. It is called for each
+    /// commit.
     fn committers_of(&self, _partition: Partition) -> std::ops::Range<usize> {
         0..self.committers()
     }
@@ -34,24 +42,23 @@ pub trait Commits {
         self.committers() > 1
     }
 
-    /// Reads the size of each server that has a limit on it.
+    /// Returns the used and maximum size of each server that has a size limit.
     async fn capacities(&self) -> StoreResult<Vec<Capacity>> {
         Ok(Vec::new())
     }
 
-    /// Returns true while the store accepts no growth. Creates are refused meanwhile, but running executions may end.
+    /// Returns true while the store is out of space. Creates are then refused, but running executions can still
+    /// finish.
     fn is_full(&self) -> bool;
 
-    /// Applies a batch. Per part all or nothing; a part whose expected head
-    /// differs is refused and the others go through. When it returns `Ok`,
-    /// every applied part is as durable as the store was configured to be, and
-    /// the committer's count of batches goes up by one, even where every part
-    /// was refused.
+    /// Applies a batch, and returns one outcome per part.
     ///
-    /// A store that applies parts each for itself reports per part what became
-    /// of it, so that one that fails takes no other along. Of a part that
-    /// [failed](PartOutcome::Failed) as [`StoreError::Unknown`], [`landed`]
-    /// tells more, asked with a batch of such parts under the same number.
+    /// Each part is atomic. A part whose head does not match is refused, and the others are still applied. On `Ok`,
+    /// every applied part has the configured durability, and the committer's batch count increases by one, even if
+    /// all parts were refused.
+    ///
+    /// A store that applies parts independently reports their errors as [`PartOutcome::Failed`]. To resolve parts
+    /// that failed with [`StoreError::Unknown`], call [`landed`] with a batch of those parts and the same `seq`.
     ///
     /// # Errors
     ///
@@ -62,14 +69,14 @@ pub trait Commits {
     /// [`landed`]: Self::landed
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>>;
 
-    /// Tells for each part of a batch whose outcome is unknown whether it was
-    /// applied. Only asked after its partitions were taken anew, which shuts
-    /// out a commit that is still on its way.
+    /// Returns, for each part of a batch with an unknown outcome, whether it was applied.
+    ///
+    /// Re-acquire the partitions first: the new epoch fences off any commit still in flight.
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>>;
 
-    /// Applies a batch of one of the node's committers. [`commit`](Self::commit) is that of committer 0.
+    /// Applies a batch for the given committer. [`commit`](Self::commit) is the same for committer 0.
     ///
-    /// Each counts its own batches from 0. When one takes its partitions anew, the others go on undisturbed.
+    /// Each committer numbers its batches from 0. When one re-acquires its partitions, the others are not affected.
     async fn commit_as(&self, _committer: usize, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
         self.commit(batch).await
     }
@@ -117,11 +124,10 @@ pub trait Commits {
     }
 }
 
-/// The head a writer believes a partition has.
+/// The head that a partition must have for a part to be applied.
 ///
-/// The store compares all of it before it writes. `seq` counts the commits of
-/// this epoch, so that an owner whose commit got lost on the way finds out
-/// whether it landed.
+/// The store compares every field before it writes. `seq` lets an owner find out whether a commit was applied when
+/// the response was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expected {
     /// The partition.
@@ -130,7 +136,7 @@ pub struct Expected {
     pub epoch: u64,
     /// The owner's nonce.
     pub nonce: u64,
-    /// Commits of this epoch so far; the part makes it one more.
+    /// The number of commits in this epoch so far. Applying the part increments it.
     pub seq: u64,
 }
 
@@ -141,15 +147,14 @@ pub struct Part {
     pub expected: Expected,
     /// Partition time of the commit; never decreases.
     pub time: TimestampMs,
-    /// The number of its first event; the others follow.
+    /// The number of the part's first event. Later events are numbered consecutively.
     pub first_event: u64,
     /// The changes to write.
     pub changes: ChangeSet,
 }
 
 impl Part {
-    /// Returns true if the part adds a record whose kind grows, such as an execution. Other parts grow the
-    /// store only by the results of running work.
+    /// Returns true if the part adds new work, such as an execution, rather than only the results of running work.
     pub fn grows(&self) -> bool {
         self.changes.changes.iter().any(|change| change.old.is_none() && change.new.is_some() && change.key.grows())
     }
@@ -161,7 +166,7 @@ impl Part {
 pub struct Batch {
     /// The node that commits.
     pub node: NodeId,
-    /// Commits of this node's committer so far.
+    /// The number of batches that this committer has committed so far.
     pub seq: u64,
     /// The parts.
     pub parts: Vec<Part>,
@@ -174,10 +179,8 @@ pub enum PartOutcome {
     Applied,
     /// The head differed: somebody else owns the partition.
     Refused,
-    /// It failed for a reason of its own, and the other parts stand as they
-    /// are reported. Only from a store on which parts are applied each for
-    /// itself; the error says the same of this part as it would say of a batch
-    /// of it alone.
+    /// Only this part failed. The error means the same as it would for a batch with just this part. Only stores that
+    /// apply parts independently return it.
     Failed(StoreError),
 }
 
@@ -233,7 +236,8 @@ pub enum Replication {
     Unconfirmed(String),
 }
 
-/// Returns true if an execution is deleted and another is created under its id. Its fixed columns change then.
+/// Returns true if the change replaces a deleted execution with a new one of the same id. The store must then also
+/// rewrite the columns that normally never change.
 pub fn replaces_execution(change: &Change) -> bool {
     matches!((&change.old, &change.new), (Some(Record::Execution(old)), Some(Record::Execution(new)))
         if !std::sync::Arc::ptr_eq(&old.spec, &new.spec) && old.spec != new.spec)

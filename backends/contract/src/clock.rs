@@ -1,8 +1,7 @@
-//! Time as a parameter.
+//! Defines the `Clock` trait, so that tests and simulations can control time.
 //!
-//! Two kinds of time: *wall* time is what records carry, and may step; the
-//! *monotonic* time of a process only grows, and measures waiting. *Uptime*
-//! also counts the time that the machine sleeps, and measures the node's lease.
+//! There are three kinds of time. *Wall* time is stored in records, and may jump. *Monotonic* time never decreases,
+//! and measures waits. *Uptime* also counts the time that the machine is suspended, and measures the node's lease.
 
 use leasehold_core::time::TimestampMs;
 use std::future::Future;
@@ -35,12 +34,13 @@ pub trait Clock: Send + Sync + 'static {
         self.sleep_until(self.monotonic() + duration)
     }
 
-    /// Returns true for a clock of tests that skips time only while no handler runs. Every backoff then parks.
+    /// Returns true for a test clock that skips ahead only while no handler runs. A backoff must then park the
+    /// execution instead of sleeping in the handler.
     fn skips(&self) -> bool {
         false
     }
 
-    /// Returns true if nobody moves it by hand, so that a sleep which ends late means that the process stood still.
+    /// Returns true if the clock follows real time. A sleep that ends late then means that the process was stalled.
     fn is_real(&self) -> bool {
         false
     }
@@ -136,11 +136,12 @@ impl ManualClock {
         f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Lets time pass, waking everybody whose wait ends on the way.
+    /// Advances the clock, and wakes the sleepers that are due, earliest first.
     pub fn advance(&self, ms: u64) {
-        let due = self.with(|state| {
+        let mut due = self.with(|state| {
             state.wall_ms = state.wall_ms.saturating_add(i64::try_from(ms).unwrap_or(i64::MAX));
             state.monotonic += Duration::from_millis(ms);
+
             let now = state.monotonic;
             let mut due: Vec<_> = Vec::new();
             let mut index = 0;
@@ -153,7 +154,7 @@ impl ManualClock {
             }
             due
         });
-        let mut due = due;
+
         due.sort_by_key(|(until, _)| *until);
         for (_, wake) in due {
             // A sleeper that was dropped meanwhile needs no waking.
@@ -206,9 +207,10 @@ impl Clock for ManualClock {
             state.sleepers.push((until, wake));
             Some(receiver)
         });
+
         Box::pin(async move {
             if let Some(receiver) = receiver {
-                // The clock itself going away ends every wait.
+                // Dropping the clock also ends the sleep.
                 drop(receiver.await);
             }
         })

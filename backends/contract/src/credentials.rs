@@ -83,8 +83,8 @@ pub async fn read_pem(parameter: &str, path: &Path) -> Result<Vec<u8>, Obstacle>
 }
 
 async fn read_text(parameter: &str, path: &Path) -> Result<String, Obstacle> {
-    let unreadable = |why: String, mend| {
-        Obstacle::new(format!("The store's {parameter} {} cannot be read: {why}", path.display()), mend)
+    let unreadable = |why: String, fix| {
+        Obstacle::new(format!("The store's {parameter} {} cannot be read: {why}", path.display()), fix)
     };
     let bytes = tokio::fs::read(path).await;
     let bytes = bytes.map_err(|error| unreadable(error.to_string(), "Check the path and the file's permissions"))?;
@@ -120,12 +120,14 @@ async fn run(script: &str) -> Result<String, Obstacle> {
     let failed = |how: String| {
         Obstacle::new(format!("The store's password_command {how}"), "Run it by hand as the same user to see why")
     };
+
     let mut command = Command::new("/bin/sh");
     command.args(["-c", script]).stdin(Stdio::null()).kill_on_drop(true);
     let output = tokio::time::timeout(COMMAND_MAX, command.output())
         .await
         .map_err(|_| failed(format!("did not end within {COMMAND_MAX:?}")))?
         .map_err(|error| failed(format!("cannot be started: {error}")))?;
+
     if !output.status.success() {
         return Err(failed(format!("ended with {}", output.status)));
     }

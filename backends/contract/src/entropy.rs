@@ -1,4 +1,4 @@
-//! Randomness as a parameter.
+//! Defines the `Entropy` trait, so that a simulation can reproduce random numbers and ids from a seed.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::sync::{Mutex, PoisonError};
@@ -21,9 +21,8 @@ pub trait Entropy: Send + Sync + 'static {
         uuid::Builder::from_random_bytes(self.bytes()).into_uuid()
     }
 
-    /// A time-ordered (version 7) uuid, so that records made together lie
-    /// together in a store's trees. Within a millisecond the order is random,
-    /// unless a source says more.
+    /// A time-ordered (version 7) uuid, so that records created together are adjacent in a store's indexes. By
+    /// default, the order within a millisecond is random.
     fn ordered_uuid(&self, unix_ms: i64) -> Uuid {
         let bytes = self.bytes();
         let mut random = [0; 10];
@@ -40,9 +39,8 @@ pub trait Entropy: Send + Sync + 'static {
     }
 }
 
-/// Randomness of the operating system, through a generator per process. Its
-/// ordered uuids rise strictly, within a millisecond too, so that what one
-/// process submits in a row keeps its order.
+/// A generator seeded by the operating system. Its ordered uuids strictly increase, even within a millisecond, so
+/// consecutive submissions of one process keep their order.
 #[derive(Debug)]
 pub struct SystemEntropy {
     numbers: Mutex<StdRng>,
@@ -65,8 +63,11 @@ impl Entropy for SystemEntropy {
         let order = self.order.lock().unwrap_or_else(PoisonError::into_inner);
         let (counter, seconds, nanos) = order.generate_timestamp_sequence(since.as_secs(), since.subsec_nanos());
         drop(order);
-        // `Uuid::new_v7` would make a system call for its random bits. The counter's 42 bits stand around the variant.
-        let (high, low) = (u128::from(counter >> 30), u128::from(counter & ((1 << 30) - 1)));
+
+        // Built by hand, because `Uuid::new_v7` makes a system call for its random bits. The 42-bit counter is split
+        // into 12 bits before the uuid's variant field and 30 bits after it.
+        let high = u128::from(counter >> 30);
+        let low = u128::from(counter & ((1 << 30) - 1));
         let mut bytes = [0; 10];
         bytes.copy_from_slice(&(high << 64 | low << 32 | u128::from(self.next_u64() as u32)).to_be_bytes()[6..]);
         uuid::Builder::from_unix_timestamp_millis(seconds * 1000 + u64::from(nanos / 1_000_000), &bytes).into_uuid()

@@ -11,25 +11,25 @@ pub enum StoreError {
     /// Nothing was written; the same call may succeed later.
     #[error("store busy: {message}")]
     Busy {
-        /// For people.
+        /// A human-readable description.
         message: String,
     },
     /// The call was sent and nobody knows whether it was applied.
     #[error("outcome unknown: {message}")]
     Unknown {
-        /// For people.
+        /// A human-readable description.
         message: String,
     },
     /// Nothing was written and the same call will fail again.
     #[error("store refused the call: {message}")]
     Permanent {
-        /// For people.
+        /// A human-readable description.
         message: String,
     },
-    /// Nothing was written: the store has no room for it.
+    /// Nothing was written, because the store is out of space.
     #[error("the store is full: {message}")]
     Full {
-        /// For people.
+        /// A human-readable description.
         message: String,
     },
     /// The store holds something the engine cannot read.
@@ -38,45 +38,46 @@ pub enum StoreError {
     /// The engine must not run on this store as it is.
     #[error("{message}")]
     Refused {
-        /// For people: what is wrong and how to mend it.
+        /// The problem and how to fix it.
         message: String,
     },
 }
 
 impl StoreError {
-    /// Nothing was written; try again.
+    /// Returns a [`Self::Busy`] error.
     pub fn busy(message: impl Into<String>) -> Self {
         Self::Busy { message: message.into() }
     }
 
-    /// Nobody knows.
+    /// Returns a [`Self::Unknown`] error.
     pub fn unknown(message: impl Into<String>) -> Self {
         Self::Unknown { message: message.into() }
     }
 
-    /// It will fail again.
+    /// Returns a [`Self::Permanent`] error.
     pub fn permanent(message: impl Into<String>) -> Self {
         Self::Permanent { message: message.into() }
     }
 
-    /// There is no room.
+    /// Returns a [`Self::Full`] error.
     pub fn full(message: impl Into<String>) -> Self {
         Self::Full { message: message.into() }
     }
 
-    /// The engine must not run here.
+    /// Returns a [`Self::Refused`] error.
     pub fn refused(message: impl Into<String>) -> Self {
         Self::Refused { message: message.into() }
     }
 }
 
-/// Ends the message of a call that never left the node.
+/// The message suffix for a call that never left the node.
 const UNSENT: &str = " (not sent)";
 
-/// Begins the message of a read that the gate has refused.
+/// The message prefix for a read that was refused because of overload.
 const SURPLUS: &str = "more reads arrive than the store answers";
 
-/// The causes of [`StoreError::Busy`]. They are part of its message, because a released variant gains no field.
+/// The causes of [`StoreError::Busy`]. They are encoded in the message, because a new field would break the released
+/// API.
 #[doc(hidden)]
 impl StoreError {
     /// Marks a busy error as that of a call which never left the node.
@@ -97,7 +98,7 @@ impl StoreError {
         Self::busy(SURPLUS).unsent()
     }
 
-    /// Returns true for [`Self::surplus`], which is no failure of the store.
+    /// Returns true for [`Self::surplus`], which means overload rather than a failure of the store.
     pub fn is_surplus(&self) -> bool {
         matches!(self, Self::Busy { message } if message.starts_with(SURPLUS))
     }

@@ -1,8 +1,8 @@
-//! Times the tries of a heartbeat, for stores on a server.
+//! Sends a node's heartbeat to a remote store as a hedged request.
 //!
-//! Silence has two causes that look alike: a slow store, whose answer will come, and a dead connection. So a silent
-//! try goes on while another starts on a new connection, and the first answer counts. A late answer is safe, because
-//! the node counts its lease from before the first try.
+//! A slow store and a dead connection look the same to the node. So the first request keeps running while up to two
+//! more start on new connections, and the first response wins. A late response is safe, because the node counts its
+//! lease from before the first request.
 
 use crate::{Clock, StoreResult, SystemClock};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const LOGIN_TRIPS: u32 = 8;
 /// The heartbeats of one store.
 pub struct Heartbeats {
     clock: Arc<dyn Clock>,
-    /// The time of the last answered try.
+    /// The latency of the last successful request.
     last_ms: AtomicU64,
 }
 
@@ -35,12 +35,13 @@ impl Heartbeats {
         Duration::from_millis(self.last_ms.load(Relaxed))
     }
 
-    /// Returns the timeout of a login: the configured one, or more on a far store.
+    /// Returns the login timeout: the configured one, or longer if the store's latency is high.
     pub fn login_time(&self, configured: Duration) -> Duration {
         configured.max(self.last() * LOGIN_TRIPS)
     }
 
-    /// Returns the result of `first`, unless a further try succeeds earlier. Returns `None` after a whole lease.
+    /// Returns the result of `first`, unless a request from `further` succeeds earlier. Returns `None` if nothing
+    /// arrives within `lease`.
     pub async fn send<T, F: Future<Output = StoreResult<T>>>(
         &self,
         lease: Duration,
@@ -48,13 +49,14 @@ impl Heartbeats {
         further: impl Fn() -> F,
     ) -> Option<StoreResult<T>> {
         let began = self.clock.monotonic();
-        // A store that is always slow must not get a login with each heartbeat.
+        // Wait longer than the last latency, so that a slow store does not get a new connection for every heartbeat.
         let pause = (self.last() * 3 / 2).clamp(lease / 3, lease / 2);
         let further = &further;
         let after = |pause| async move {
             self.clock.sleep_until(began + pause).await;
             self.timed(further()).await
         };
+
         tokio::select! {
             biased;
             result = self.timed(first) => Some(result),

@@ -1,17 +1,13 @@
-//! The inbox: where outside writers leave creates inside transactions of
-//! their own.
+//! The inbox: a table into which applications insert creates as part of their own database transactions.
 //!
-//! An outside writer only inserts. Its row is there exactly if its
-//! transaction commits; nothing in it refers to the engine's tables, so that
-//! neither side waits for the other's rows. The owner of the partition turns
-//! the row into an execution and deletes it in one commit
-//! ([`ChangeSet::inbox`](leasehold_core::decision::ChangeSet::inbox)).
+//! An application only inserts, so its row exists exactly if its transaction commits. The row does not reference the
+//! engine's tables, so neither side waits for the other's locks. The partition's owner creates the execution and
+//! deletes the row in one commit ([`ChangeSet::inbox`](leasehold_core::decision::ChangeSet::inbox)).
 
 use leasehold_core::ids::ExecutionId;
 use tokio::sync::watch;
 
-/// The most bytes a page of the inbox carries, unless its first entry alone
-/// has more.
+/// The maximum size of a page of the inbox. A page always includes its first entry, even if that is larger.
 pub const INBOX_PAGE_BYTES: usize = 4 << 20;
 
 /// A create that an outside writer has inserted.
@@ -25,7 +21,7 @@ pub struct InboxEntry {
     pub create: Vec<u8>,
 }
 
-/// Whoever knows that something new may be in the inbox.
+/// Notifies listeners that the inbox may have new entries.
 #[derive(Debug)]
 pub struct Hinter(watch::Sender<()>);
 
@@ -36,29 +32,28 @@ impl Default for Hinter {
 }
 
 impl Hinter {
-    /// Tells everybody who listens. Several hints may arrive as one.
+    /// Notifies all listeners. Several hints may be merged into one.
     pub fn hint(&self) {
         self.0.send_replace(());
     }
 
-    /// Listens from now on.
+    /// Subscribes to future hints.
     pub fn hints(&self) -> Hints {
         Hints(Some(self.0.subscribe()))
     }
 }
 
-/// Word that something new may be in the inbox. Any of it may be lost.
+/// Receives hints that the inbox may have new entries. Hints can be lost.
 #[derive(Debug)]
 pub struct Hints(Option<watch::Receiver<()>>);
 
 impl Hints {
-    /// Of a store that cannot tell.
+    /// Returns a receiver for a store that has no notifications.
     pub const fn never() -> Self {
         Self(None)
     }
 
-    /// Ends with the next hint. Once nobody is left to give one, it never
-    /// does.
+    /// Waits for the next hint. Never returns once the [`Hinter`] is dropped.
     pub async fn next(&mut self) {
         if let Some(receiver) = &mut self.0
             && receiver.changed().await.is_ok()
@@ -83,7 +78,8 @@ mod tests {
     #[test]
     fn a_hint_reaches_everybody_once_also_when_it_was_given_before_the_wait() {
         let hinter = Hinter::default();
-        let (mut one, mut other) = (hinter.hints(), hinter.hints());
+        let mut one = hinter.hints();
+        let mut other = hinter.hints();
         assert!(!is_ready(&mut one));
         hinter.hint();
         hinter.hint();

@@ -1,8 +1,7 @@
 //! Defines the findings of a store inspection.
 //!
-//! A store that the engine must not run on is described by an [`Obstacle`].
-//! [`prepare`](crate::Lifecycle::prepare) refuses with it and whoever only looks
-//! shows it, so that the two cannot disagree.
+//! An [`Obstacle`] describes why the engine must not run on a store. [`prepare`](crate::Lifecycle::prepare) and
+//! read-only inspections report the same value, so they cannot disagree.
 
 use crate::error::StoreError;
 use crate::scan::NodeRow;
@@ -12,12 +11,12 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Why the engine must not run on a store, and how to mend it.
+/// Why the engine must not run on a store, and how to fix that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
     /// The problem, as a sentence without its full stop.
     pub what: String,
-    /// The remedy, as a sentence without its full stop.
+    /// The fix, as a sentence without its full stop.
     pub mend: String,
 }
 
@@ -27,7 +26,7 @@ impl Obstacle {
         Self { what: what.into(), mend: mend.into() }
     }
 
-    /// A newer version of the program has worked on the store, which does not admit this one.
+    /// A newer version has upgraded the store to a schema that this version cannot use.
     pub fn newer_schema(place: impl fmt::Display, version: u32, known: u32) -> Self {
         Self::new(
             format!(
@@ -72,7 +71,7 @@ impl From<Obstacle> for StoreError {
     }
 }
 
-/// The store's clock beside this machine's.
+/// A reading of the store's clock between two readings of the local clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReading {
     /// This machine's time before the store was asked.
@@ -97,7 +96,7 @@ impl ClockReading {
     }
 }
 
-/// The size of one server of a store, beside its limit.
+/// The used and maximum size of one server of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Capacity {

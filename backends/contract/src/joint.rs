@@ -6,9 +6,10 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Execution, KeptKind, Record, RecordKey};
 use std::sync::Arc;
 
-/// Reads the first pages of many partitions at once. It suits a store whose round trips are few and slow.
+/// Reads the first pages of many partitions at once, for stores where round trips are expensive.
 ///
-/// Each answer has one entry for each given partition, in their order. A page equals that of the scan of one partition.
+/// Each result has one entry per given partition, in the same order. Each page is the same as a scan of that
+/// partition alone would return.
 #[async_trait]
 pub trait JointReads: Send + Sync {
     /// Returns the pages that a partition needs before it serves.
@@ -33,7 +34,7 @@ pub struct HeadLimits {
     pub groups: usize,
     /// For timers of executions.
     pub due: usize,
-    /// For each wanted kind of kept record. The kinds must be listed ones.
+    /// For each requested record kind. Only kinds that support scans are allowed.
     pub kept: Vec<(KeptKind, usize)>,
 }
 
@@ -61,7 +62,7 @@ pub struct Wanted {
     pub keys: Vec<RecordKey>,
     /// The payloads and results.
     pub blobs: Vec<BlobKey>,
-    /// The length beyond which a blob is answered as missing. It bounds what a node reads ahead.
+    /// Larger blobs are reported as missing. This limits how much a node prefetches.
     pub blob_bytes_max: Option<usize>,
 }
 
@@ -71,7 +72,7 @@ impl Wanted {
         Self { partition, keys, blobs, blob_bytes_max: None }
     }
 
-    /// Drops the blobs of an answer that are too long.
+    /// Removes the blobs that exceed `blob_bytes_max` from a result.
     pub fn bound(&self, mut loaded: Loaded) -> Loaded {
         for blob in &mut loaded.blobs {
             blob.take_if(|blob| self.blob_bytes_max.is_some_and(|most| blob.len() > most));

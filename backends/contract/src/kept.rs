@@ -1,8 +1,8 @@
-//! Records that a store keeps as bytes under a name.
+//! Helpers for *kept* records: those that a store holds as opaque bytes under a binary name, without columns of their
+//! own.
 //!
-//! Every store writes, reads and reports them alike: the name and the bytes
-//! are the core's, and what a store reads back must be the record that belongs
-//! under the name.
+//! The core defines both the name and the bytes. All stores use these helpers, which also verify that a record that
+//! is read back belongs under its name.
 
 use crate::{StoreError, StoreResult};
 use leasehold_core::error::EngineError;
@@ -39,8 +39,8 @@ pub fn kept_row(record: &Record) -> StoreResult<(Vec<u8>, Vec<u8>)> {
 ///
 /// # Errors
 ///
-/// [`StoreError::Corrupt`], with the partition and the name, for bytes that
-/// are no record of the kind and for one that belongs under another name.
+/// [`StoreError::Corrupt`], with the partition and the name, if the bytes do not decode as this kind or the record
+/// belongs under a different name.
 pub fn kept_record(partition: Partition, kind: KeptKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
     Record::from_kept(kind, name, bytes).map_err(|error| {
         let place = format!("kept[{}/{}]", partition.number(), Hex(name));
@@ -48,24 +48,29 @@ pub fn kept_record(partition: Partition, kind: KeptKind, name: &[u8], bytes: &[u
     })
 }
 
-/// Returns the names that follow `after` in a range.
+/// Returns the bounds of the names to scan in `range`, starting after the key `after`.
 ///
 /// # Errors
 ///
-/// [`StoreError::Permanent`] for a kind that is not listed and for a key outside the range.
+/// [`StoreError::Permanent`] if the kind does not support scans, or the key is outside the range.
 pub fn kept_bounds(range: KeptRange, after: Option<&RecordKey>) -> StoreResult<Range<Vec<u8>>> {
     if !range.kind.is_listed() {
         return Err(StoreError::permanent(format!("records of the kind {:?} are not listed", range.kind)));
     }
-    let (mut start, mut end) = (range.prefix(), range.prefix());
+
+    let mut start = range.prefix();
+    let mut end = range.prefix();
     if let Some(key) = after {
         let (_, name) = kept_name(key)?;
         if !name.starts_with(&start) {
             return Err(StoreError::permanent(format!("{key:?} is outside {range:?}")));
         }
+        // Appending a zero byte gives the smallest name after this one.
         start = name;
         start.push(0);
     }
+
+    // Incrementing the prefix gives the smallest name that no longer starts with it.
     while let Some(last) = end.pop() {
         if last < u8::MAX {
             end.push(last + 1);
@@ -75,7 +80,7 @@ pub fn kept_bounds(range: KeptRange, after: Option<&RecordKey>) -> StoreResult<R
     Ok(start..end)
 }
 
-/// Bytes as people read them.
+/// Displays bytes as hexadecimal.
 struct Hex<'b>(&'b [u8]);
 
 impl fmt::Display for Hex<'_> {

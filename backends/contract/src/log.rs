@@ -1,10 +1,10 @@
 //! Packs the rows of a partition's log, for the SQL stores.
 //!
-//! The events of a commit go into one row, since a row costs the server more
-//! than its bytes do. The row is named by the number of its last event: so the
-//! first row behind a number holds the event that follows. One event stands in
-//! its row as it is encoded. Several stand behind a zero, which opens no
-//! encoding, each behind its length.
+//! The events of a commit share a row, because the cost per row is higher than the cost of its bytes. A row's key is
+//! the number of its last event, so the first row with a key above `n` contains event `n + 1`.
+//!
+//! A row with one event is just that event's encoding. A row with several starts with a zero byte, which no encoding
+//! starts with. Each event then follows with a 4-byte little-endian length prefix.
 
 use crate::error::StoreError;
 use crate::scan::LoggedEvent;
@@ -13,12 +13,12 @@ use leasehold_core::error::EngineError;
 use leasehold_core::event::EventId;
 use leasehold_core::log::LogEntry;
 
-/// The most events of a row.
+/// The maximum number of events in a row.
 pub const ROW_EVENTS_MAX: usize = 64;
 
 const SEVERAL: u8 = 0;
 
-/// The bytes of a row.
+/// Encodes events as one row.
 ///
 /// # Errors
 ///
@@ -36,23 +36,24 @@ pub fn pack_within(events: &[LogEntry], bytes_max: usize) -> Result<(usize, Vec<
     if let [event] = events {
         return Ok((1, codec::encode(event)?));
     }
+
     let mut bytes = Vec::with_capacity(1 + bytes_max.saturating_add(256).min(events.len() * 160));
     bytes.push(SEVERAL);
     for (packed, event) in events.iter().enumerate() {
-        let place = bytes.len();
+        let start = bytes.len();
         bytes.extend_from_slice(&[0; 4]);
         codec::encode_into(event, &mut bytes)?;
         if bytes.len() > bytes_max && packed > 0 {
-            bytes.truncate(place);
+            bytes.truncate(start);
             return Ok((packed, bytes));
         }
-        let length = u32::try_from(bytes.len() - place - 4).unwrap_or(u32::MAX);
-        bytes[place..place + 4].copy_from_slice(&length.to_le_bytes());
+        let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
+        bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
     }
     Ok((events.len(), bytes))
 }
 
-/// The events of a row.
+/// Decodes the events of a row.
 ///
 /// # Errors
 ///
@@ -61,18 +62,19 @@ pub fn unpack(bytes: &[u8]) -> Result<Vec<LogEntry>, EngineError> {
     let Some(mut rest) = bytes.strip_prefix(&[SEVERAL]) else {
         return codec::decode(bytes).map(|event| vec![event]);
     };
+
     let mut events = Vec::new();
     while !rest.is_empty() {
         let cut = || EngineError::corruption("event", "record", "the events of a row are cut short");
-        let (length, behind) = rest.split_first_chunk().ok_or_else(cut)?;
-        let (event, behind) = behind.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(cut)?;
+        let (length, tail) = rest.split_first_chunk().ok_or_else(cut)?;
+        let (event, tail) = tail.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(cut)?;
         events.push(codec::decode(event)?);
-        rest = behind;
+        rest = tail;
     }
     Ok(events)
 }
 
-/// Returns the events of the row that stands under `last`, with their places.
+/// Decodes the row with the key `last`, and gives each event its id.
 pub fn numbered(last: EventId, bytes: &[u8]) -> Result<impl Iterator<Item = LoggedEvent> + use<>, EngineError> {
     let events = unpack(bytes)?;
     let first = (last.number + 1).checked_sub(events.len() as u64);
@@ -80,10 +82,10 @@ pub fn numbered(last: EventId, bytes: &[u8]) -> Result<impl Iterator<Item = Logg
     Ok((first..).zip(events).map(move |(number, event)| LoggedEvent { id: EventId { number, ..last }, event }))
 }
 
-/// The tries to replace a row that other erasures replace at the same time.
+/// The number of times that an erasure tries to update a row that concurrent erasures are also changing.
 pub const BLANK_TRIES: usize = ROW_EVENTS_MAX + 1;
 
-/// Returns the row with one of its events blank, unless it lacks that event or has no reason to remove.
+/// Returns the row with the reason text of event `id` erased, or `None` if there is nothing to erase.
 ///
 /// # Errors
 ///
@@ -129,7 +131,8 @@ mod tests {
 
     #[test]
     fn a_bounded_row_ends_before_the_event_that_does_not_fit() {
-        let (all, three) = (events(9), pack(&events(3)).unwrap());
+        let all = events(9);
+        let three = pack(&events(3)).unwrap();
         assert_eq!(pack_within(&all, three.len()).unwrap(), (3, three.clone()));
         assert_eq!(pack_within(&all, three.len() - 1).unwrap().0, 2);
         let (packed, oversized) = pack_within(&all, 1).unwrap();

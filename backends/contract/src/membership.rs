@@ -6,12 +6,12 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 
-/// A node that is not buried. Its lease may have lapsed.
+/// A node that has not been marked as dead. Its lease may have expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Its identity and lease.
     pub row: NodeRow,
-    /// Its description, which the store does not read. A node outside the cluster has none.
+    /// The encoded node info, which is opaque to the store. A node outside the cluster has none.
     pub card: Option<Vec<u8>>,
 }
 
@@ -20,11 +20,11 @@ pub struct Member {
 pub struct Roster {
     /// The store's time.
     pub now: TimestampMs,
-    /// All unburied nodes, in the order of their ids.
+    /// All nodes that are not marked as dead, ordered by id.
     pub members: Vec<Member>,
     /// The value of [`Setting::Wishes`].
     pub wishes: Option<Vec<u8>>,
-    /// True if the inbox holds an entry. It spares an idle cluster the sweeps of the inbox.
+    /// True if the inbox has an entry. With this flag, an idle cluster does not need to poll the inbox.
     pub has_inbox: bool,
 }
 
@@ -39,12 +39,12 @@ pub struct Owner {
     pub epoch: u64,
 }
 
-/// A value that all nodes share. The store does not read it.
+/// A value that all nodes share. It is opaque to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Setting {
-    /// The secret that nodes prove to each other.
+    /// The secret with which nodes authenticate each other.
     Secret,
-    /// The operators' holds, drains and pins.
+    /// The placement overrides: the operators' holds, drains and pins.
     Wishes,
     /// Lost commits, lagging replicas and stranded work, for the findings.
     Incidents,
@@ -64,7 +64,7 @@ impl Setting {
 /// Lets the nodes of one store find each other and hand partitions over.
 #[async_trait]
 pub trait Membership: Send + Sync {
-    /// Stores or replaces the card of a registered node. Does nothing for an unknown or buried one.
+    /// Stores or replaces the node info of a registered node. Does nothing if the node is unknown or marked as dead.
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()>;
 
     /// Acts as [`heartbeat_node`](crate::Ownership::heartbeat_node), and reads the roster in the same round trip.

@@ -1,12 +1,20 @@
-//! Shares a store's capacity for reads between the engine and its callers.
+//! Limits concurrent reads of a store, so that a flood of API reads cannot starve the engine.
 //!
-//! * Callers get only some of the places, so an [urgent](crate::urgency) read never waits in their queue.
-//! * A needed read passes that queue too, but takes a place of the callers. So no flood from outside stops the engine.
-//! * A burst waits. New callers are refused at once only behind many others, whose queue has stood for a second or
-//!   holds more than the store answers in five.
-//!   The reads of one task count as one caller, so a fan-out is no crowd, and is not cut off halfway.
-//! * A read that has its place outlasts its caller. After a stall each caller gets its place just before it gives up.
-//!   If it took its connection along, the next one would have to log in first, and would fare the same.
+//! A read acquires up to three permits, depending on its [priority](crate::urgency):
+//!
+//! ```text
+//! ordinary ─▶ queue_permits ─▶ caller_permits ─▶ permits ─▶ store
+//! needed ────────────────────▶ caller_permits ─▶ permits ─▶ store
+//! urgent ──────────────────────────────────────▶ permits ─▶ store
+//! ```
+//!
+//! A short burst of ordinary reads just waits. A new caller is refused if many others are queued, and the oldest has
+//! waited for a second or the expected wait exceeds five. All reads of one task count as one caller, so a fan-out is
+//! not mistaken for overload or cut off halfway.
+//!
+//! A read that has started runs to completion even if its caller gives up. After a stall, each caller gets its permit
+//! just before it times out. Cancelling the read would close its connection, so the next caller would have to
+//! reconnect and would time out too.
 
 use crate::background::Background;
 use crate::{Clock, StoreError, StoreResult, urgency};
@@ -19,56 +27,57 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task;
 
-/// The age of its oldest read from which a queue is more than a burst.
+/// Once the oldest read has waited this long, the queue counts as overloaded.
 const STANDING: Duration = Duration::from_secs(1);
 
-/// So many callers may always wait, however far away the store is.
+/// This many callers may always wait, whatever the store's latency.
 const FEW_CALLERS: usize = 12;
 
-/// The most reads of callers that wait.
+/// The maximum number of queued reads.
 const QUEUE_MAX: usize = 16_384;
 
-/// The longest expected wait that a new caller joins. After a longer one it might have left.
+/// The longest expected wait for which a new caller is still queued. It would probably give up during a longer one.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The gate in front of the reading connections to one server.
+/// Limits the concurrent reads of one server.
 pub struct ReadGate {
     clock: Arc<dyn Clock>,
     patience: Duration,
-    places: Arc<Semaphore>,
+    /// Every read needs one of these.
+    permits: Arc<Semaphore>,
     /// A read that is not urgent needs one of these first.
-    caller_places: Arc<Semaphore>,
-    /// A read that is not needed either takes one of these before that.
-    turns: Arc<Semaphore>,
-    turn_count: u32,
+    caller_permits: Arc<Semaphore>,
+    /// An ordinary read acquires one of these before all others, so that needed reads bypass the queue.
+    queue_permits: Arc<Semaphore>,
+    queue_permit_count: u32,
     queue: Mutex<Queue>,
-    answers: Arc<Answers>,
+    successes: Arc<Successes>,
     background: Background,
 }
 
-/// The reads that have succeeded.
+/// Statistics of successful reads.
 #[derive(Default)]
-struct Answers {
+struct Successes {
     count: AtomicU64,
-    /// The moving average of their times.
-    usual_us: AtomicU64,
+    /// The moving average of their latency.
+    average_us: AtomicU64,
 }
 
-impl Answers {
+impl Successes {
     fn note(&self, took: Duration) {
         self.count.fetch_add(1, Relaxed);
-        let usual = self.usual_us.load(Relaxed);
+        let average = self.average_us.load(Relaxed);
         // One costly read, or one stall, must not make a quick store look slow.
-        let took = (took.as_micros() as u64).min(4 * usual + 1000);
-        self.usual_us.store((3 * usual + took) / 4, Relaxed);
+        let took = (took.as_micros() as u64).min(4 * average + 1000);
+        self.average_us.store((3 * average + took) / 4, Relaxed);
     }
 
-    fn usual(&self) -> Duration {
-        Duration::from_micros(self.usual_us.load(Relaxed))
+    fn average(&self) -> Duration {
+        Duration::from_micros(self.average_us.load(Relaxed))
     }
 }
 
-/// The reads that wait for a turn.
+/// The ordinary reads that are waiting for a queue permit.
 #[derive(Default)]
 struct Queue {
     tickets: u64,
@@ -77,16 +86,16 @@ struct Queue {
 }
 
 impl Queue {
-    /// Each read in the queue delays a new one by `pace`.
+    /// Returns true if a new read must be refused. `pace` is the delay that each queued read adds.
     fn refuses(&self, caller: Option<task::Id>, now: Duration, pace: Duration) -> bool {
         let is_long = pace * self.arrivals.len() as u32 > WAIT_MAX;
-        let stands = self.arrivals.first_key_value().is_some_and(|(_, oldest)| now >= *oldest + STANDING);
+        let is_stalled = self.arrivals.first_key_value().is_some_and(|(_, oldest)| now >= *oldest + STANDING);
         let is_one_too_many = self.reads_by_caller.len() >= FEW_CALLERS && !self.reads_by_caller.contains_key(&caller);
-        (stands || is_long) && is_one_too_many || self.arrivals.len() >= QUEUE_MAX
+        (is_stalled || is_long) && is_one_too_many || self.arrivals.len() >= QUEUE_MAX
     }
 }
 
-/// Keeps a read in the queue while it lives.
+/// A read's entry in the queue. Dropping it removes the entry.
 struct Ticket<'g> {
     gate: &'g ReadGate,
     number: u64,
@@ -109,47 +118,50 @@ impl ReadGate {
         Self::new(connections, connections.saturating_sub(1), patience, clock)
     }
 
-    /// Returns a gate for so many reads at once. A waiting read fails after a `patience` in which none has succeeded.
-    pub fn new(places: usize, caller_places: usize, patience: Duration, clock: Arc<dyn Clock>) -> Self {
+    /// Allows `permits` concurrent reads, of which `caller_permits` may be non-urgent. A waiting read fails if no
+    /// read at all succeeds for the duration `patience`.
+    pub fn new(permits: usize, caller_permits: usize, patience: Duration, clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
             patience,
-            places: Arc::new(Semaphore::new(places.max(1))),
-            caller_places: Arc::new(Semaphore::new(caller_places.max(1))),
-            turns: Arc::new(Semaphore::new(caller_places.max(1))),
-            turn_count: caller_places.max(1) as u32,
+            permits: Arc::new(Semaphore::new(permits.max(1))),
+            caller_permits: Arc::new(Semaphore::new(caller_permits.max(1))),
+            queue_permits: Arc::new(Semaphore::new(caller_permits.max(1))),
+            queue_permit_count: caller_permits.max(1) as u32,
             queue: Mutex::default(),
-            answers: Arc::default(),
+            successes: Arc::default(),
             background: Background::current(),
         }
     }
 
-    /// Runs a read once it has a place, and returns its result.
+    /// Runs a read once it has its permits, and returns its result.
     ///
     /// # Errors
     ///
-    /// The read has not begun, because it is [surplus](StoreError::is_surplus) or the store answers nobody.
+    /// The read was not started, because of [overload](StoreError::is_surplus) or because the store is not
+    /// responding.
     pub async fn pass<T: Send + 'static, E: Send + 'static>(
         &self,
         read: impl Future<Output = Result<T, E>> + Send + 'static,
     ) -> StoreResult<Result<T, E>> {
         let is_urgent = urgency::is_urgent();
-        let turn = if is_urgent || urgency::is_needed() { None } else { Some(self.turn().await?) };
-        let caller_place = if is_urgent { None } else { Some(self.wait_for(&self.caller_places).await?) };
-        let place = self.wait_for(&self.places).await?;
-        let answers = Arc::clone(&self.answers);
+        let queue_permit = if is_urgent || urgency::is_needed() { None } else { Some(self.queue_permit().await?) };
+        let caller_permit = if is_urgent { None } else { Some(self.wait_for(&self.caller_permits).await?) };
+        let permit = self.wait_for(&self.permits).await?;
+
+        let successes = Arc::clone(&self.successes);
         let clock = Arc::clone(&self.clock);
         let read: Pin<Box<dyn Future<Output = Result<T, E>> + Send>> = Box::pin(async move {
-            let _places = (place, caller_place, turn);
+            let _permits = (permit, caller_permit, queue_permit);
             let sent = clock.monotonic();
             let result = read.await;
             if result.is_ok() {
-                answers.note(clock.monotonic().saturating_sub(sent));
+                successes.note(clock.monotonic().saturating_sub(sent));
             }
             result
         });
 
-        // The engine shares these places and connections, so they must not depend on the application's threads.
+        // The engine shares these permits and connections, so they must not depend on the application's threads.
         if let Some(runtime) = self.background.elsewhere() {
             return runtime.spawn(read).await.map_err(|error| match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
@@ -157,24 +169,25 @@ impl ReadGate {
             });
         }
 
-        let mut begun = Begun(None);
-        let result = begun.0.insert(read).await;
-        begun.0 = None;
+        let mut in_flight = InFlight(None);
+        let result = in_flight.0.insert(read).await;
+        in_flight.0 = None;
         Ok(result)
     }
 
-    async fn turn(&self) -> StoreResult<OwnedSemaphorePermit> {
+    async fn queue_permit(&self) -> StoreResult<OwnedSemaphorePermit> {
         let _ticket = self.enqueue()?;
-        self.wait_for(&self.turns).await
+        self.wait_for(&self.queue_permits).await
     }
 
     fn enqueue(&self) -> StoreResult<Ticket<'_>> {
         let caller = task::try_id();
         let now = self.clock.monotonic();
         let mut queue = self.queue();
-        if queue.refuses(caller, now, self.answers.usual() / self.turn_count) {
+        if queue.refuses(caller, now, self.successes.average() / self.queue_permit_count) {
             return Err(StoreError::surplus());
         }
+
         let number = queue.tickets;
         queue.tickets += 1;
         queue.arrivals.insert(number, now);
@@ -182,17 +195,17 @@ impl ReadGate {
         Ok(Ticket { gate: self, number, caller })
     }
 
-    async fn wait_for(&self, places: &Arc<Semaphore>) -> StoreResult<OwnedSemaphorePermit> {
-        let mut place = pin!(Arc::clone(places).acquire_owned());
+    async fn wait_for(&self, permits: &Arc<Semaphore>) -> StoreResult<OwnedSemaphorePermit> {
+        let mut permit = pin!(Arc::clone(permits).acquire_owned());
         loop {
-            let answers = self.answers.count.load(Relaxed);
+            let successes = self.successes.count.load(Relaxed);
             tokio::select! {
                 biased;
-                Ok(place) = &mut place => return Ok(place),
-                // The block spares a read that need not wait its timer.
+                Ok(permit) = &mut permit => return Ok(permit),
+                // The async block avoids creating a timer when a permit is available immediately.
                 () = async { self.clock.sleep(self.patience).await } => {}
             }
-            if self.answers.count.load(Relaxed) == answers {
+            if self.successes.count.load(Relaxed) == successes {
                 return Err(StoreError::busy("every connection for reads is in use").unsent());
             }
         }
@@ -203,10 +216,10 @@ impl ReadGate {
     }
 }
 
-/// A read without a result so far. Dropping it moves the read into a task, which the store's timeouts bound.
-struct Begun<T: 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
+/// A read in progress. If the caller drops it, it finishes in a new task, limited by the store's timeouts.
+struct InFlight<T: 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
 
-impl<T> Drop for Begun<T> {
+impl<T> Drop for InFlight<T> {
     fn drop(&mut self) {
         if let Some(read) = self.0.take()
             && !std::thread::panicking()

@@ -12,8 +12,7 @@ use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Records and blobs in the order they were asked for; none where there is
-/// no such thing.
+/// Records and blobs in the requested order, with `None` for those that do not exist.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Loaded {
     /// The records.
@@ -22,8 +21,7 @@ pub struct Loaded {
     pub blobs: Vec<Option<Blob>>,
 }
 
-/// Executions that the same workers can do: one lane, one set of
-/// requirements.
+/// The ready executions that the same workers can run: those with the same lane and required capabilities.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReadyGroup {
     /// The lane.
@@ -37,7 +35,7 @@ pub struct ReadyGroup {
 pub struct DueEntry {
     /// The time at which its timer fires.
     pub due_at: TimestampMs,
-    /// Of which execution.
+    /// The execution that the timer belongs to.
     pub execution: Uuid,
 }
 
@@ -50,7 +48,7 @@ pub struct Ended {
     pub execution_id: ExecutionId,
 }
 
-/// A place in the list of expired leases.
+/// A cursor in the list of expired leases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ExpiredLeaseCursor {
     /// The expiry of the last entry seen.
@@ -76,10 +74,10 @@ pub struct ExpiredLease {
     pub attempt_index: AttemptIndex,
 }
 
-/// An event with its place in the log.
+/// An event with its position in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoggedEvent {
-    /// Its place.
+    /// The position.
     pub id: EventId,
     /// The event.
     pub event: LogEntry,
@@ -90,14 +88,14 @@ pub struct LoggedEvent {
 pub struct NodeRow {
     /// Its identity.
     pub node: NodeId,
-    /// When its lease lapses or lapsed, by the store's clock.
+    /// When the node's lease expires or expired, by the store's clock.
     pub expires_at: TimestampMs,
-    /// True if the node was buried.
+    /// True if the node was marked as dead.
     pub dead: bool,
 }
 
 impl NodeRow {
-    /// Returns true if the node is not buried and its lease runs beyond `now`.
+    /// Returns true if the node is not marked as dead and its lease lasts beyond `now`.
     pub fn lives_at(&self, now: TimestampMs) -> bool {
         !self.dead && self.expires_at > now
     }
@@ -127,7 +125,7 @@ pub struct StoreIdentity {
     pub born_format: u32,
 }
 
-/// Returns an execution's place in a search: the time of its end, or else of its creation, and its id.
+/// Returns an execution's sort key in a search: its finish time (or creation time if unfinished), and its id.
 pub fn newest_place(execution: &Execution) -> (TimestampMs, ExecutionId) {
     match queue(execution) {
         Queue::Terminal { completed_at } => (completed_at, execution.id),
@@ -138,7 +136,7 @@ pub fn newest_place(execution: &Execution) -> (TimestampMs, ExecutionId) {
 /// Idempotency keys, and the cursor of the next page if there may be one.
 pub type KeyPage = (Vec<Arc<Idempotency>>, Option<Vec<u8>>);
 
-/// Returns the cursor behind a key, for stores that scan keys in order. The separator is no byte of any text.
+/// Returns the cursor after a key, for stores that scan keys in order. The separator 0xFF never occurs in UTF-8.
 pub fn key_cursor(key: &IdempotencyKey) -> Vec<u8> {
     [key.namespace.as_str().as_bytes(), key.key.as_bytes()].join(&u8::MAX)
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// An expiry this far beyond our own lease is stretched. Other nodes may have longer leases.
+/// A lease counts as stretched if it is this much longer than ours. The margin allows for nodes with longer leases.
 const MARGIN: Duration = Duration::from_mins(5);
 
 /// Stretched leases, with the monotonic time at which each was first seen.
@@ -27,6 +27,7 @@ impl Silence {
             .map(|row| (row.node, row.expires_at))
             .map(|key| (key, seen.get(&key).copied().unwrap_or(monotonic)))
             .collect();
+
         seen.iter()
             .filter(|(_, since)| monotonic.saturating_sub(**since) >= lease)
             .map(|((node, _), _)| *node)

@@ -1,7 +1,7 @@
-//! Marks the reads that go before others at the [gate](crate::ReadGate) of a store.
+//! Sets the priority that a task's reads have at the store's [read limiter](crate::ReadGate).
 //!
 //! A read is *urgent* if the node cannot work without it, and *needed* if a command or running work waits for it.
-//! The marks belong to the task, because the released methods of a store can gain no argument.
+//! The priority is task-local, because adding an argument would break the released store traits.
 
 tokio::task_local! {
     static IS_URGENT: bool;
@@ -18,7 +18,7 @@ pub fn is_urgent() -> bool {
     IS_URGENT.try_with(|is_urgent| *is_urgent).unwrap_or(false)
 }
 
-/// Runs work whose reads are never refused as surplus.
+/// Runs work whose reads are never refused because of overload.
 pub fn needed<F: Future>(work: F) -> impl Future<Output = F::Output> {
     needed_if(true, work)
 }

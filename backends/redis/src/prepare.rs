@@ -1,4 +1,7 @@
-//! Checks the servers, the function library and the partition counts before anything is written.
+//! Prepares a Valkey or Redis store when a node starts: loads the Lua function library, initializes an empty store,
+//! and converts an old one.
+//!
+//! All checks come before the first write, so an unsuitable server or a store with other settings is left untouched.
 
 use crate::RedisBackend;
 use crate::inspect::{self, Contents, FIELDS, Own, SCHEMA_VERSION};
@@ -15,73 +18,84 @@ use leasehold_backend::{
 use leasehold_core::partition::PartitionConfig;
 use uuid::Uuid;
 
-/// The field of the description that only the setup of a new store writes.
+/// The field of the metadata hash with the format in which the store was created. Formats 1 and 2 did not write it.
 const BORN: &str = "born_format";
 
-/// The field of the description that holds the mark of a move.
+/// The field of the metadata hash that records a move of the data between stores.
 pub(crate) const MARK: &str = "move";
 
-/// Brings the library up to date and checks that the store belongs to this
-/// configuration.
+/// Makes the store ready for use with this configuration, and returns its identity.
+///
+/// `new` is set when the store is the target of a move, and supplies the identity that it takes over.
 pub(crate) async fn prepare(
     store: &RedisBackend,
     config: &PartitionConfig,
     new: Option<NewStore<'_>>,
 ) -> StoreResult<StoreIdentity> {
     config.validate().map_err(|error| StoreError::refused(format!("The partition counts are unusable: {error}.")))?;
+
+    // Check every primary and the stored metadata, without writing anything.
     let primaries = store.wire.topology().primaries.clone();
-    let mut wait = None;
+    let mut durability_wait = None;
     let mut without_library = Vec::new();
     for primary in &primaries {
         let server = server::ask(primary).await?;
-        refuse(server.obstacle(store.options.durability))?;
-        wait = server::wait_for(store.options.durability, &server, store.options.durability_timeout.as_millis());
+        fail_on(server.obstacle(store.options.durability))?;
+        durability_wait =
+            server::wait_for(store.options.durability, &server, store.options.durability_timeout.as_millis());
         server::try_wait(primary, &server, store.options.durability).await?;
+
         let functions = inspect::functions(primary).await?;
-        refuse(functions.obstacle())?;
-        // A full server refuses to load even a library that it has.
+        fail_on(functions.obstacle())?;
+        // Only load the library where it is missing: a server that is out of memory refuses even a reload.
         if functions.own == Own::Missing {
             without_library.push(primary);
         }
     }
-    let known = described(store, config).await?;
+    let existing = read_metadata(store, config).await?;
+
+    // Load the library first, because `set_up` calls one of its functions.
     for primary in without_library {
-        if let Some(error) =
-            store.wire.load_library(primary, Lane::Ownership).await.map_err(|cut| server::of_cut(&cut))?
-        {
+        let response = store.wire.load_library(primary, Lane::Ownership).await;
+        if let Some(error) = response.map_err(|cut| server::of_cut(&cut))? {
             return Err(server::refusal(&primary.address, &error));
         }
     }
-    let (store_id, version) = match known {
-        Some(known) => known,
+    let (store_id, version) = match existing {
+        Some(existing) => existing,
         None => set_up(store, config, new).await?,
     };
     store.wire.set_identity(store.keys.meta(), store_id);
-    store.set_prepared(*config, wait);
-    if version < upgrade::FORMAT_BEFORE_SWITCH || (known.is_some() && !unconverted(store, config).await?.is_empty()) {
+    store.set_prepared(*config, durability_wait);
+
+    // Convert an old format, or continue a conversion that was interrupted.
+    if version < upgrade::FORMAT_BEFORE_SWITCH || (existing.is_some() && !unconverted(store, config).await?.is_empty())
+    {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }
+
     let get = redis::cmd("HGET").arg(store.keys.meta()).arg(BORN).clone();
-    let born =
-        store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?.pop().unwrap_or(redis::Value::Nil);
+    let mut replies = store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?;
+    let born = replies.pop().unwrap_or(redis::Value::Nil);
     let born_format = Place::new("meta", &store.options.prefix).maybe_number(BORN, &born)?.unwrap_or(2);
     Ok(StoreIdentity { store_id, schema_version: version.max(upgrade::FORMAT_BEFORE_SWITCH), born_format })
 }
 
-fn refuse(obstacle: Option<Obstacle>) -> StoreResult<()> {
+fn fail_on(obstacle: Option<Obstacle>) -> StoreResult<()> {
     obstacle.map_or(Ok(()), |obstacle| Err(obstacle.into()))
 }
 
-/// Checks the store's description and returns its id and version, or `None` if the store is empty.
-async fn described(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<(Uuid, u32)>> {
+/// Validates the store's metadata and returns its id and version, or `None` if the store is empty.
+async fn read_metadata(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<(Uuid, u32)>> {
     let contents = inspect::contents(store, config).await?;
-    refuse(contents.obstacle(&store.options.prefix, config))?;
+    fail_on(contents.obstacle(&store.options.prefix, config))?;
     Ok(match contents {
         Contents::Store { store_id, version, .. } => Some((store_id, version)),
         _ => None,
     })
 }
 
+/// Writes the metadata of an empty store, and returns the stored id and version.
 async fn set_up(store: &RedisBackend, config: &PartitionConfig, new: Option<NewStore<'_>>) -> StoreResult<(Uuid, u32)> {
     let store_id = new.map_or_else(|| SystemEntropy::default().uuid(), |new| new.identity.store_id);
     let values = [
@@ -91,6 +105,7 @@ async fn set_up(store: &RedisBackend, config: &PartitionConfig, new: Option<NewS
         config.num_budget_partitions.to_string(),
         config.num_quota_partitions.to_string(),
     ];
+
     let mut call = Function::Setup.call(&[&store.keys.meta()]);
     for (field, value) in FIELDS.iter().zip(&values) {
         call.arg(field).arg(value);
@@ -101,6 +116,7 @@ async fn set_up(store: &RedisBackend, config: &PartitionConfig, new: Option<NewS
     }
     let how = How { lane: Lane::Ownership, repeatable: true, wait: None };
     store.wire.call(&how, Call::new(SYSTEM_TAG, vec![call])).await.read()?;
-    // Another node may have been faster: what stands there counts.
-    described(store, config).await?.ok_or_else(|| StoreError::busy("the store's description is not there yet"))
+
+    // Read the metadata back, because another node may have initialized the store first.
+    read_metadata(store, config).await?.ok_or_else(|| StoreError::busy("the store's description is not there yet"))
 }

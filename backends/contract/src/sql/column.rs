@@ -1,4 +1,4 @@
-//! Reads the values of a row, and names the place of one that does not parse.
+//! Reads typed values from a SQL row. An error names the table, row and column of the invalid value.
 
 use crate::{StoreError, StoreResult};
 use leasehold_core::codec;
@@ -99,7 +99,7 @@ impl<'r> Column<'r> {
         LaneId::try_new(self.text(index, "lane")?).map_err(|error| self.corrupt("lane", error))
     }
 
-    /// A number that the engine counts without a sign.
+    /// Reads an unsigned number from a signed column.
     pub fn count(&self, index: usize, column: &str) -> StoreResult<u64> {
         let number = self.int(index, column)?;
         u64::try_from(number).map_err(|error| self.corrupt(column, error))

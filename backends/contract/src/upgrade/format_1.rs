@@ -1,4 +1,5 @@
-//! Converts the waitpoints and signals of format 1, whose names begin with the waitpoint's id.
+//! Converts the waitpoints and signals of format 1. They were stored under the waitpoint's id, and later formats
+//! store them under their execution.
 
 use super::{Move, Row};
 use crate::{Backend, StoreResult, kept_name, kept_row};
@@ -39,7 +40,7 @@ impl Stored for OldDedup {
 
 type Owners = BTreeMap<WaitpointId, ExecutionId>;
 
-/// Returns the moves for the rows of one turn.
+/// Returns the moves that convert one batch of rows.
 pub(super) async fn convert(store: &dyn Backend, partition: Partition, rows: &[Row]) -> StoreResult<Vec<Move>> {
     let owners = owners(store, partition, rows).await?;
     let mut moves = Vec::new();
@@ -60,10 +61,12 @@ fn waitpoint_of(name: &[u8]) -> Option<WaitpointId> {
     Uuid::from_slice(name.get(1..17)?).ok().map(WaitpointId::from_uuid)
 }
 
+/// Looks up the execution of each row that only has a waitpoint id. The first pass has stored that mapping.
 async fn owners(store: &dyn Backend, partition: Partition, rows: &[Row]) -> StoreResult<Owners> {
     let lacking = rows.iter().filter(|(name, _)| matches!(name[..], [SIGNAL_BYTES | SIGNAL_DEDUP, ..]));
     let keys: Vec<RecordKey> =
         lacking.filter_map(|(name, _)| Some(WaitKey::WaitpointOwner(waitpoint_of(name)?).into())).collect();
+
     let mut owners = Owners::new();
     for keys in keys.chunks(crate::PAGE_MAX) {
         for record in store.load(partition, keys, &[]).await?.records {
@@ -75,6 +78,7 @@ async fn owners(store: &dyn Backend, partition: Partition, rows: &[Row]) -> Stor
     Ok(owners)
 }
 
+/// Returns the new records that replace one old row.
 fn successors(name: &[u8], bytes: &[u8], owners: &Owners) -> Result<Vec<WaitRecord>, EngineError> {
     let owner = |id| owners.get(&id).copied().ok_or_else(|| EngineError::corruption("signal", "waitpoint", "missing"));
     Ok(match name {

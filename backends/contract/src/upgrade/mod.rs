@@ -2,18 +2,18 @@
 //!
 //! # Model
 //!
-//! The switch changes no record and only bars older programs, so nodes of this program serve throughout.
-//! The conversion runs while no node serves:
+//! The switch changes no record and only locks out older versions, so nodes of this version keep serving. The
+//! conversion runs while no node serves:
 //!
-//! 1. Waits until no node of an older program lives, and shuts those programs out in the same step.
-//! 2. Moves waitpoints and signals of format 1 under their execution, partition by partition, in bounded turns.
+//! 1. Waits until no node of an older version is alive, and locks those versions out in the same step.
+//! 2. Moves the waitpoints and signals of format 1 under their execution, partition by partition, in batches.
 //! 3. Builds the indexes that the older format lacks, and marks the store as upgraded.
 //!
 //! # Failures
 //!
-//! Each turn is atomic and has no effect when repeated. The store itself shows the remaining work. A killed
-//! upgrade therefore goes on at the next start, and several may run at once without a lock. A record that
-//! cannot be read stays where it is and is logged.
+//! Each batch is atomic and idempotent, and the remaining work is derived from the store's contents. An interrupted
+//! upgrade therefore continues at the next start, and several may run at once without a lock. An unreadable record is
+//! logged and left in place.
 
 mod format_1;
 mod older_nodes;
@@ -28,10 +28,10 @@ use std::time::Duration;
 /// The format of a new store, and of one that is switched.
 pub const FORMAT: u32 = 7;
 
-/// The oldest format that this program serves beside older ones, until the [`switch`].
+/// The oldest format that this version can serve without a conversion, alongside older nodes, until the [`switch`].
 pub const FORMAT_BEFORE_SWITCH: u32 = 3;
 
-/// Records in one turn. The largest has 64 KiB.
+/// The number of records in one batch. Each has at most 64 KiB.
 pub const TURN_RECORDS: usize = 128;
 
 /// The least time between two reports of progress.
@@ -40,12 +40,12 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// The name and the bytes of a stored record.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// The records of one turn.
+/// One batch of records to convert.
 #[derive(Default)]
 pub struct Turn {
     /// The records. There may be none although more follow.
     pub rows: Vec<Row>,
-    /// The cursor of the next turn; `None` after the last.
+    /// The cursor of the next batch; `None` after the last.
     pub next: Option<Vec<u8>>,
 }
 
@@ -78,10 +78,10 @@ pub struct Remaining {
 /// The steps that a store provides for [`run`].
 #[async_trait]
 pub trait Upgrade: Backend {
-    /// Buries all nodes of programs that cannot serve beside this one, and bars those programs, atomically.
+    /// Atomically marks all nodes of incompatible versions as dead, and locks those versions out.
     ///
-    /// Returns no nodes once that is done. If an unburied node differs from every row of `gone`, it changes
-    /// nothing and returns all unburied nodes.
+    /// Returns an empty list on success. If a node that is not yet marked has no identical row in `gone`, it may be
+    /// alive: nothing changes then, and all unmarked nodes are returned.
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>>;
 
     /// Returns the partitions with records to convert. No older program can write to them afterwards.
@@ -95,7 +95,7 @@ pub trait Upgrade: Backend {
         cursor: Option<&[u8]>,
     ) -> StoreResult<Turn>;
 
-    /// Applies the moves atomically. A late repeat must not undo what a node has written since.
+    /// Applies the moves atomically. A late retry must not overwrite what a node has written since.
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()>;
 
     /// Builds the indexes that the store keeps for each partition.
@@ -105,22 +105,22 @@ pub trait Upgrade: Backend {
     async fn finish(&self) -> StoreResult<()>;
 }
 
-/// Waits until no node of an older program lives, and gives a prepared store [`FORMAT`]. Idempotent.
+/// Waits until no older node is alive, and upgrades a prepared store to [`FORMAT`]. Idempotent.
 pub async fn switch(store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
     switch_if_below(FORMAT, store, clock).await
 }
 
-/// [`switch`], unless the store has at least this format, or gets it from an older program during the wait.
+/// Like [`switch`], but stops once the store has at least the format `least`, even if an older version upgraded it.
 pub async fn switch_if_below(least: u32, store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
     let mut older = OlderNodes::default();
     while store.format().await? < least {
-        let unburied = store.switch_format(&older.gone).await?;
-        if unburied.is_empty() {
+        let nodes = store.switch_format(&older.gone).await?;
+        if nodes.is_empty() {
             let format = store.format().await?;
             tracing::info!(format, "the store is switched");
             return Ok(());
         }
-        older.wait(unburied, store, clock).await?;
+        older.wait(nodes, store, clock).await?;
     }
     Ok(())
 }
@@ -129,15 +129,17 @@ pub async fn switch_if_below(least: u32, store: &dyn Backend, clock: &dyn Clock)
 pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Clock) -> StoreResult<()> {
     let mut older = OlderNodes::default();
     loop {
-        let unburied = store.shut_out(&older.gone).await?;
-        if unburied.is_empty() {
+        let nodes = store.shut_out(&older.gone).await?;
+        if nodes.is_empty() {
             break;
         }
-        older.wait(unburied, store, clock).await?;
+        older.wait(nodes, store, clock).await?;
     }
+
     let partitions = store.unconverted(config).await?;
     tracing::info!(partitions = partitions.len(), "upgrading the store");
-    let (mut records, mut reported) = (0, clock.monotonic());
+    let mut records = 0;
+    let mut reported_at = clock.monotonic();
     for (done, &partition) in partitions.iter().enumerate() {
         for kinds in format_1::PASSES {
             let mut cursor = None;
@@ -148,11 +150,13 @@ pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Cloc
                     store.apply_moves(partition, &moves).await?;
                     tracing::debug!(%partition, records = turn.rows.len(), "a turn of the upgrade is stored");
                 }
+
                 records += turn.rows.len();
-                if clock.monotonic() >= reported + REPORT_EVERY {
+                if clock.monotonic() >= reported_at + REPORT_EVERY {
                     tracing::info!(partitions = done, of = partitions.len(), records, "converted so far");
-                    reported = clock.monotonic();
+                    reported_at = clock.monotonic();
                 }
+
                 cursor = turn.next;
                 if cursor.is_none() {
                     break;
@@ -161,6 +165,7 @@ pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Cloc
         }
         store.finish_partition(partition).await?;
     }
+
     tracing::info!(records, "all records are converted; completing the indexes");
     store.finish().await?;
     tracing::info!("the store is upgraded");

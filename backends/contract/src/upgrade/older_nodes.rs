@@ -1,39 +1,41 @@
-//! Waits for the nodes of older programs, which hold an upgrade back.
+//! Waits for nodes of older versions to stop, because they block an upgrade of the store.
 
 use crate::{Backend, Clock, NodeRow, Silence, StoreResult};
 use leasehold_core::ids::NodeId;
 use std::time::Duration;
 
-/// The pause between two looks at older nodes.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// The pause between two checks for older nodes.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The default node lease of older programs.
 const OLDER_LEASE: Duration = Duration::from_secs(15);
 
-/// The older nodes at the last look.
+/// The older nodes as of the last check.
 #[derive(Default)]
 pub(super) struct OlderNodes {
-    /// The unburied nodes that count as gone.
+    /// The nodes that have stopped, but are not yet marked as dead in the store.
     pub gone: Vec<NodeRow>,
-    /// The live nodes. The log has named them.
+    /// The live nodes for which a warning has been logged.
     named: Vec<NodeId>,
     silence: Silence,
 }
 
 impl OlderNodes {
-    /// Sorts the nodes into gone and live ones. Pauses if any lives.
-    pub async fn wait(&mut self, unburied: Vec<NodeRow>, store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
+    /// Records which nodes are gone, and sleeps for one interval if any is still alive.
+    pub async fn wait(&mut self, nodes: Vec<NodeRow>, store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
         let now = store.now().await?;
-        let silent = self.silence.dead(&unburied, now, clock.monotonic(), OLDER_LEASE);
+        let silent = self.silence.dead(&nodes, now, clock.monotonic(), OLDER_LEASE);
         let is_gone = |row: &NodeRow| store.exclusive() || row.expires_at <= now || silent.contains(&row.node);
         let living: Vec<NodeRow>;
-        (self.gone, living) = unburied.into_iter().partition(is_gone);
+        (self.gone, living) = nodes.into_iter().partition(is_gone);
+
         for row in living.iter().filter(|row| !self.named.contains(&row.node)) {
             tracing::warn!(node = %row.node, "the upgrade of the store waits for a node of an older program; stop it");
         }
         self.named = living.iter().map(|row| row.node).collect();
+
         if !living.is_empty() {
-            clock.sleep(LOOK_EVERY).await;
+            clock.sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }

@@ -1,11 +1,11 @@
-//! `admit`: turn what an outside writer left in the inbox into an execution.
+//! `admit`: turns an inbox entry into an execution. Applications insert these entries in their own database
+//! transactions.
 //!
-//! It is `create_execution` decided later, and the entry leaves the inbox in
-//! the same commit. Whatever the entry says, it leaves. One that a rule refuses
-//! becomes a failed execution with its id and its payload, because its writer
-//! has that id. Any refusal is also an event and a finding.
+//! This is a deferred `create_execution`. The same commit deletes the entry, even if the create is refused. A refused
+//! create is stored as a failed execution with the same id and payload, because the application already has that id.
+//! Every refusal also produces an event and a finding.
 //!
-//! The state of a lane refuses no entry, because its writer has committed.
+//! A draining or disabled lane still accepts the entry, because the application's transaction has committed.
 
 use super::create_execution::Writer;
 use super::{CreateExecution, CreateOutcome, Decide, losses, mailbox, text};
@@ -30,10 +30,10 @@ pub struct Admit {
     create: Result<CreateExecution, EngineError>,
 }
 
-/// Answer of `admit`. The entry has left the inbox either way.
+/// Outcome of `admit`. The entry is deleted from the inbox in both cases.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum AdmitOutcome {
-    /// It became an execution, or its key or id stands for one already.
+    /// The entry became an execution, or one with its idempotency key or id already exists.
     Admitted(CreateOutcome),
     /// It cannot run as it was written.
     Refused {
@@ -43,8 +43,7 @@ pub enum AdmitOutcome {
 }
 
 impl Admit {
-    /// The entry of this number, which says that `create` makes this
-    /// execution.
+    /// Decodes an inbox entry. A decoding error is kept in the command, so that the entry is still deleted.
     pub fn new(number: i64, execution_id: ExecutionId, create: &[u8]) -> Self {
         let create = inbox::decode(create).and_then(|create| {
             if create.execution_id == execution_id {
@@ -80,14 +79,17 @@ impl Decide for Admit {
             Ok(create) => create.create(view, context, Writer::Committed).map_err(|rejection| rejection.error),
             Err(error) => Err(error.clone()),
         };
+
         let outcome = match created {
             Ok(outcome) => AdmitOutcome::Admitted(outcome),
             Err(error) => {
+                // Discard whatever the refused create has staged.
                 view.take_back();
                 let create = self.create.as_ref().ok();
                 if create.is_some_and(|create| store_failed(view, context, create, &error).is_err()) {
                     view.take_back();
                 }
+
                 let names = create.map(|create| (&create.namespace, &*create.execution_kind));
                 losses::note_create(view, self.execution_id, names, &error, context.now)?;
                 let fact = Fact::CreateRefused { code: error.code().to_owned(), message: error.to_string() };
@@ -95,6 +97,7 @@ impl Decide for Admit {
                 AdmitOutcome::Refused { error }
             }
         };
+
         view.leave_inbox(self.number);
         Ok(outcome)
     }
@@ -108,7 +111,7 @@ fn store_failed(
     error: &EngineError,
 ) -> Result<(), Rejection> {
     let has_kind = text::name("execution_kind", &refused.execution_kind).is_ok();
-    let bare = CreateExecution {
+    let sanitized = CreateExecution {
         execution_kind: if has_kind { refused.execution_kind.clone() } else { CREATE_REFUSED.into() },
         payload_encoding: refused.payload_encoding.clone().filter(|label| text::label("encoding", label).is_ok()),
         creator_identity: text::fitted(&refused.creator_identity, text::KIND_BYTES_MAX).into(),
@@ -119,7 +122,8 @@ fn store_failed(
         execution_deadline_at: None,
         ..refused.clone()
     };
-    if let CreateOutcome::Created { execution_id, .. } = bare.create(view, context, Writer::Committed)? {
+
+    if let CreateOutcome::Created { execution_id, .. } = sanitized.create(view, context, Writer::Committed)? {
         let reason = format!("its create was refused, and a replay would run it without its options: {error}");
         mailbox::fail_unrun(view, context, execution_id, CREATE_REFUSED, reason)?;
     }

@@ -1,4 +1,5 @@
-//! `age`: moves an execution that has waited long to the front of its queue, for one claim.
+//! `age`: moves an execution that has waited a long time to the front of its queue, so that work with a higher
+//! priority cannot starve it. The boost lasts for one claim.
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject};
@@ -13,7 +14,7 @@ use std::sync::Arc;
 pub struct Age(pub ExecutionId);
 
 impl Age {
-    /// The time for which an execution keeps strictly to its priority.
+    /// The time that an execution must wait before it may be aged.
     pub const YOUNG_MS: u64 = 5 * 60_000;
 
     /// Returns true if the execution may be aged.

@@ -29,7 +29,9 @@ impl Step for StoreApiKey {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<(), Halt> {
-        let (view, key) = (&mut view.view, &self.key);
+        let view = &mut view.view;
+        let key = &self.key;
+
         if let Some(taken) = view.named::<ApiKeyName>(&ApiKeyName::key_of(&key.name)) {
             let detail = format!("name: the key {} exists; rotate it, revoke it, or choose another name", taken.name);
             return Err(EngineError::invalid_input(detail).into());
@@ -37,6 +39,7 @@ impl Step for StoreApiKey {
         if view.named::<ApiKey>(&key.key()).is_some() {
             return Err(EngineError::invalid_input("the random id of the key is taken; try again").into());
         }
+
         view.put_named(ApiKeyName { name: key.name.clone(), id: key.id, namespace: key.namespace.clone() });
         view.put_named(key.clone());
         Ok(())
@@ -57,9 +60,9 @@ pub enum ApiKeyChange {
     },
     /// Deletes it.
     Revoke,
-    /// Notes the hour of a use.
+    /// Records the hour in which the key was last used.
     Use,
-    /// Changes its terms. Its sender checks for format 5.
+    /// Changes the key's settings. The sender must check that the store has format 5.
     Update(Box<UpdateApiKey>),
 }
 
@@ -82,8 +85,10 @@ impl Step for ChangeApiKey {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Option<Arc<ApiKey>>, Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
+        let view = &mut view.view;
+        let now = on.context.now;
         let Some(old) = view.named::<ApiKey>(&ApiKey::key_of(self.id)) else { return Ok(None) };
+
         let mut key = (*old).clone();
         match self.change {
             ApiKeyChange::Revoke => {
@@ -97,10 +102,12 @@ impl Step for ChangeApiKey {
             ApiKeyChange::Update(ref args) => args.clone().apply(&mut key, now)?,
             ApiKeyChange::Use => key.used_at = key.new_use(now).or(key.used_at),
             ApiKeyChange::Rotate { digest, grace_ms, expires_at } => {
-                // A new life is for the new secret. The replaced one never outlives the expiry that it had.
+                // A new expiry applies only to the new secret. The old secret never works past its original expiry.
                 let until = now.plus(grace_ms).min(key.expires_at.unwrap_or(TimestampMs(i64::MAX)));
                 key.former = (now < until).then_some(FormerSecret { digest: key.digest, until });
-                (key.digest, key.generation, key.rotated_at) = (digest, key.generation.wrapping_add(1), Some(now));
+                key.digest = digest;
+                key.generation = key.generation.wrapping_add(1);
+                key.rotated_at = Some(now);
                 key.expires_at = expires_at.or(key.expires_at);
                 if key.has_expired(now) {
                     return Err(
@@ -109,6 +116,7 @@ impl Step for ChangeApiKey {
                 }
             }
         }
+
         if key != *old {
             view.put_named(key.clone());
         }
@@ -131,15 +139,15 @@ impl Step for EndLogin {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let none = EndedLogins::new(self.issuer);
-        let mut logins = view.view.named::<EndedLogins>(&none.key()).map_or(none, Arc::unwrap_or_clone);
+        let empty = EndedLogins::new(self.issuer);
+        let mut logins = view.view.named::<EndedLogins>(&empty.key()).map_or(empty, Arc::unwrap_or_clone);
         logins.insert(self.expires_at, on.context.now);
         view.view.put_named(logins);
         Ok(())
     }
 }
 
-/// Stores the signing secret, unless the store has one. The outcome is the one that it has afterwards.
+/// Stores the signing secret, unless the store already has one. Returns the secret that is now stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SeedSigningSecret {
     /// The secret.

@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// The most frames of one append, and the most bytes of their payloads and labels.
+/// The maximum number of frames in one append.
 const FRAMES_MAX: usize = 256;
+/// The maximum total size of their payloads and labels.
 const BYTES_MAX: usize = 128 << 10;
 
 /// The most best-effort frames that a worker may keep.
@@ -58,7 +59,7 @@ pub struct AppendFrameOutcome {
     pub summary_version: Option<u64>,
 }
 
-/// The digest of the frames of a stream's last numbered append. It tells a repeat from another append.
+/// The digest of a stream's last numbered append. It distinguishes a retry from a reused sequence number.
 #[derive(Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 struct AppendDigest(u64);
 
@@ -70,7 +71,7 @@ const fn outcome(stream_id: FrameId, summary_version: Option<u64>) -> AppendFram
     AppendFrameOutcome { stream_id, frame_count: stream_id.seq, summary_version }
 }
 
-fn at_most(field: &str, bytes: usize, max: usize) -> Result<(), EngineError> {
+fn check_size(field: &str, bytes: usize, max: usize) -> Result<(), EngineError> {
     if bytes <= max {
         return Ok(());
     }
@@ -89,10 +90,12 @@ impl AppendFrame {
         if !(1..=FRAMES_MAX).contains(&self.frames.len()) {
             return Err(EngineError::invalid_input(format!("frames: {}, give 1 to {FRAMES_MAX}", self.frames.len())));
         }
-        let (mut payloads, mut bytes) = (Vec::new(), 0);
+
+        let mut payloads = Vec::new();
+        let mut bytes = 0;
         for frame in &self.frames {
             let payload = frame.encoding.bytes(&frame.payload)?;
-            at_most("payload", payload.len(), FRAME_BYTES_MAX)?;
+            check_size("payload", payload.len(), FRAME_BYTES_MAX)?;
             for (field, label) in [("frame_type", &frame.frame_type), ("correlation_id", &frame.correlation_id)] {
                 text::optional(text::label, field, label.as_deref())?;
                 bytes += label.as_ref().map_or(0, String::len);
@@ -108,10 +111,12 @@ impl AppendFrame {
             bytes += payload.len();
             payloads.push(payload);
         }
-        at_most("frames", bytes, BYTES_MAX).map(|()| payloads)
+
+        check_size("frames", bytes, BYTES_MAX)?;
+        Ok(payloads)
     }
 
-    /// Digests all that readers see of the frames.
+    /// Hashes every part of the frames that readers can see.
     fn digest(&self, payloads: &[Vec<u8>]) -> AppendDigest {
         let parts = self.frames.iter().zip(payloads).flat_map(|(frame, payload)| {
             let correlation_id = frame.correlation_id.as_deref().unwrap_or_default();
@@ -122,7 +127,8 @@ impl AppendFrame {
 
     /// Returns the execution if the caller holds its lease.
     fn held(&self, view: &mut View<'_>, context: &Context) -> Result<Arc<Execution>, Rejection> {
-        let (id, fence) = (self.execution_id, self.fence.into());
+        let id = self.execution_id;
+        let fence = self.fence.into();
         let held =
             fencing::validate(view, context, id, &fence, &Source::LeaseHolder, Override::Nobody, OnLapse::Report);
         held.map(|held| held.execution).map_err(|rejection| match rejection.error {
@@ -151,6 +157,7 @@ impl AppendFrame {
         if patches.is_empty() {
             return Ok(None);
         }
+
         let before = view.named::<StreamSummary>(&stream.key(KeptKind::StreamSummary));
         let summary = before.unwrap_or_else(|| Arc::new(StreamSummary::new(stream, now))).patched(&patches, now)?;
         let version = summary.version;
@@ -167,6 +174,7 @@ impl Decide for AppendFrame {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<AppendFrameOutcome, Rejection> {
         let payloads = self.payloads()?;
         let execution = self.held(view, context)?;
+
         let stream = StreamId { execution_id: execution.id, attempt_index: execution.current_attempt_index() };
         let head = if execution.has_stream() {
             view.named::<StreamHead>(&stream.key(KeptKind::StreamHead))
@@ -178,6 +186,8 @@ impl Decide for AppendFrame {
             None
         };
         let mut head = head.map_or_else(|| StreamHead::new(stream), Arc::unwrap_or_clone);
+
+        // A retry returns the first call's outcome. Sequence numbers are only compared within one lease.
         let digest = self.sequence.map(|_| self.digest(&payloads));
         if let Some((epoch, last, ..)) = head.numbered
             && (epoch, Some(last)) == (self.fence.lease_epoch, self.sequence)
@@ -196,6 +206,7 @@ impl Decide for AppendFrame {
                 return Err(EngineError::invalid_input(format!("sequence: {sequence} is behind {last}")).into());
             }
         }
+
         let version = self.summarize(view, stream, &payloads, context.now)?;
         let policy = execution.spec.policy.as_ref().and_then(|policy| policy.stream_policy.as_ref());
         let maxlen = policy.map(|policy| policy.retention_maxlen).filter(|maxlen| *maxlen > 0);
@@ -203,12 +214,15 @@ impl Decide for AppendFrame {
         for (frame, payload) in self.frames.iter().zip(payloads) {
             view.put_new(Arc::new(head.push(frame, payload, maxlen, context.now)).into_record());
         }
+
+        // Each mode has its own track of frames. Those from `stored` up to `first` are trimmed but not yet deleted.
         for (mode, track) in StreamMode::ALL.iter().zip(&mut head.tracks) {
             let until = track.first.min(track.stored + DELETES_MAX);
-            for place in std::mem::replace(&mut track.stored, until)..until {
-                view.delete_unread(Arc::new(StoredFrame::empty(stream, *mode, place)).into_record());
+            for position in std::mem::replace(&mut track.stored, until)..until {
+                view.delete_unread(Arc::new(StoredFrame::empty(stream, *mode, position)).into_record());
             }
         }
+
         let id = head.last_id();
         if let Some(sequence) = self.sequence {
             head.numbered = Some((self.fence.lease_epoch, sequence, id, version));

@@ -1,4 +1,4 @@
-//! Appends entries to the audit, adds their outcomes, and removes the old ones.
+//! Maintains the audit log: appends an entry before a call, adds the outcome afterwards, and removes old entries.
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject};
@@ -23,7 +23,7 @@ const TRIM_DELAY_MS: u64 = 3_600_000;
 pub struct BeginAudit {
     /// The call.
     pub call: AuditCall,
-    /// The change that it asks for. Its sender checks for format 5.
+    /// The change that the call requests. The sender must check that the store has format 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
 }
@@ -34,21 +34,28 @@ impl Step for BeginAudit {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<AuditId, Halt> {
-        let (view, at) = (&mut view.view, on.context.now);
+        let view = &mut view.view;
+        let at = on.context.now;
         let mut range = range(view);
+
+        // An empty log has no trim timer.
         if range.removed == range.last {
             trim_at(view, at.plus(AUDIT_KEEP_MS + TRIM_DELAY_MS))?;
         }
+
         range.last += 1;
-        let (id, call) = (AuditId(range.last), self.call.cleaned());
+        let id = AuditId(range.last);
+        let call = self.call.cleaned();
         let mut entry = AuditEntry { id, at, call, end: None, extensions: Extensions::default() };
         if let Some(text) = &self.detail {
             entry.extensions.set(&AuditDetail { text: AuditDetail::clean(text) })?;
         }
+
         if range.last - range.removed > AUDIT_ENTRIES_MAX {
             range.removed += 1;
             view.delete_unread(AuditEntry::hollow(AuditId(range.removed)));
         }
+
         view.notify(at, Notice::AuditBegan(entry.notice()));
         view.put_new(Arc::new(entry).into_record());
         view.put_named(range);
@@ -56,7 +63,7 @@ impl Step for BeginAudit {
     }
 }
 
-/// Adds the outcome to an entry. It does nothing if the entry is gone or has one.
+/// Adds the outcome to an entry. Does nothing if the entry was removed or already has an outcome.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EndAudit {
     /// The entry.
@@ -71,7 +78,8 @@ impl Step for EndAudit {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
+        let view = &mut view.view;
+        let now = on.context.now;
         if let Some(open) = view.named::<AuditEntry>(&AuditEntry::key_of(self.id)).filter(|entry| entry.end.is_none()) {
             let entry = AuditEntry { end: Some((now, AuditCall::clean(&self.outcome))), ..(*open).clone() };
             view.notify(now, Notice::AuditEnded(entry.notice()));
@@ -91,13 +99,16 @@ impl Step for TrimAudit {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
-        let (mut range, mut next) = (range(view), now);
+        let view = &mut view.view;
+        let now = on.context.now;
+        let mut range = range(view);
+        let mut next_trim = now;
+
         for number in range.removed + 1..=range.last.min(range.removed + TRIM_MAX) {
             let key = AuditEntry::key_of(AuditId(number));
             match view.named::<AuditEntry>(&key).map(|entry| entry.at.plus(AUDIT_KEEP_MS)) {
                 Some(end) if now < end => {
-                    next = end.plus(TRIM_DELAY_MS);
+                    next_trim = end.plus(TRIM_DELAY_MS);
                     break;
                 }
                 Some(_) => view.set(key, None),
@@ -105,8 +116,9 @@ impl Step for TrimAudit {
             }
             range.removed = number;
         }
+
         if range.removed < range.last {
-            trim_at(view, next)?;
+            trim_at(view, next_trim)?;
         }
         view.put_named(range);
         Ok(())

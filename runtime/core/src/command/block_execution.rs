@@ -86,9 +86,9 @@ impl AdmissionBlock {
 pub struct BlockExecution {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// Why it is kept back.
+    /// Why the execution is blocked.
     pub reason: AdmissionBlock,
-    /// More for people; at most [`text::REASON_BYTES_MAX`] bytes.
+    /// A human-readable explanation; at most [`text::REASON_BYTES_MAX`] bytes.
     pub detail: Option<String>,
 }
 
@@ -121,6 +121,7 @@ impl Decide for BlockExecution {
         if execution.live_grant(context.now).is_some() {
             return Err(StateKind::GrantAlreadyExists.into());
         }
+
         let mut next = (*execution).clone();
         next.grant = None;
         next.blocked_at = Some(context.now);
@@ -173,6 +174,7 @@ impl Decide for UnblockExecution {
         if !blocked || self.expected_reason.is_some_and(|reason| reason != vector.blocking_reason()) {
             return Err(ContentionKind::ExecutionNotEligible.into());
         }
+
         let mut next = (*execution).clone();
         next.blocked_at = None;
         next.blocking_detail = None;

@@ -1,4 +1,7 @@
-//! `keep_bulk` stores the progress of bulk jobs, and `act_in_bulk` changes one execution for a job.
+//! Commands for bulk jobs, which cancel, replay or reprioritize every execution that matches a filter.
+//!
+//! A job works in batches, called turns. `keep_bulk` stores the targets of the next batch in the system partition,
+//! and `act_in_bulk` then changes each target in its own partition.
 
 use super::flow::{FlowView, Halt, On, member_step};
 use super::replay_execution::ReplayAmongMany;
@@ -20,7 +23,7 @@ use crate::steps::ChildRole;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Arguments of `act_in_bulk`. Answers true if the job has changed the execution, now or before.
+/// Arguments of `act_in_bulk`. Returns true if the job has changed the execution, in this call or an earlier one.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ActInBulk {
     /// The job.
@@ -39,23 +42,29 @@ impl Step for ActInBulk {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
-        let (bulk_id, order, execution_id) = (self.job.bulk_id, &self.job.order, self.target.execution_id);
+        let bulk_id = self.job.bulk_id;
+        let order = &self.job.order;
+        let execution_id = self.target.execution_id;
+
         let Some(execution) = view.view.find_execution(execution_id) else { return Ok(false) };
         if self.job.has_changed(&execution) {
             return Ok(true);
         }
+        // The execution may have changed since the search found it.
         let has_moved_on = execution.replay_count != self.target.replay_count || !order.filter.matches(&execution);
         if has_moved_on || order.priority == Some(execution.priority) {
             return Ok(false);
         }
-        // A cancel of many is what starts undos, so it must not stop them.
+        // Cancelling workflows starts their undos, so the same job must not cancel those undos.
         if order.action == BulkAction::Cancel && execution.parent()?.is_some_and(|link| link.role == ChildRole::Undo) {
             return Ok(false);
         }
+
         let by = format!("bulk job {bulk_id}");
         match order.action {
             BulkAction::Cancel => {
-                let (source, fence) = (CommandSource::OperatorOverride, FenceTriple::default());
+                let source = CommandSource::OperatorOverride;
+                let fence = FenceTriple::default();
                 let reason = order.reason.clone().unwrap_or(by);
                 let notice = Notice::CancelRequested { reason: reason.clone(), source: source.as_str().to_owned() };
                 member_step::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
@@ -72,6 +81,8 @@ impl Step for ActInBulk {
                 member_step::decide(&ChangePriority { execution_id, new_priority }, view, on)?;
             }
         }
+
+        // The mark prevents a retried batch from changing the execution twice.
         let mut marked = Arc::unwrap_or_clone(view.view.execution(execution_id)?);
         marked.extras.change(|extras| extras.bulk_id = Some(bulk_id));
         view.view.put_execution(Arc::new(marked));
@@ -79,14 +90,14 @@ impl Step for ActInBulk {
     }
 }
 
-/// The results of one turn of a job.
+/// The results of one batch of a job.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BulkTurn {
-    /// The job's count of turns when this one began.
+    /// The number of batches that the job had finished when this one began.
     pub number: u64,
-    /// The answer of `act_in_bulk` for each stored target.
+    /// The outcome of `act_in_bulk` for each stored target.
     pub acted: Vec<Result<bool, EngineError>>,
-    /// The next targets and the place after them, or the lasting failure of the search.
+    /// The next targets and the cursor after them, or the error with which the search failed permanently.
     pub found: Result<(Vec<Target>, Option<Place>), EngineError>,
     /// The flows of those targets that their replay leaves incomplete. It needs format 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,14 +107,14 @@ pub struct BulkTurn {
     pub last_message: Option<MessageOrder>,
 }
 
-/// Arguments of `keep_bulk`. Answers with the jobs concerned.
+/// Arguments of `keep_bulk`. Returns the affected jobs.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub enum KeepBulk {
-    /// Stores a new job. A repeat finds the first.
+    /// Stores a new job. A retry returns the stored job.
     Start(Arc<BulkJob>),
-    /// Lets a job take no further targets.
+    /// Stops a job after its current batch.
     Cancel(BulkId),
-    /// Counts a turn and stores the next targets.
+    /// Records the results of a batch and stores the next targets.
     Advance(BulkId, BulkTurn),
     /// Reads the jobs that have not ended.
     ReadOpen,
@@ -123,10 +134,13 @@ impl Step for KeepBulk {
             Self::Cancel(bulk_id) => (*bulk_id, None),
             Self::Advance(bulk_id, turn) => (*bulk_id, Some(turn)),
         };
+
         let stored = view.named::<BulkJob>(&BulkJob::key_of(bulk_id)).ok_or_else(|| bulk::unknown(bulk_id))?;
+        // Comparing the batch number keeps a retry from being counted twice.
         if !stored.state.is_open() || turn.is_some_and(|turn| turn.number != stored.turn) {
             return Ok(vec![stored]);
         }
+
         let mut job = Arc::unwrap_or_clone(stored);
         match turn {
             Some(turn) => advance(&mut job, turn)?,
@@ -137,6 +151,7 @@ impl Step for KeepBulk {
             BulkState::Running if job.targets.is_empty() && job.next.is_none() => BulkState::Completed,
             state => state,
         };
+
         if !job.state.is_open() {
             job.ended_at = Some(on.context.now);
             roll.open.retain(|id| *id != bulk_id);
@@ -147,6 +162,7 @@ impl Step for KeepBulk {
     }
 }
 
+/// Stores a new job and adds it to the list of jobs. A full list drops its oldest finished job.
 fn start(view: &mut View<'_>, mut roll: BulkRoll, job: &Arc<BulkJob>) -> Result<Arc<BulkJob>, EngineError> {
     if let Some(first) = view.named::<BulkJob>(&job.key()) {
         let differs = || EngineError::invalid_input("bulk_id: a job with other arguments has this id");
@@ -156,6 +172,7 @@ fn start(view: &mut View<'_>, mut roll: BulkRoll, job: &Arc<BulkJob>) -> Result<
         let max = RUNNING_MAX as u64;
         return Err(EngineError::ResourceExhausted { pool: "bulk_jobs", max, retry_after_ms: Some(1000) });
     }
+
     if roll.kept.len() >= KEPT_MAX
         && let Some(oldest) = roll.kept.iter().position(|id| !roll.open.contains(id))
     {
@@ -168,6 +185,7 @@ fn start(view: &mut View<'_>, mut roll: BulkRoll, job: &Arc<BulkJob>) -> Result<
     Ok(job.clone())
 }
 
+/// Adds the results of a batch to the job's counters, and sets the next targets unless the job is stopping.
 fn advance(job: &mut BulkJob, turn: &BulkTurn) -> Result<(), EngineError> {
     let shown = |error: &EngineError| text::fitted(&error.to_string(), text::KIND_BYTES_MAX);
     job.turn += 1;
@@ -183,6 +201,7 @@ fn advance(job: &mut BulkJob, turn: &BulkTurn) -> Result<(), EngineError> {
             }
         }
     }
+
     match &turn.found {
         _ if job.state == BulkState::Stopping => {}
         Ok((targets, next)) => {
@@ -200,7 +219,10 @@ fn advance(job: &mut BulkJob, turn: &BulkTurn) -> Result<(), EngineError> {
                 job.extensions.set(&all)?;
             }
         }
-        Err(error) => (job.state, job.error) = (BulkState::Failed, Some(shown(error))),
+        Err(error) => {
+            job.state = BulkState::Failed;
+            job.error = Some(shown(error));
+        }
     }
     Ok(())
 }

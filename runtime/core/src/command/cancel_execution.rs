@@ -1,7 +1,7 @@
-//! `cancel_execution`: end an execution that has not ended, whatever it does.
+//! `cancel_execution`: cancels an unfinished execution in any state.
 //!
-//! Cancelling has no expiry check: a worker whose lease lapsed may still
-//! cancel, as long as nobody reclaimed the execution.
+//! The lease's expiry is not checked. A worker whose lease has expired may still cancel, as long as nobody has
+//! reclaimed the execution.
 
 use super::fencing::{self, FenceTriple, Source};
 use super::{Decide, leasing, standing, text};
@@ -15,22 +15,20 @@ use std::sync::Arc;
 
 /// Arguments of `cancel_execution`.
 ///
-/// Refused, in this order, with `invalid_input` (texts),
-/// `execution_not_found`, `execution_not_active` (ended otherwise than
-/// cancelled), `partial_fence_triple`; a worker moreover with
-/// `fence_required`, `execution_not_active` (it holds nothing any more) and
-/// `lease_revoked`; whoever gives a fence and is no operator with
-/// `stale_lease`.
+/// Refused, in this order, with `invalid_input` (reason or source), `execution_not_found`, `execution_not_active`
+/// (finished with another outcome) and `partial_fence_triple`. A worker may also get `fence_required`,
+/// `execution_not_active` (no lease) and `lease_revoked`. Any caller but an operator gets `stale_lease` for an
+/// outdated fence.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CancelExecution {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// For people; at most [`text::REASON_BYTES_MAX`] bytes.
+    /// A human-readable reason; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: String,
     /// The requester; a custom name takes at most [`text::KIND_BYTES_MAX`] bytes.
     pub source: Source,
-    /// Proof of the lease. A worker needs it; from others it restricts the
-    /// cancellation to that lease; an operator's is not looked at.
+    /// Proof of the lease. It is required from a worker and ignored from an operator. For other callers it restricts
+    /// the cancellation to that lease.
     pub fence: FenceTriple,
 }
 
@@ -62,6 +60,7 @@ impl CancelExecution {
                 return Err(StateKind::LeaseRevoked.into());
             }
         }
+
         let current = execution.lease.as_ref().filter(|_| vector.is_active()).map(crate::record::Lease::fence);
         let stale = current.is_some() && fence.is_some() && current != fence;
         if stale && self.source != Source::OperatorOverride {
@@ -79,6 +78,7 @@ impl Decide for CancelExecution {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Cancelled, Rejection> {
         text::reason("reason", &self.reason)?;
         text::label("source", self.source.as_str())?;
+
         let execution = view.execution(self.execution_id)?;
         let done = Cancelled { execution_id: self.execution_id, public_state: PublicState::Cancelled };
         if execution.vector().terminal_outcome() == TerminalOutcome::Cancelled {
@@ -88,8 +88,10 @@ impl Decide for CancelExecution {
             return Err(fencing::not_active(&execution).into());
         }
         self.require_authority(&execution)?;
+
         let now = context.now;
         let mut next = (*execution).clone();
+        // Save any hold or start date for a replay, before `terminate` clears them.
         standing::keep(view, &mut next, now)?;
         let why = format!("cancelled: {}", self.reason);
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedCancelled, Some(&why), None, now);
@@ -98,6 +100,7 @@ impl Decide for CancelExecution {
             "" => self.execution_id.to_string(),
             source => source.to_owned(),
         });
+
         leasing::release(view, &mut next, "cancelled", now);
         leasing::terminate(view, &mut next, TerminalOutcome::Cancelled, self.source == Source::FlowCascade, now);
         view.put_execution(Arc::new(next));

@@ -12,14 +12,15 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// The time for which a cut-off waits for children that are still on their way between partitions.
+/// The lifetime of a cut-off, which must also catch children that are still in transit between partitions.
 const KEPT_MS: u64 = 86_400_000;
 
-/// A timer that fires later than this has met an outage, which has held those children up too.
+/// A timer that fires later than this was delayed by an outage. Children in transit were delayed too, so the cut-off
+/// is kept for another day.
 const LATE_MS: u64 = 60_000;
 
-/// Stores a cancel with the timer that removes it, in place of an earlier one.
-fn keep(
+/// Stores a cancellation and the timer that removes it, replacing any earlier one for the group.
+fn store_with_timer(
     view: &mut View<'_>,
     partition: Partition,
     mut cancel: GroupCancel,
@@ -30,6 +31,7 @@ fn keep(
     if let Some(old) = view.named::<GroupCancel>(&key) {
         view.cancel_timer(old.kept_until, &timer_name);
     }
+
     cancel.kept_until = cancel.cut_off.max(now).plus(KEPT_MS);
     let forget = StoredCommand::of(&ForgetCutOff { partition, key })?;
     view.set_timer(Timer::new(cancel.kept_until, &timer_name, forget));
@@ -37,9 +39,9 @@ fn keep(
     Ok(())
 }
 
-/// Stores a cancel in one partition, and answers with the cut-off in force there.
+/// Stores a cancellation in one partition, and returns the cut-off that now applies there.
 ///
-/// The system partition gets each cancel first, and moves it behind the one before.
+/// The system partition receives each cancellation first, and ensures that a group's cut-offs strictly increase.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StoreCutOff {
     /// The partition.
@@ -64,7 +66,12 @@ impl Step for StoreCutOff {
             Some(stored) if self.partition == Partition::SYSTEM => stored.plus(1),
             Some(stored) => return Ok(stored),
         };
-        keep(&mut view.view, self.partition, GroupCancel { cut_off, ..(*self.cancel).clone() }, on.context.now)?;
+        store_with_timer(
+            &mut view.view,
+            self.partition,
+            GroupCancel { cut_off, ..(*self.cancel).clone() },
+            on.context.now,
+        )?;
         Ok(cut_off)
     }
 }
@@ -86,14 +93,14 @@ impl Step for ForgetCutOff {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         let Some(cancel) = view.view.named::<GroupCancel>(&self.key) else { return Ok(()) };
         if on.context.now.since(cancel.kept_until) > LATE_MS {
-            return Ok(keep(&mut view.view, self.partition, Arc::unwrap_or_clone(cancel), on.context.now)?);
+            return Ok(store_with_timer(&mut view.view, self.partition, Arc::unwrap_or_clone(cancel), on.context.now)?);
         }
         view.view.set(self.key.clone(), None);
         Ok(())
     }
 }
 
-/// Cancels an execution that the stored cancel of its group covers. Answers true if it was still open.
+/// Cancels an execution if its group's stored cancellation covers it. Returns true if this call cancelled it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CancelInGroup {
     /// The execution.

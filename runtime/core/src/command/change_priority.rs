@@ -40,6 +40,7 @@ impl Decide for ChangePriority {
         if !execution.vector().is_runnable() && execution.vector().public_state() != PublicState::Suspended {
             return Err(ContentionKind::ExecutionNotEligible.into());
         }
+
         let old = execution.priority;
         let new = self.new_priority.clamp(0, PRIORITY_MAX);
         if old != new {

@@ -1,5 +1,4 @@
-//! `close_waitpoint`: give up a pending waitpoint, because it ran out or will
-//! not be used.
+//! `close_waitpoint`: closes a pending waitpoint that has expired or will not be used.
 
 use super::Decide;
 use super::waiting::close_waitpoints;
@@ -12,7 +11,7 @@ use crate::view::View;
 /// Why a pending waitpoint is given up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum GiveUp {
-    /// Its time is out; it closes only then.
+    /// The waitpoint has expired. It stays open if its expiry time is still in the future.
     Expiry,
     /// It will not be used.
     Abandonment,
@@ -60,6 +59,7 @@ impl Decide for CloseWaitpoint {
             WaitpointState::Active => return Err(StateKind::WaitpointNotPending.into()),
             WaitpointState::Pending => {}
         }
+
         let reason = match self.because {
             GiveUp::Expiry if waitpoint.expires_at.is_none_or(|at| at > context.now) => {
                 return Ok(CloseWaitpointOutcome::NotYetDue);
@@ -67,6 +67,7 @@ impl Decide for CloseWaitpoint {
             GiveUp::Expiry => CloseReason::NeverCommitted,
             GiveUp::Abandonment => CloseReason::ProactiveClose,
         };
+
         let mut waits = view.waits(self.execution_id);
         close_waitpoints(view, &mut waits, &[self.waitpoint_id], reason, context.now);
         view.put_waits(waits);

@@ -17,12 +17,11 @@ use std::sync::Arc;
 pub struct CompleteExecution {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// Proof of the lease; an operator may do without.
+    /// Proof of the lease; optional for an operator.
     pub fence: FenceTriple,
     /// The attempt that ends, if the caller names it.
     pub attempt_index: Option<AttemptIndex>,
-    /// The result; empty is present and empty, other than none. At most
-    /// [`PAYLOAD_BYTES_MAX`].
+    /// The result, at most [`PAYLOAD_BYTES_MAX`] bytes. An empty result is different from `None`.
     pub result_payload: Option<Bytes>,
     /// The encoding of the result; the engine does not interpret it.
     pub result_encoding: Option<String>,
@@ -53,13 +52,16 @@ impl Decide for CompleteExecution {
             .into());
         }
         text::optional(text::label, "result_encoding", self.result_encoding.as_deref())?;
+
         let done = Completed { execution_id: self.execution_id, public_state: PublicState::Completed };
+        // Recognize a retry before validating the fence, because the first call has released the lease.
         if let Some(execution) = view.find_execution(self.execution_id)
             && execution.vector().terminal_outcome() == TerminalOutcome::Success
             && fencing::ended_under(&execution, &self.fence)
         {
             return Ok(done);
         }
+
         let held = fencing::validate(
             view,
             context,
@@ -71,6 +73,7 @@ impl Decide for CompleteExecution {
         )?;
         check_index(&held.execution, self.attempt_index)?;
         super::posts::check_result(&held.execution, self.result_payload.as_ref().map_or(0, Bytes::len))?;
+
         let now = context.now;
         let mut next = (*held.execution).clone();
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedSuccess, None, None, now);
@@ -95,7 +98,7 @@ impl CompleteExecution {
     }
 }
 
-/// Refuses a caller that names another attempt than the live one.
+/// Refuses an attempt index that is not the current one.
 pub(super) fn check_index(execution: &Execution, index: Option<AttemptIndex>) -> Result<(), Rejection> {
     if index.is_some_and(|index| index != execution.current_attempt_index()) {
         return Err(StateKind::StaleLease.into());

@@ -1,4 +1,7 @@
-//! `create_execution`: create an execution, or return the existing one with the same idempotency key or id.
+//! `create_execution`: creates an execution, or returns the existing one with the same idempotency key or id.
+//!
+//! The execution that currently owns an idempotency key is its *holder*. By default the holder is returned unchanged.
+//! `duplicates.rs` implements the other two modes, `replace` and `debounce`.
 
 use super::duplicates::{holder_of, remember};
 use super::earlier_holders::note_earlier_holders;
@@ -26,7 +29,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The most a payload or a result may take, in bytes.
+/// The maximum size of a payload or a result, in bytes.
 pub const PAYLOAD_BYTES_MAX: usize = 1 << 20;
 
 /// The lifetime of an idempotency key unless the policy sets one: one day.
@@ -37,9 +40,9 @@ pub const DEDUP_WINDOW_MS: u64 = 86_400_000;
 pub struct CreateExecution {
     /// Names the execution and its partition.
     pub execution_id: ExecutionId,
-    /// Keeps tenants apart.
+    /// The tenant's namespace.
     pub namespace: Namespace,
-    /// The queue it stands in.
+    /// The queue in which the execution waits.
     pub lane_id: LaneId,
     /// Which handler runs it; 1 to 256 bytes.
     pub execution_kind: Arc<str>,
@@ -51,16 +54,16 @@ pub struct CreateExecution {
     pub priority: i32,
     /// The creator's identity, as given by the caller.
     pub creator_identity: Arc<str>,
-    /// Repeats with the same key make no second execution until the first has
-    /// ended and the window has passed. Empty means none.
+    /// Creates with the same key return the first execution, until it has finished and the deduplication window has
+    /// passed. An empty key counts as none.
     pub idempotency_key: Option<Arc<str>>,
     /// Labels; keys follow the tag grammar.
     pub tags: BTreeMap<String, String>,
     /// The policy as JSON.
     pub policy_json: Option<Bytes>,
-    /// Not before this time.
+    /// The earliest start time.
     pub delay_until: Option<TimestampMs>,
-    /// Expires then, whatever it does.
+    /// The time at which the execution expires, in any state.
     pub execution_deadline_at: Option<TimestampMs>,
 }
 
@@ -74,8 +77,7 @@ pub enum CreateOutcome {
         /// Waiting or delayed.
         public_state: PublicState,
     },
-    /// The key or the id already stands for this one. Its content was not
-    /// compared, and only a debounce has changed it.
+    /// An execution with this key or id already exists. Its content was not compared, and only a debounce changes it.
     Duplicate {
         /// Its id.
         execution_id: ExecutionId,
@@ -91,8 +93,9 @@ impl CreateOutcome {
     }
 }
 
-/// The policy of a create, read as far as its keys depend on it.
-struct Reading<'a> {
+/// The parts of a create that determine which records it reads. The full policy is validated later.
+struct KeyFields<'a> {
+    /// The top-level fields of the policy's JSON.
     members: Members<'a>,
     /// Also `None` if it is malformed. That is an error only if the create is not a duplicate.
     mailbox: Option<MailboxPolicy>,
@@ -100,11 +103,11 @@ struct Reading<'a> {
 }
 
 impl CreateExecution {
-    fn read(&self) -> Reading<'_> {
+    fn key_fields(&self) -> KeyFields<'_> {
         let members = self.members();
         let mailbox = MailboxPolicy::from_members(&members).ok().flatten();
         let key = self.key(mailbox.as_ref());
-        Reading { members, mailbox, key }
+        KeyFields { members, mailbox, key }
     }
 
     fn members(&self) -> Members<'_> {
@@ -114,7 +117,7 @@ impl CreateExecution {
     fn key(&self, mailbox: Option<&MailboxPolicy>) -> Option<IdempotencyKey> {
         let key = self.idempotency_key.as_ref().filter(|key| !key.is_empty())?;
         let key = match mailbox {
-            // The key of a message counts only for its address and its kind.
+            // A message's key is scoped to its address and its kind.
             Some(to) => {
                 format!("mailbox:{}", digest(&[&*to.name, &*to.key, &*self.execution_kind, &**key].map(str::as_bytes)))
                     .into()
@@ -124,9 +127,8 @@ impl CreateExecution {
         Some(IdempotencyKey { namespace: self.namespace.clone(), key })
     }
 
-    /// Refuses what `create_execution` refuses whatever the store holds, so
-    /// that a create which is written down to be decided later is known to be
-    /// well-formed.
+    /// Runs the checks of `create_execution` that do not depend on stored data. Use it to validate a create that is
+    /// stored now and decided later.
     ///
     /// # Errors
     ///
@@ -134,13 +136,14 @@ impl CreateExecution {
     /// `invalid_policy_json`.
     pub fn check(&self) -> Result<(), EngineError> {
         self.validate()?;
-        let reading = self.read();
-        let policy = self.policy(&reading.members)?;
-        policy.duplicates.check(reading.key.is_some() && dedup_window_ms(&policy) > 0)?;
+        let fields = self.key_fields();
+        let policy = self.policy(&fields.members)?;
+        policy.duplicates.check(fields.key.is_some() && dedup_window_ms(&policy) > 0)?;
+
         let extras = policy.extras()?;
         if policy.mailbox.is_some() || policy.group.is_some() {
             let mut execution = self.execution(policy.base, extras, NEVER, TimestampMs(0))?;
-            self.enrol(&mut execution, policy.mailbox, policy.duplicates, None)?;
+            self.apply_mailbox(&mut execution, policy.mailbox, policy.duplicates, None)?;
         }
         Ok(())
     }
@@ -151,13 +154,13 @@ impl CreateExecution {
         Duplicates::from_members(&self.members()).is_ok_and(Duplicates::changes_holder)
     }
 
-    /// Returns the first format whose programs obey every member of its policy. Its rule refuses an invalid policy.
+    /// Returns the oldest store format that supports every option of the policy. It does not validate the policy.
     #[doc(hidden)]
     pub fn first_format(&self) -> Format {
         Policy::first_format_of(self.policy_json.as_deref().unwrap_or_default())
     }
 
-    /// Returns true if it asks for the policy that an existing execution has. An invalid policy is a different one.
+    /// Returns true if the requested policy equals that of an existing execution. An invalid policy never does.
     ///
     /// # Errors
     ///
@@ -174,8 +177,7 @@ impl CreateExecution {
         self.policy_json.as_deref().map_or_else(|| Ok(Policy::default()), |json| Policy::parse_split(json, members))
     }
 
-    /// Refuses what no store may see: texts that are too long or carry a NUL,
-    /// tags outside the grammar, payloads over the limit.
+    /// Refuses strings that are too long or contain a NUL, invalid tags, and oversized payloads.
     fn validate(&self) -> Result<(), EngineError> {
         text::name("execution_kind", &self.execution_kind)?;
         text::label("creator_identity", &self.creator_identity)?;
@@ -201,11 +203,12 @@ impl Decide for CreateExecution {
     }
 
     fn further_keys(&self) -> Vec<RecordKey> {
-        let Reading { members, mailbox, key } = self.read();
+        let KeyFields { members, mailbox, key } = self.key_fields();
         let token = key.clone().and_then(|key| Duplicates::from_members(&members).ok()?.token_key(key));
+
         let mut keys = vec![RecordKey::Lane(self.lane_id.clone())];
         keys.extend(key.into_iter().chain(token).map(RecordKey::Idempotency));
-        // The rule refuses a mailbox that is malformed.
+        // A malformed mailbox adds no key here; `decide` reports the error.
         if let Some(to) = mailbox
             && let Ok(address) = to.address(&self.namespace)
         {
@@ -228,16 +231,17 @@ impl Decide for CreateExecution {
     }
 }
 
-/// The state of whoever asked for a create.
+/// Says whether the sender of a create can still handle a refusal.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Writer {
-    /// It waits for the answer, so a lane may refuse it.
+    /// The sender waits for the response, so a closed lane or a full mailbox may refuse the create.
     Waits,
-    /// Its own transaction has committed. A refusal would lose acknowledged work.
+    /// The sender's transaction has already committed, so a refusal would lose acknowledged work.
     Committed,
 }
 
 impl CreateExecution {
+    /// Creates the execution, unless its submit token shows that this call is a retry.
     pub(super) fn create(
         &self,
         view: &mut View<'_>,
@@ -245,15 +249,17 @@ impl CreateExecution {
         writer: Writer,
     ) -> Result<CreateOutcome, Rejection> {
         self.validate()?;
-        let reading = self.read();
-        let duplicates = Duplicates::from_members(&reading.members)?;
-        let Some(token) = reading.key.clone().and_then(|key| duplicates.token_key(key)) else {
-            return self.create_once(view, context, writer, reading, duplicates);
+        let fields = self.key_fields();
+        let duplicates = Duplicates::from_members(&fields.members)?;
+        let Some(token) = fields.key.clone().and_then(|key| duplicates.token_key(key)) else {
+            return self.create_once(view, context, writer, fields, duplicates);
         };
+
+        // Without this check, a retried `replace` or `debounce` would act on the holder a second time.
         if let Some(first) = view.idempotency(&token).filter(|first| context.now < first.expires_at) {
             return Ok(CreateOutcome::Duplicate { execution_id: first.execution_id });
         }
-        let outcome = self.create_once(view, context, writer, reading, duplicates)?;
+        let outcome = self.create_once(view, context, writer, fields, duplicates)?;
         remember(view, token, outcome.execution_id(), context.now);
         Ok(outcome)
     }
@@ -270,12 +276,13 @@ impl CreateExecution {
         let extras = policy.extras()?;
         let mut execution = self.execution(policy.base, extras, policy.duplicates.latest(now), now)?;
         execution.date_start_deadline(format)?;
-        self.enrol(&mut execution, policy.mailbox, policy.duplicates, None)?;
+        self.apply_mailbox(&mut execution, policy.mailbox, policy.duplicates, None)?;
         Ok(execution)
     }
 
-    /// Makes its execution a message if it names a mailbox.
-    fn enrol(
+    /// Turns the execution into a message if the policy names a mailbox, and refuses options that messages cannot
+    /// have.
+    fn apply_mailbox(
         &self,
         next: &mut Execution,
         mailbox: Option<MailboxPolicy>,
@@ -295,45 +302,60 @@ impl CreateExecution {
             let detail = "policy.group: an actor is shared, so its messages are in no group; leave it out";
             return Err(EngineError::invalid_input(detail));
         }
+
         mailbox::enrol(next, &to, self.input_payload.len(), key_until)
     }
 
+    /// Resolves the idempotency key, then stores a new execution unless an existing one takes its place.
     fn create_once(
         &self,
         view: &mut View<'_>,
         context: &Context,
         writer: Writer,
-        reading: Reading<'_>,
+        fields: KeyFields<'_>,
         duplicates: Duplicates,
     ) -> Result<CreateOutcome, Rejection> {
-        let Reading { members, key, .. } = reading;
+        let KeyFields { members, key, .. } = fields;
         let now = context.now;
-        let stored = key.as_ref().and_then(|key| view.idempotency(key));
-        // A new root must not become the duplicate of a holder that the cancel of its group is about to reach.
-        if let Some(known) = stored.as_ref().filter(|_| members.texts("group").next().is_some())
-            && let Some(holder) = holder_of(view, known).filter(|holder| holder.flow_id.is_none())
+        let key_record = key.as_ref().and_then(|key| view.idempotency(key));
+
+        // The group's cancellation may not have reached the holder yet. Apply it now, or the new request would be
+        // merged into an execution that is about to be cancelled.
+        if let Some(record) = key_record.as_ref().filter(|_| members.texts("group").next().is_some())
+            && let Some(holder) = holder_of(view, record).filter(|holder| holder.flow_id.is_none())
         {
             groups::cancel_if_covered(view, context, &holder, None)?;
         }
-        let holds = |first: Arc<Execution>| !first.vector().is_terminal() || first.has_extension::<KeepsKey>();
-        let known = stored.clone().filter(|known| now < known.expires_at || holder_of(view, known).is_some_and(holds));
-        if let Some(known) = known.as_ref().filter(|_| !duplicates.changes_holder()) {
-            return Ok(CreateOutcome::Duplicate { execution_id: known.execution_id });
+
+        // A key stays live after its window while its holder is unfinished or has `keep_key`.
+        let retains_key = |first: Arc<Execution>| !first.vector().is_terminal() || first.has_extension::<KeepsKey>();
+        let live_key = key_record
+            .clone()
+            .filter(|record| now < record.expires_at || holder_of(view, record).is_some_and(retains_key));
+        if let Some(record) = &live_key
+            && !duplicates.changes_holder()
+        {
+            return Ok(CreateOutcome::Duplicate { execution_id: record.execution_id });
         }
         if view.find_execution(self.execution_id).is_some() {
             return Ok(CreateOutcome::Duplicate { execution_id: self.execution_id });
         }
+
+        // The policy and the lane are checked only now, so a duplicate succeeds even if the lane has closed since.
         let policy = self.policy(&members)?;
         let mut extras = policy.extras()?;
         let dedup_window_ms = dedup_window_ms(&policy);
         let key = key.filter(|_| dedup_window_ms > 0);
         duplicates.check(key.is_some())?;
+
         let lane = view.lane(&self.lane_id);
         let is_closed =
             lane.as_ref().is_some_and(|lane| matches!(lane.state, LaneState::Draining | LaneState::Disabled));
         if is_closed && writer == Writer::Waits {
             return Err(EngineError::invalid_input(format!("lane {}: accepts no submissions", self.lane_id)).into());
         }
+
+        // Build the execution before touching the holder, because a debounce copies its delay and deadlines.
         extras.idempotency_key = key.as_ref().map(|key| key.key.clone());
         if duplicates.keeps_key() {
             extras.extensions.set(&KeepsKey)?;
@@ -341,14 +363,17 @@ impl CreateExecution {
         let mut execution = self.execution(policy.base, extras, duplicates.latest(now), now)?;
         execution.date_start_deadline(view.format())?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
-        self.enrol(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
+        self.apply_mailbox(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
         groups::spare_root(view, &mut execution)?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
-        if let Some(holder) = known.and_then(|known| holder_of(view, &known))
+
+        // A live key at this point means `replace` or `debounce`.
+        if let Some(holder) = live_key.and_then(|record| holder_of(view, &record))
             && duplicates.meet(view, context, &holder, &execution, &self.input_payload, policy.confined.as_deref())?
         {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });
         }
+
         if lane.is_none() {
             view.put(Record::Lane(Arc::new(Lane {
                 lane_id: self.lane_id.clone(),
@@ -363,24 +388,31 @@ impl CreateExecution {
                 expires_at: now.plus(dedup_window_ms),
             })));
         }
-        // A mailbox has an order of its own.
-        let stored = stored.filter(|_| !execution.is_message());
+
+        // A message does not wait for the key's previous holder, because its mailbox already orders it.
+        let previous_key = key_record.filter(|_| !execution.is_message());
+        // `join` stores the execution, whether or not it is a message.
         let mut public_state = mailbox::join(view, execution, now)?;
         view.put_blob(
             BlobKey { execution: self.execution_id.uuid(), kind: BlobKind::Payload },
             Some(self.input_payload.clone()),
         );
-        // A key that has outlived its execution may name the new one.
-        let earlier = stored.and_then(|stored| holder_of(view, &stored)).filter(|found| found.id != self.execution_id);
+
+        // If the previous holder was deleted and its id is reused, the old key record points at the new execution.
+        let earlier =
+            previous_key.and_then(|record| holder_of(view, &record)).filter(|found| found.id != self.execution_id);
         note_earlier_holders(view, earlier.as_deref(), self.execution_id)?;
+        // Even a finished holder may still be unwinding, and the new execution must not overlap with that.
         if let Some(holder) = earlier.filter(|holder| holder.vector().is_terminal() || duplicates.waits()) {
             steps::succession::start_after(view, holder.id, self.execution_id)?;
             steps::settle_all(view, context)?;
             public_state = view.execution(self.execution_id)?.vector().public_state();
         }
+
         Ok(CreateOutcome::Created { execution_id: self.execution_id, public_state })
     }
 
+    /// Builds the initial record. `latest` caps the start date, and the arguments take precedence over the policy.
     fn execution(
         &self,
         policy: Option<ExecutionPolicy>,
@@ -407,6 +439,7 @@ impl CreateExecution {
             .map(|routing| routing.required_capabilities.clone())
             .unwrap_or_default();
         let park = if delay_until.is_some() { Park::Until(DelayReason::Requested) } else { Park::Eligible };
+
         let mut execution = Execution {
             id: self.execution_id,
             spec: Arc::new(ExecutionSpec {

@@ -1,4 +1,7 @@
-//! Derives `Command`, `Reply` and their dispatch from the list of commands.
+//! The macro that generates `Command`, `Reply` and their dispatch from the list of commands in `mod.rs`.
+//!
+//! Each row gives the argument type, the outcome type, the operation's name and the oldest store format that supports
+//! it. Rows under `executions` implement `Decide`, and rows under `steps` implement `Step`.
 
 macro_rules! commands {
     (
@@ -16,7 +19,7 @@ macro_rules! commands {
             Keyring(KeyringCommand),
         }
 
-        /// The answers, one kind per operation.
+        /// The outcome of a command, with one variant per operation.
         #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum Reply {
             $(#[doc = concat!("Of `", $wire, "`.")] $name($outcome),)+
@@ -65,8 +68,7 @@ macro_rules! commands {
                 }
             }
 
-            /// The records it names. While it is decided it may turn out to
-            /// need more.
+            /// Returns the records to load before deciding. The rule may ask for more.
             pub fn keys(&self) -> Vec<RecordKey> {
                 let (execution_id, further, waits) = match self {
                     $(Self::$name(args) => (args.execution_id(), args.further_keys(), args.wait_keys()),)+
@@ -80,8 +82,7 @@ macro_rules! commands {
                 keys
             }
 
-            /// The records it makes under ids of its own. Where these were
-            /// minted for it, none of them can exist.
+            /// Returns the records that the command creates. If their ids are newly generated, they need no lookup.
             pub fn minted(&self) -> Vec<RecordKey> {
                 match self {
                     $(Self::$name(args) => args.minted(),)+

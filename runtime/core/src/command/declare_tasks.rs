@@ -1,4 +1,5 @@
-//! `declare_tasks`: stores the declarations of a worker. A timer removes each one that no worker repeats.
+//! `declare_tasks`: stores the tasks that a worker declares it can run. A timer removes a declaration once no worker
+//! has refreshed it for 30 days.
 
 use super::flow::{FlowView, Halt, On};
 use super::workers::{NAMESPACE, REGISTRY, within};
@@ -16,10 +17,11 @@ const HOUR_MS: u64 = 3_600_000;
 /// An unchanged declaration is written again at this age.
 const REFRESH_MS: u64 = 24 * HOUR_MS;
 
-/// Thirty days after the last worker. It may have outlived the last write by a day, and its last call by an hour.
+/// Keeps a declaration for 30 days after its last worker stops. That worker's last call may be a day after the last
+/// write, and the worker may run for another hour after that call.
 const KEPT_MS: u64 = 30 * 24 * HOUR_MS + REFRESH_MS + HOUR_MS;
 
-/// The most declarations of a namespace.
+/// The maximum number of declarations in a namespace.
 const TASKS_MAX: u32 = 4096;
 
 impl Step for DeclareTasks {
@@ -30,11 +32,14 @@ impl Step for DeclareTasks {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<TasksDeclared, Halt> {
         within("tasks", self.tasks.len() as u64, 0..=DECLARE_TASKS_MAX as u64)?;
         self.tasks.iter().try_for_each(|task| text::name("tasks.execution_kind", &task.execution_kind))?;
-        let (view, now) = (&mut view.view, on.context.now);
+
+        let view = &mut view.view;
+        let now = on.context.now;
         let namespace = self.namespace.clone().unwrap_or_else(|| Namespace::new(NAMESPACE));
-        // Two entries for one task would overwrite each other in every call.
+        // Keep only the last entry for each task. Otherwise two entries would overwrite each other in every call.
         let last: BTreeMap<_, _> =
             self.tasks.iter().map(|task| ((&task.execution_kind, &task.lane_id), task)).collect();
+
         let mut outcome = TasksDeclared::default();
         for ((kind, _), task) in last {
             let task = task.fitted(&mut outcome.warnings);
@@ -42,19 +47,21 @@ impl Step for DeclareTasks {
             extensions.keep(self.actor_of(kind).filter(|_| view.format() >= Format::SIX).as_ref())?;
             let new = DeclaredTask { namespace: namespace.clone(), task, declared_at: now, extensions };
             let key = new.key();
-            let name = key.kept().map(|(_, name)| name).unwrap_or_default();
+            let timer_name = key.kept().map(|(_, timer_name)| timer_name).unwrap_or_default();
+
             let is_same = |old: &DeclaredTask| old.task == new.task && old.extensions == new.extensions;
             match view.named::<DeclaredTask>(&key) {
                 Some(old) if is_same(&old) && now < old.declared_at.plus(REFRESH_MS) => continue,
-                Some(old) => view.cancel_timer(old.declared_at.plus(KEPT_MS), &name),
+                Some(old) => view.cancel_timer(old.declared_at.plus(KEPT_MS), &timer_name),
                 None if tasks_of(view, &namespace) >= TASKS_MAX => {
                     let full = format!("the task {kind:?} is not declared: a namespace has at most {TASKS_MAX}");
                     outcome.warnings.push(full);
                     continue;
                 }
-                None => count(view, &new, 1),
+                None => adjust_counts(view, &new, 1),
             }
-            view.set_timer(Timer::new(now.plus(KEPT_MS), &name, StoredCommand::of(&ExpireDeclaration { key })?));
+
+            view.set_timer(Timer::new(now.plus(KEPT_MS), &timer_name, StoredCommand::of(&ExpireDeclaration { key })?));
             view.put_named(new);
             outcome.written += 1;
         }
@@ -76,7 +83,7 @@ impl Step for ExpireDeclaration {
 
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<(), Halt> {
         if let Some(old) = view.view.named::<DeclaredTask>(&self.key) {
-            count(&mut view.view, &old, -1);
+            adjust_counts(&mut view.view, &old, -1);
             view.view.set(old.key(), None);
         }
         Ok(())
@@ -88,10 +95,12 @@ fn tasks_of(view: &mut View<'_>, namespace: &Namespace) -> u32 {
 }
 
 /// Adds a declaration to the counts of its namespace and of its kind, or subtracts it.
-fn count(view: &mut View<'_>, DeclaredTask { namespace, task, .. }: &DeclaredTask, by: i32) {
+fn adjust_counts(view: &mut View<'_>, DeclaredTask { namespace, task, .. }: &DeclaredTask, by: i32) {
     let tasks = tasks_of(view, namespace).saturating_add_signed(by);
     put_unless_zero(view, tasks, DeclaredCount { namespace: namespace.clone(), tasks });
-    let (lane_id, kind) = (task.lane_id.clone(), task.execution_kind.clone());
+
+    let lane_id = task.lane_id.clone();
+    let kind = task.execution_kind.clone();
     let old = view.named::<DeclaredKind>(&DeclaredKind::key_of(&lane_id, &kind));
     let namespaces = old.map_or(0, |old| old.namespaces).saturating_add_signed(by);
     put_unless_zero(view, namespaces, DeclaredKind { lane_id, kind, namespaces });

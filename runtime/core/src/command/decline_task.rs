@@ -1,4 +1,8 @@
-//! `decline_task`: takes a task back from a worker that lacks its handler, and decides whether it waits or fails.
+//! `decline_task`: takes a task back from a worker that has no handler for it.
+//!
+//! This is normal during a deploy, so the task is offered again with exponential backoff. It fails after a time limit
+//! only if no worker serves or has declared its kind, and a failure would undo no work. See `is_skipped` for the one
+//! case that fails at once.
 
 use super::fencing::Source;
 use super::{Decide, FailExecution, give_back, leasing, mailbox};
@@ -16,14 +20,15 @@ use crate::time::{Rfc3339, TimestampMs};
 use crate::view::View;
 use std::sync::Arc;
 
+/// The default time for which a task of an unknown kind waits for a handler before it fails.
 pub(super) const PATIENCE_MS: u64 = 600_000;
 const FIRST_PAUSE_MS: u64 = 1000;
 const PAUSE_MS_MAX: u64 = 60_000;
 
-/// The longest pause while a live worker has the kind, since the next claim may be that worker's.
+/// The longest backoff while some live worker has the handler, since that worker may make the next claim.
 const SERVED_PAUSE_MS_MAX: u64 = 5000;
 
-/// A decline, with what the service has read from the system partition for it.
+/// A worker's `decline_task` call, together with the handler information from the system partition.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AwaitHandler {
     /// The worker's call.
@@ -38,21 +43,28 @@ impl Decide for AwaitHandler {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<TaskDeclined, Rejection> {
-        let (execution_id, now) = (self.call.execution_id, context.now);
+        let execution_id = self.call.execution_id;
+        let now = context.now;
         let mut next = Arc::unwrap_or_clone(give_back::held(view, context, execution_id, self.call.fence)?.execution);
+
         let mut wait = self.wait(view, &next, now)?;
-        if !self.handlers.is_served && !std::mem::replace(&mut wait.is_reported, true) {
-            let (lane_id, execution_kind) = (next.lane_id.clone(), next.spec.kind.to_string());
+        if !self.handlers.is_served && !wait.is_reported {
+            wait.is_reported = true;
+            let lane_id = next.lane_id.clone();
+            let execution_kind = next.spec.kind.to_string();
             view.notify_of(execution_id, now, Notice::HandlerMissing { lane_id, execution_kind });
         }
         next.set_extension(&wait)?;
-        let (is_first, reason) = (wait.count == 1, wait.reason);
+
+        let is_first = wait.count == 1;
+        let reason = wait.reason;
         if wait.fails_at.is_some_and(|at| at <= now) {
             let class = if self.is_skipped(view, &next)? { FailureClass::Permanent } else { FailureClass::Transient };
             view.put_execution(Arc::new(next));
             self.failure(reason.clone(), class).decide(view, context)?;
             return Ok(TaskDeclined { outcome: DeclineOutcome::Failed, is_first, reason, delay_until: None });
         }
+
         let paused = now.plus(self.pause_ms(wait.count));
         let until = wait.fails_at.map_or(paused, |at| at.min(paused));
         leasing::cut_off(view, &mut next, Attempt::GIVEN_BACK, Park::Until(DelayReason::Requested), now);
@@ -63,11 +75,13 @@ impl Decide for AwaitHandler {
 }
 
 impl AwaitHandler {
-    /// Continues the wait of the previous lease, or begins one.
+    /// Returns the updated state of the wait for a handler. The wait starts over unless the previous lease was
+    /// declined too.
     fn wait(&self, view: &mut View<'_>, execution: &Execution, now: TimestampMs) -> Result<Unhandled, EngineError> {
         let last = execution.last_decline()?.filter(|last| last.lease_epoch.next() == execution.lease_epoch);
         let (since, count, is_reported) =
             last.map_or((now, 0, false), |last| (last.since, last.count, last.is_reported));
+
         let link = execution.parent()?;
         // A failure would lose an undo, or unwind steps that have succeeded.
         let has_effects = execution.has_journal() || link.as_ref().is_some_and(|link| link.role == ChildRole::Undo);
@@ -75,6 +89,7 @@ impl AwaitHandler {
         let patience_ms = self.call.patience_ms.unwrap_or(PATIENCE_MS);
         let is_skipped = self.is_skipped(view, execution)?;
         let parent = link.and_then(|link| view.find_execution(link.id));
+
         Ok(Unhandled {
             since,
             count: count.saturating_add(1),
@@ -86,7 +101,8 @@ impl AwaitHandler {
         })
     }
 
-    /// Returns true for the message of a period that no live worker can run. It would block its actor with each tick.
+    /// Returns true for a periodic reminder's message that no live worker can run. Such a message fails at once,
+    /// because waiting would block its actor on every tick.
     fn is_skipped(&self, view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
         let Some(message) = execution.message()? else { return Ok(false) };
         let is_futile = !self.handlers.is_served && !execution.has_journal() && message.on_failure == OnFailure::Skip;
@@ -99,7 +115,8 @@ impl AwaitHandler {
     }
 
     fn reason(&self, execution: &Execution, has_parents_lane: bool) -> String {
-        let (kind, lane) = (&execution.spec.kind, &execution.lane_id);
+        let kind = &execution.spec.kind;
+        let lane = &execution.lane_id;
         if self.handlers.is_served {
             return format!(
                 "no handler for {kind:?} on some workers of the lane `{lane}`; give all of them the same handlers, \
@@ -112,6 +129,7 @@ impl AwaitHandler {
                  or drop its message with `actor resume --skip` and its reminder with `actor forget`"
             );
         }
+
         let origin = if has_parents_lane { ", which it inherited from its parent" } else { "" };
         let lanes: Vec<_> = self.handlers.elsewhere.iter().map(|lane| format!("`{lane}`")).collect();
         let other = if lanes.is_empty() { "that serves it".to_owned() } else { lanes.join(" or ") };

@@ -76,20 +76,21 @@ impl Step for Defer {
 
 /// Decides the command of a timer or of an intent.
 ///
-/// A refusal by that command is an outcome of this one. An error thus means that it must be sent again.
+/// If the inner command is refused, this command succeeds with that refusal as its outcome. An error therefore always
+/// means that the command must be sent again.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct RunDeferred {
     /// The decoded command.
     pub command: Command,
-    /// The timer that holds it, as it was read. It is deleted in the same commit.
+    /// The timer that contains the command, as it was read. The same commit deletes the timer.
     pub timer: Option<Arc<Timer>>,
 }
 
 /// The outcome of the command in [`RunDeferred`]. `None` if its timer is gone, replaced or not due.
 pub type Ran = Option<Box<Result<Reply, EngineError>>>;
 
-/// Returns true for an error that is no refusal by a rule.
+/// Returns true for a bug or corrupt data, as opposed to an ordinary refusal.
 pub(super) fn is_fault(error: &EngineError) -> bool {
     matches!(error.root(), EngineError::Bug { .. } | EngineError::Validation { kind: Corruption, .. })
 }
@@ -106,6 +107,7 @@ impl RunDeferred {
         if is_fault(error) {
             return decision;
         }
+
         decision.outcome = Ok(Reply::RunDeferred(Some(Box::new(Err(error.clone())))));
         let changes = &mut decision.changes.changes;
         if let Some(timer) = self.timer.clone().filter(|timer| changes.iter().all(|kept| kept.key != timer.key())) {
@@ -129,11 +131,13 @@ impl Step for RunDeferred {
             if view.view.named::<Timer>(&timer.key()).as_ref() != Some(timer) || timer.at > on.context.now {
                 return Ok(None);
             }
-            // The command may set it again.
+            // Delete the timer first, because the command may set it again.
             view.view.set(timer.key(), None);
         }
+
         let reply = self.command.rule(view, on)?;
-        // A rule that takes its changes back has also taken back the deletion.
+
+        // If the rule discarded the staged changes, the deletion must be staged again.
         if let Some(key) = self.timer.as_deref().map(Timer::key)
             && !view.view.staged().any(|change| change.key == key)
         {

@@ -1,5 +1,4 @@
-//! `delay`: the worker gives its lease back and the attempt goes on at a
-//! later time.
+//! `delay`: releases the worker's lease, and continues the same attempt at a later time.
 
 use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
 use super::{Decide, leasing};
@@ -14,17 +13,17 @@ use std::sync::Arc;
 
 /// Arguments of `delay`.
 ///
-/// Refused by the validation sequence of writes under a lease.
+/// Refused with the errors of fence validation.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Delay {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// Proof of the lease; an operator may do without.
+    /// Proof of the lease; optional for an operator.
     pub fence: FenceTriple,
     /// The party that requests the change.
     pub source: Source,
-    /// The time at which the attempt may go on. One that has come gives the task back: the next run has the time of
-    /// this one, and starts its output over.
+    /// The time at which the attempt may continue. A time that has already passed acts like `give_back`: this run
+    /// does not count toward the timeout, and the next run restarts the output stream.
     pub delay_until: TimestampMs,
 }
 
@@ -52,18 +51,21 @@ impl Decide for Delay {
             Override::Operator,
             OnLapse::Mark,
         )?;
+
         let mut next = (*held.execution).clone();
-        // Workers that do not know `give_back` stop their handlers in this way.
+        // Older workers lack `give_back`, and send a delay that is already due instead.
         let gives_back = self.delay_until <= context.now && view.format() >= Format::FOUR;
         if gives_back {
             leasing::restore_time(&mut next);
         }
+
         next.apply_allowance(context.now)?;
         leasing::interrupt(view, &mut next, "worker_delay", Park::Until(DelayReason::Requested), context.now);
         let starts_over = gives_back && next.has_stream();
         if let Some(attempt) = next.attempt.as_mut().filter(|_| starts_over) {
             attempt.suspension_id = Some(Attempt::GIVEN_BACK.to_owned());
         }
+
         next.delay_until = Some(self.delay_until);
         let public_state = next.vector().public_state();
         view.put_execution(Arc::new(next));

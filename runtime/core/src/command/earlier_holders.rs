@@ -1,7 +1,7 @@
-//! Lets the holder of a key name the earlier holders that are still open.
+//! Records, on a new execution, the unfinished executions that previously held its idempotency key.
 //!
-//! A debounce starts a new execution beside one that waits for an approval, and the key then finds the new one. With
-//! these ids a client can refuse a vote that may be meant for the older.
+//! A debounce may start a new execution while an older one waits for an approval. The key then points at the new one.
+//! These ids let a client refuse a vote that may have been meant for the older execution.
 
 use crate::error::EngineError;
 use crate::format::Format;
@@ -10,7 +10,7 @@ use crate::record::{Execution, Extension, Tag};
 use crate::view::View;
 use std::sync::Arc;
 
-/// The most earlier holders that an execution names. The newest stay.
+/// The maximum number of earlier holders that are recorded. The oldest are dropped first.
 const HOLDERS_MAX: usize = 16;
 
 #[derive(Default, bincode::Encode, bincode::Decode)]
@@ -45,6 +45,7 @@ pub(super) fn note_earlier_holders(
     if open.is_empty() {
         return Ok(());
     }
+
     let newest = open.split_off(open.len().saturating_sub(HOLDERS_MAX));
     let mut successor = Arc::unwrap_or_clone(view.execution(successor_id)?);
     successor.set_extension(&EarlierHolders(newest))?;

@@ -13,12 +13,12 @@ use crate::state::{AttemptLifecycle, TerminalOutcome};
 use crate::view::View;
 use std::sync::Arc;
 
-/// Which clock ran out.
+/// The time limit that has passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum ExpirePhase {
-    /// That of the running attempt.
+    /// The timeout of the running attempt.
     AttemptTimeout,
-    /// That of the whole execution.
+    /// The deadline of the whole execution.
     ExecutionDeadline,
 }
 
@@ -41,16 +41,14 @@ impl ExpirePhase {
     }
 }
 
-/// Arguments of `expire_execution`. Never refused: what does not apply is an
-/// outcome.
+/// Arguments of `expire_execution`. It is never refused; the outcome says if there was nothing to do.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ExpireExecution {
     /// The id of the execution.
     pub execution_id: ExecutionId,
     /// The timeout or deadline that has passed.
     pub phase: ExpirePhase,
-    /// The attempt whose timeout was armed; absent means the running one.
-    /// Not looked at for the deadline.
+    /// The attempt that timed out; `None` means the current one. Ignored for a deadline.
     pub attempt_index: Option<AttemptIndex>,
 }
 
@@ -95,6 +93,7 @@ impl Decide for ExpireExecution {
         if execution.vector().is_terminal() {
             return Ok(ExpireOutcome::AlreadyTerminal);
         }
+
         let due = match self.phase {
             ExpirePhase::ExecutionDeadline => execution.expires_at(),
             ExpirePhase::AttemptTimeout => execution
@@ -112,7 +111,7 @@ impl Decide for ExpireExecution {
     }
 }
 
-/// Ends the attempt whose time is out, and the execution unless a retry follows.
+/// Ends the attempt that timed out. The execution also finishes, unless a retry is scheduled.
 pub(super) fn expire(
     view: &mut View<'_>,
     execution: &Execution,
@@ -126,6 +125,8 @@ pub(super) fn expire(
     leasing::end_attempt(&mut next, AttemptLifecycle::EndedFailure, Some(phase.as_str()), category, now);
     let reason = if execution.has_missed_start(now) { StartDeadline::REASON } else { phase.as_str() };
     next.failure_reason = Some(reason.to_owned());
+
+    // Only an attempt timeout has a category, and it is only retried before the execution's deadline.
     let retry = category
         .filter(|_| execution.deadline_at.is_none_or(|at| at > now))
         .and_then(|category| schedule_retry(view, &mut next, None, class, category, context));
@@ -134,6 +135,7 @@ pub(super) fn expire(
         leasing::release(view, &mut next, &format!("expired:{}", phase.as_str()), now);
         leasing::terminate(view, &mut next, TerminalOutcome::Expired, false, now);
     }
+
     view.put_execution(Arc::new(next));
     Ok(super::steps::linger_after_timeout(view, context, execution)?)
 }

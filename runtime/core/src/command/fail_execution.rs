@@ -19,13 +19,13 @@ use std::sync::Arc;
 pub struct FailExecution {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// Proof of the lease; an operator may do without.
+    /// Proof of the lease; optional for an operator.
     pub fence: FenceTriple,
     /// The attempt that ends, if the caller names it.
     pub attempt_index: Option<AttemptIndex>,
-    /// For people; cut to [`text::REASON_BYTES_MAX`] bytes.
+    /// A human-readable reason; truncated to [`text::REASON_BYTES_MAX`] bytes.
     pub failure_reason: String,
-    /// For the retry rule; cut to 256 bytes.
+    /// The category that the retry policy matches; truncated to 256 bytes.
     pub failure_category: String,
     /// The kind of failure, if the caller knows it.
     pub failure_class: Option<FailureClass>,
@@ -50,23 +50,24 @@ pub enum FailOutcome {
 }
 
 impl FailExecution {
-    fn repeat(&self, execution: &Execution) -> Option<FailOutcome> {
+    /// Returns the earlier outcome if the attempt with this fence has already failed.
+    fn earlier_outcome(&self, execution: &Execution) -> Option<FailOutcome> {
         if execution.vector().terminal_outcome() == TerminalOutcome::Failed
             && fencing::ended_under(execution, &self.fence)
         {
             return Some(FailOutcome::TerminalFailed);
         }
+
         let Some(Pending::Retry { lease_epoch, attempt_id, .. }) = &execution.pending else {
             return None;
         };
         let Ok(Some(fence)) = self.fence.shape() else { return None };
-        (execution.vector().attempt_state() == AttemptState::PendingRetryAttempt
-            && fence.lease_epoch == *lease_epoch
-            && fence.attempt_id == *attempt_id)
-            .then(|| FailOutcome::RetryScheduled {
-                delay_until: execution.delay_until.unwrap_or(execution.last_transition_at),
-                next_attempt_index: AttemptIndex(execution.total_attempt_count),
-            })
+        let awaits_retry = execution.vector().attempt_state() == AttemptState::PendingRetryAttempt;
+        let is_same_lease = fence.lease_epoch == *lease_epoch && fence.attempt_id == *attempt_id;
+        (awaits_retry && is_same_lease).then(|| FailOutcome::RetryScheduled {
+            delay_until: execution.delay_until.unwrap_or(execution.last_transition_at),
+            next_attempt_index: AttemptIndex(execution.total_attempt_count),
+        })
     }
 }
 
@@ -76,13 +77,16 @@ impl Decide for FailExecution {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<FailOutcome, Rejection> {
-        if let Some(outcome) = view.find_execution(self.execution_id).and_then(|execution| self.repeat(&execution)) {
-            // It may be the late failure of a handler that has timed out. The retry need not wait for that any more.
+        if let Some(execution) = view.find_execution(self.execution_id)
+            && let Some(outcome) = self.earlier_outcome(&execution)
+        {
+            // This may be a late report from a handler that timed out. It has now stopped, so the retry may start.
             if let Some(fence) = self.fence.shape()? {
                 super::steps::let_go(view, self.execution_id, fence)?;
             }
             return Ok(outcome);
         }
+
         let held = fencing::validate(
             view,
             context,
@@ -93,19 +97,23 @@ impl Decide for FailExecution {
             OnLapse::Mark,
         )?;
         check_index(&held.execution, self.attempt_index)?;
-        // The cause may be a child that the cancel has reached first. That must start no hook and pause no mailbox.
+
+        // The handler may have failed only because its group's cancellation reached a child first. Cancel it instead,
+        // so that no failure hook starts and no mailbox pauses.
         if super::groups::cancel_if_covered(view, context, &held.execution, Some(held.lease.fence().into()))? {
             return Ok(FailOutcome::TerminalFailed);
         }
+
         let now = context.now;
         let mut next = (*held.execution).clone();
-        let given =
+        let policy_override =
             self.retry_policy_json.as_deref().filter(|json| !json.is_empty()).map(RetryPolicy::from_json_lenient);
         let reason = text::fitted(&self.failure_reason, text::REASON_BYTES_MAX);
         let category = text::fitted(&self.failure_category, text::KIND_BYTES_MAX);
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedFailure, Some(&reason), Some(&category), now);
         next.failure_reason = Some(reason);
-        let retry = schedule_retry(view, &mut next, given.as_ref(), self.failure_class, &category, context);
+
+        let retry = schedule_retry(view, &mut next, policy_override.as_ref(), self.failure_class, &category, context);
         let outcome = if let Some(delay_until) = retry {
             FailOutcome::RetryScheduled { delay_until, next_attempt_index: AttemptIndex(next.total_attempt_count) }
         } else {
@@ -113,6 +121,7 @@ impl Decide for FailExecution {
             leasing::terminate(view, &mut next, TerminalOutcome::Failed, false, now);
             FailOutcome::TerminalFailed
         };
+
         view.put_execution(Arc::new(next));
         Ok(outcome)
     }
@@ -120,20 +129,21 @@ impl Decide for FailExecution {
 
 /// Schedules the retry of an attempt that has just failed, and returns its time.
 ///
-/// Changes nothing where the policy allows none. `given` overrides the stored policy.
+/// Changes nothing if the policy allows no retry. `policy_override` replaces the stored policy.
 pub(super) fn schedule_retry(
     view: &mut View<'_>,
     next: &mut Execution,
-    given: Option<&RetryPolicy>,
+    policy_override: Option<&RetryPolicy>,
     class: Option<FailureClass>,
     category: &str,
     context: &Context,
 ) -> Option<TimestampMs> {
-    let policy = given
+    let policy = policy_override
         .or_else(|| next.spec.policy.as_ref()?.retry_policy.as_ref())
         .filter(|policy| backoff::should_retry(Some(policy), next.retry_count, class, category))
         .filter(|_| !next.has_no_retry_left())?;
     let delay_until = context.now.plus(backoff::delay_ms(&policy.backoff, next.retry_count, context.random));
+
     let attempt = next.attempt.as_ref()?;
     next.pending = Some(Pending::Retry {
         reason: next.failure_reason.clone().unwrap_or_default(),
@@ -142,6 +152,7 @@ pub(super) fn schedule_retry(
         attempt_id: attempt.attempt_id,
     });
     leasing::release(view, next, "failed_retry_scheduled", context.now);
+
     next.retry_count += 1;
     next.delay_until = Some(delay_until);
     next.attempt_timeout = None;

@@ -1,7 +1,7 @@
-//! Fencing: who may write to a leased execution.
+//! Validates the fence of a write to a leased execution, so that a worker that has lost its lease cannot change it.
 //!
-//! The order of the checks is the order of what a stale holder sees: a lapsed
-//! lease is reported as lapsed even to a caller with a wrong fence.
+//! The order of the checks determines which error the caller gets. For example, an expired lease is reported as
+//! expired even if the fence is also wrong.
 
 use super::leasing;
 use crate::decision::{Context, Rejection};
@@ -58,8 +58,7 @@ impl Source {
     }
 }
 
-/// The fence as a caller gives it: all of it, none of it, or (a mistake) a
-/// part.
+/// A fence as the caller sent it. It is valid with all three fields or with none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FenceTriple {
     /// The lease.
@@ -84,7 +83,7 @@ impl FenceTriple {
     /// No fence.
     pub const NONE: Self = Self { lease_id: None, lease_epoch: None, attempt_id: None };
 
-    /// The whole triple, nothing, or the refusal of a part.
+    /// Returns the complete fence, or `None` if no field is set.
     ///
     /// # Errors
     ///
@@ -135,13 +134,13 @@ pub(super) enum Override {
 /// The action taken when a command finds an expired lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnLapse {
-    /// Mark it, although the call fails.
+    /// Commit the lease as expired, even though the call is refused.
     Mark,
-    /// Only fail.
+    /// Refuse the call and change nothing.
     Report,
 }
 
-/// A holder that proved its lease.
+/// The result of a successful fence validation.
 pub(super) struct Held {
     /// The execution, ready to be changed.
     pub execution: Arc<Execution>,
@@ -149,7 +148,7 @@ pub(super) struct Held {
     pub lease: Lease,
 }
 
-/// The validation sequence of every write under a lease.
+/// Checks that the execution has a live lease and that the caller holds it. Every write under a lease calls this.
 pub(super) fn validate(
     view: &mut View<'_>,
     context: &Context,
@@ -186,6 +185,7 @@ pub(super) fn validate_indexed(
             .into());
         }
     };
+
     if !execution.vector().is_active() {
         return Err(not_active(&execution).into());
     }
@@ -195,6 +195,7 @@ pub(super) fn validate_indexed(
     let Some(lease) = execution.lease.clone() else {
         return Err(EngineError::corruption("execution", "lease", "missing on an active execution").into());
     };
+
     if execution.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable {
         return Err(StateKind::LeaseExpired.into());
     }
@@ -205,6 +206,7 @@ pub(super) fn validate_indexed(
         leasing::mark_expired(view, &execution, context.now)?;
         return Err(Rejection::keeping(StateKind::LeaseExpired));
     }
+
     if attempt_index.is_some_and(|index| index != execution.current_attempt_index()) {
         return Err(StateKind::StaleLease.into());
     }
@@ -225,7 +227,7 @@ pub(super) fn not_active(execution: &Execution) -> EngineError {
     .into()
 }
 
-/// Returns true if the execution ended under this fence. This identifies a repeat of the call that ended it.
+/// Returns true if the execution finished under this fence, which identifies a retry of the finishing call.
 pub(super) fn ended_under(execution: &Execution, fence: &FenceTriple) -> bool {
     let Ok(Some(fence)) = fence.shape() else { return false };
     execution.vector().is_terminal()

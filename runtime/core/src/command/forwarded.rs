@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 /// A request to decide commands.
 ///
-/// Its functions and those of [`Outcome`] are inline, so this crate has no machine code for them.
-/// Each crate that calls them compiles the form of all commands. The actors call `leasehold-protocol` instead.
+/// Its methods and those of [`Outcome`] are `#[inline]`, so that this crate does not compile the codec for all
+/// commands. Every crate that calls them does, so the actors use the single copy in `leasehold-protocol`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Commands {
     /// The partition time after which the owner must not begin them.

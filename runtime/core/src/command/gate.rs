@@ -1,7 +1,8 @@
-//! Refuses whatever the format in force cannot hold.
+//! Refuses commands and changes that the store's current format does not support.
 //!
-//! Until a store has the newest format, older programs may share it. They cannot read a newer kind of record, effect
-//! or command, and would keep a newer tag without obeying it. So each of these has a first format.
+//! Until the store is upgraded to the newest format, older nodes may share it. They cannot read newer kinds of
+//! records, effects or commands, and would silently ignore newer extensions. Each of these therefore has a minimum
+//! format, which the `of_*` functions below compute.
 
 use super::flow::FlowCommand;
 use super::{Command, CreateExecution};
@@ -41,7 +42,7 @@ impl Format {
 }
 
 impl Command {
-    /// Refuses a command that older programs do not know. The router asks before it sends one to another node.
+    /// Refuses a command that older nodes do not support. The router calls this before forwarding a command.
     ///
     /// # Errors
     ///
@@ -51,12 +52,14 @@ impl Command {
     }
 }
 
-/// Refuses a decision that stores or sends what the format lacks.
+/// Refuses a decision that stores or sends something that needs a newer format.
 pub(super) fn check_changes(command: &Command, view: &View<'_>) -> Result<(), EngineError> {
-    let (set, format) = (view.staged_set(), view.format());
+    let set = view.staged_set();
+    let format = view.format();
     if format >= Format::NEWEST {
         return Ok(());
     }
+
     let stored = set.changes.iter().filter_map(|change| Some(of_record(&change.key, change.new.as_ref()?)));
     let sent = set.sends.iter().map(of_stored).chain(set.posts.first().map(|_| Format::FIVE));
     format.require(newest(stored.chain(sent)), command.name())
@@ -66,7 +69,7 @@ fn newest(formats: impl IntoIterator<Item = Format>) -> Format {
     formats.into_iter().fold(Format::THREE, Format::max)
 }
 
-/// Includes the arguments, because an older program would create an execution and ignore a part of its policy.
+/// Also inspects the arguments, because an older node would create an execution but ignore its newer options.
 fn of_command(command: &Command) -> Format {
     command.variant_format().max(match command {
         Command::CreateExecution(create) => create.first_format(),
@@ -125,6 +128,7 @@ fn of_stored(command: &StoredCommand) -> Format {
     fn variant<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Option<(&'a str, T)> {
         rmp_serde::from_slice::<BTreeMap<&str, T>>(bytes).ok()?.pop_first()
     }
+
     let listed = || match variant::<IgnoredAny>(command.bytes())?.0 {
         "Flow" => {
             let (_, inner) = variant::<BTreeMap<&str, IgnoredAny>>(command.bytes())?;

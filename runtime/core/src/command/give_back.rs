@@ -1,6 +1,7 @@
-//! `give_back`: returns a task to its queue. A task that has not started is as if it had not been claimed.
+//! `give_back`: returns a claimed task to its queue, for example when its worker shuts down.
 //!
-//! Only the lease epoch stays raised, so the fence that was given back proves nothing.
+//! If the handler has not started, the claim is undone. Only the lease epoch keeps its new value, so that the old
+//! fence stays invalid. If the handler has started, the attempt is interrupted and runs again.
 
 use super::expire_execution::{ExpirePhase, expire};
 pub use super::fencing::GiveBack;
@@ -31,6 +32,7 @@ pub struct GivenBack {
     pub public_state: PublicState,
 }
 
+/// Validates a worker's fence without changing anything.
 pub(super) fn held(
     view: &mut View<'_>,
     context: &Context,
@@ -46,33 +48,39 @@ impl Decide for GiveBack {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<GivenBack, Rejection> {
+        // The attempt may already have ended, with its lease lingering until the worker confirms that it has stopped.
         if let Some(public_state) = super::steps::let_go(view, self.execution_id, self.fence)? {
             return Ok(GivenBack { public_state });
         }
+
         let held = held(view, context, self.execution_id, self.fence)?;
-        // Only a grace has put this timeout off. A new start would give the handler its whole time again.
+        // If only a grace period has postponed the timeout, apply it now. Otherwise the handler would get its full
+        // time again.
         let ran_until = context.now.min(held.lease.expires_at);
         let has_overrun = held.execution.attempt_timeout_at().is_some_and(|at| at <= ran_until);
-        // A worker that has opted in gets that time, because its handler may only have waited for the server.
+        // A lease that times out on calls is exempt, because its handler may only have been waiting for the server.
         let is_on_timer = held.execution.timeout_on_call().is_none();
         if self.started && has_overrun && is_on_timer && held.execution.grace_until().is_some() {
             expire(view, &held.execution, ExpirePhase::AttemptTimeout, context)?;
             super::steps::let_go(view, self.execution_id, self.fence)?;
             return Ok(GivenBack { public_state: view.execution(self.execution_id)?.vector().public_state() });
         }
+
         let mut next = (*held.execution).clone();
-        if self.started || has_written(&next)? || (began_attempt(&next)? && has_traces(view, &next)) {
+        if self.started || has_written_journal(&next)? || (began_attempt(&next)? && is_attempt_referenced(view, &next))
+        {
             leasing::cut_off(view, &mut next, Attempt::GIVEN_BACK, Park::Eligible, context.now);
         } else {
             unclaim(view, &mut next, &held.lease, context.now)?;
         }
+
         let public_state = next.vector().public_state();
         view.put_execution(Arc::new(next));
         Ok(GivenBack { public_state })
     }
 }
 
-/// The lease that a repeated claim has handed out.
+/// Marks a lease whose task was delivered to a retried poll.
 #[derive(PartialEq, bincode::Encode, bincode::Decode)]
 struct HandedOut(LeaseEpoch);
 
@@ -80,16 +88,18 @@ impl Extension for HandedOut {
     const TAG: u16 = Tag::HandedOut as u16;
 }
 
-/// Records the fate of a claimed task, and answers false if that comes too late.
+/// Decides whether a claimed task is delivered or given back. Returns false if the opposite has already happened, or
+/// if the lease has ended.
 ///
-/// A poll may hang up while its repeat finds the same lease. Both pass through here, and the first one wins.
+/// A disconnected poll gives its task back, while the retry of that poll may find the same lease and deliver it. Both
+/// send this command, and the first one wins.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SettleDelivery {
     /// The execution.
     pub execution_id: ExecutionId,
     /// The lease of the task.
     pub fence: LeaseFence,
-    /// True before a repeat hands the task out. False to give back a task that nobody took.
+    /// True to deliver the task to a retried poll, false to give back a task that no worker received.
     pub is_delivered: bool,
 }
 
@@ -144,7 +154,7 @@ impl Execution {
     /// Returns true if no handler can have started before the current lease.
     #[doc(hidden)]
     pub fn is_first_claim(&self) -> bool {
-        // With a damaged tag the task starts, and `give_back` reports the damage.
+        // If an extension is corrupt, let the task start. `give_back` reports the corruption.
         self.total_attempt_count == 1 && began_attempt(self).unwrap_or(false)
     }
 }
@@ -159,14 +169,15 @@ fn began_attempt(execution: &Execution) -> Result<bool, EngineError> {
 }
 
 /// Returns true if the present lease has written to the journal, which proves that its handler has begun.
-fn has_written(execution: &Execution) -> Result<bool, EngineError> {
+fn has_written_journal(execution: &Execution) -> Result<bool, EngineError> {
     let last = execution.journal()?.and_then(|journal| journal.last_write);
     Ok(last.is_some_and(|last| last.lease_epoch == execution.lease_epoch))
 }
 
-/// Returns true if frames or a suspension name the present attempt, so that it cannot be withdrawn.
-fn has_traces(view: &mut View<'_>, execution: &Execution) -> bool {
-    let (execution_id, attempt_index) = (execution.id, execution.current_attempt_index());
+/// Returns true if frames or a suspension refer to the current attempt, which then must not be removed.
+fn is_attempt_referenced(view: &mut View<'_>, execution: &Execution) -> bool {
+    let execution_id = execution.id;
+    let attempt_index = execution.current_attempt_index();
     let head = StreamId { execution_id, attempt_index }.key(KeptKind::StreamHead);
     let waits = execution.waits.and_then(|_| view.find_waits(execution_id));
     waits.is_some_and(|waits| waits.current.as_ref().is_some_and(|last| last.attempt_index == attempt_index))
@@ -175,16 +186,20 @@ fn has_traces(view: &mut View<'_>, execution: &Execution) -> bool {
 
 /// Undoes the claim that issued `lease`.
 fn unclaim(view: &mut View<'_>, next: &mut Execution, lease: &Lease, now: TimestampMs) -> Result<(), EngineError> {
-    let (began, cause) = (began_attempt(next)?, if is_rerun(next)? { Attempt::GIVEN_BACK } else { UNCLAIMED });
+    let began = began_attempt(next)?;
+    let cause = if is_rerun(next)? { Attempt::GIVEN_BACK } else { UNCLAIMED };
+
     leasing::restore_time(next);
     leasing::release(view, next, UNCLAIMED, now);
     let vector = if began { withdraw_attempt(view, next, lease, now)? } else { reopen(next, cause, now) };
     next.transition(vector, now);
+
     next.extras.change(|extras| {
+        // Aging is tied to the lease epoch, so carry it over to keep the execution at the front of its queue.
         if extras.aged_in.is_some_and(|aged| aged.next() == lease.lease_epoch) {
             extras.aged_in = Some(lease.lease_epoch);
         }
-        // The ticket is unused again. The next claim uses it, or an audit returns its slot and its rate.
+        // Mark the quota ticket as unused. The next claim reuses it, or the quota's audit frees its slot and rate.
         extras.gate.turn -= u64::from(std::mem::take(&mut extras.gate.seated));
     });
     Ok(())
@@ -193,14 +208,15 @@ fn unclaim(view: &mut View<'_>, next: &mut Execution, lease: &Lease, now: Timest
 /// Lets the attempt wait for its next lease again.
 fn reopen(next: &mut Execution, cause: &str, now: TimestampMs) -> StateVector {
     if let Some(attempt) = next.attempt.as_mut() {
-        (attempt.lifecycle, attempt.ended_at) = (AttemptLifecycle::Suspended, None);
+        attempt.lifecycle = AttemptLifecycle::Suspended;
+        attempt.ended_at = None;
         attempt.suspended_at.get_or_insert(now);
         attempt.suspension_id.get_or_insert_with(|| cause.to_owned());
     }
     next.vector().interrupted(Park::Eligible)
 }
 
-/// Removes the present attempt, and restores what its lineage says about the time before it.
+/// Removes the current attempt, and restores the state before the claim. The attempt's lineage says what that was.
 fn withdraw_attempt(
     view: &mut View<'_>,
     next: &mut Execution,
@@ -209,8 +225,9 @@ fn withdraw_attempt(
 ) -> Result<StateVector, EngineError> {
     let missing = || EngineError::corruption("execution", "attempt", "missing before the one that is withdrawn");
     let withdrawn = next.attempt.take().ok_or_else(missing)?;
-    let time = next.attempt_timeout.take();
+    let timeout = next.attempt_timeout.take();
     next.total_attempt_count = withdrawn.index.0;
+
     if let Some(index) = withdrawn.index.0.checked_sub(1).map(AttemptIndex) {
         let key = RecordKey::Attempt(AttemptKey { index, ..withdrawn.key() });
         let Some(Record::Attempt(previous)) = view.get(&key) else { return Err(missing()) };
@@ -219,6 +236,7 @@ fn withdraw_attempt(
     } else {
         next.started_at = None;
     }
+
     let vector = *next.vector();
     Ok(match withdrawn.lineage {
         Lineage::Initial => StateVector::created(Park::Eligible),
@@ -232,8 +250,9 @@ fn withdraw_attempt(
             next.pending = Some(Pending::Retry { reason, previous_attempt_index, lease_epoch, attempt_id });
             vector.retry_scheduled().parked(Park::Eligible)
         }
+        // This attempt only existed to give an interrupted run a new stream. No lease had been lost.
         Lineage::Reclaim { .. } if next.attempt.as_ref().is_some_and(Attempt::was_cut_off) => {
-            next.attempt_timeout = time;
+            next.attempt_timeout = timeout;
             reopen(next, Attempt::GIVEN_BACK, now)
         }
         Lineage::Reclaim { reclaim_reason, .. } => {
@@ -243,7 +262,8 @@ fn withdraw_attempt(
             next.lease = Some(lost_lease(attempt, lease, lost_at));
             next.lease_reclaim_count = next.lease_reclaim_count.saturating_sub(next.costs_reclaim().into());
             if reclaim_reason == OwnershipState::LeaseRevoked.as_str() {
-                (next.lease_revoked_at, next.lease_revoke_reason) = (Some(lost_at), Some(reclaim_reason));
+                next.lease_revoked_at = Some(lost_at);
+                next.lease_revoke_reason = Some(reclaim_reason);
                 vector.lease_revoked()
             } else {
                 next.lease_expired_at = Some(lost_at);
@@ -253,8 +273,9 @@ fn withdraw_attempt(
     })
 }
 
-/// Rebuilds the lease that an attempt has lost. The attempt keeps its fence and its worker, but not its dates.
-fn lost_lease(attempt: &Attempt, like: &Lease, lost_at: TimestampMs) -> Lease {
+/// Rebuilds the lease that an attempt had lost. The attempt records the fence and the worker but not the lease's
+/// times, so the result is a 1 ms lease that expires at `lost_at`.
+fn lost_lease(attempt: &Attempt, template: &Lease, lost_at: TimestampMs) -> Lease {
     let mut lease = Lease {
         lease_id: attempt.lease_id,
         lease_epoch: attempt.lease_epoch,
@@ -264,7 +285,7 @@ fn lost_lease(attempt: &Attempt, like: &Lease, lost_at: TimestampMs) -> Lease {
         holder: Holder::Remote,
         request_id: None,
         acquired_at: lost_at.minus(1),
-        ..*like
+        ..*template
     };
     lease.renew(lease.acquired_at, 1);
     lease

@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// The source of the cancellation of a member.
 const CANCELLED_BY: &str = "group";
 
-/// Returns the stored cancel that applies to an execution. Reads nothing for one without a group.
+/// Returns the group cancellation that covers an execution. Reads no record if the execution has no group.
 pub(super) fn cancel_of(view: &mut View<'_>, execution: &Execution) -> Result<Option<Arc<GroupCancel>>, EngineError> {
     let Some((name, _)) = execution.group()? else { return Ok(None) };
     match view.named::<GroupCancel>(&GroupCancel::key_of(&execution.spec.namespace, &name)) {
@@ -23,21 +23,22 @@ pub(super) fn cancel_of(view: &mut View<'_>, execution: &Execution) -> Result<Op
     }
 }
 
-/// Moves the time of an execution behind the stored cut-off. It begins after that cancel, whatever the clocks say.
+/// Exempts an execution from its group's stored cancellation, by dating its membership after the cut-off. Work that
+/// starts after a cancellation must survive it, even if the nodes' clocks differ.
 pub(super) fn spare(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
     let Some(cancel) = cancel_of(view, next)? else { return Ok(()) };
     next.set_extension(&Membership { name: cancel.name.clone(), since: Some(cancel.cut_off.plus(1)) })
 }
 
-/// Spares a new execution, unless it has inherited its group.
+/// Calls [`spare`] for a new execution, unless it inherited its group from a parent.
 pub(super) fn spare_root(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
     let is_root = next.extension::<Membership>()?.is_some_and(|own| own.since.is_none());
     if is_root { spare(view, next) } else { Ok(()) }
 }
 
-/// Cancels an open execution whose group is cancelled, and then returns true.
+/// Cancels an unfinished execution if its group's cancellation covers it. Returns true if it did.
 ///
-/// `reporter` is the fence of a worker whose handler has returned. Its lease need not linger.
+/// `reporter` is the fence of a worker whose handler has returned, so that nothing needs to wait for it to stop.
 pub(super) fn cancel_if_covered(
     view: &mut View<'_>,
     context: &Context,
@@ -47,6 +48,7 @@ pub(super) fn cancel_if_covered(
     let Some(cancel) = cancel_of(view, execution)?.filter(|_| !execution.vector().is_terminal()) else {
         return Ok(false);
     };
+
     let source = if reporter.is_some() { Source::LeaseHolder } else { Source::Custom(CANCELLED_BY.to_owned()) };
     let fence = reporter.unwrap_or_default();
     CancelExecution { execution_id: execution.id, reason: cancel.reason.clone(), source, fence }

@@ -35,7 +35,7 @@ pub enum HoldOutcome {
 }
 
 impl HoldExecution {
-    /// Sets the hold beneath a wait for other executions.
+    /// Records a hold that takes effect once the execution no longer waits for its dependencies or its mailbox.
     fn beneath(&self, beneath: &mut Option<Beneath>) -> HoldOutcome {
         if beneath.as_ref().is_some_and(Beneath::is_hold) {
             return HoldOutcome::AlreadyHeld;
@@ -65,9 +65,10 @@ impl Decide for HoldExecution {
         if execution.live_grant(context.now).is_some() {
             return Err(StateKind::GrantAlreadyExists.into());
         }
+
         let mut next = (*execution).clone();
         match vector.eligibility_state() {
-            // The hold shows once the message is the front.
+            // The hold takes effect when the message becomes the first in its mailbox.
             _ if execution.is_behind_in_mailbox() => {
                 let mut kept = standing::read(view, &next, context.now)?;
                 let outcome = self.beneath(&mut kept);
@@ -78,10 +79,11 @@ impl Decide for HoldExecution {
                 return Ok(outcome);
             }
             EligibilityState::BlockedByOperator => return Ok(HoldOutcome::AlreadyHeld),
-            // `IN_FLOW` sets the hold beneath the dependencies.
+            // The flow records the hold through `IN_FLOW`.
             EligibilityState::BlockedByDependencies => return Ok(HoldOutcome::Held),
             _ => {}
         }
+
         next.grant = None;
         next.blocked_at = Some(context.now);
         next.blocking_detail.clone_from(&self.reason);

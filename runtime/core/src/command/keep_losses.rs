@@ -1,4 +1,6 @@
-//! Counts losses in the system partition, and forgets those of one cause and kind a day after the last.
+//! Counts *losses*, accepted work that did not run, so that findings can report them. `losses.rs` sends them here.
+//!
+//! The system partition has one counter per cause and kind, and deletes it a day after the latest loss.
 
 use super::flow::{FlowView, Halt, On};
 use super::losses::NoteLoss;
@@ -17,15 +19,18 @@ impl Step for NoteLoss {
         let view = &mut view.view;
         let key = self.lost.key();
         let timer_name = key.kept().map(|(_, name)| name).unwrap_or_default();
+
         let mut loss = Loss { last: self.lost.clone(), count: 1, extensions: Extensions::default() };
         let old = view.named::<Loss>(&key);
         if let Some(old) = &old {
+            // An intent may be delivered more than once.
             if old.last == self.lost {
                 return Ok(());
             }
             loss.count += old.count;
             loss.last.at = loss.last.at.max(old.last.at);
         }
+
         if old.as_ref().is_none_or(|old| old.last.at < loss.last.at) {
             if let Some(old) = old {
                 view.cancel_timer(old.last.at.plus(KEPT_MS), &timer_name);

@@ -1,5 +1,4 @@
-//! `seed_waitpoint_hmac_secret` and `rotate_waitpoint_hmac_secret_all`, for
-//! one partition: which key its tokens are minted with.
+//! Sets and rotates the HMAC key with which one partition signs waitpoint tokens.
 
 use super::{Command, Operation, Reply};
 use crate::decision::{Context, Rejection};
@@ -27,7 +26,7 @@ pub struct SeedWaitpointHmacSecret {
 pub struct RotateWaitpointHmacSecret {
     /// The index of the partition.
     pub partition: u16,
-    /// The id of the key that is to mint.
+    /// The id of the key that signs new tokens.
     pub new_kid: String,
     /// Its secret, in hexadecimal digits.
     #[serde(with = "crate::wire::secret")]
@@ -45,7 +44,7 @@ pub enum KeyringCommand {
     Rotate(Box<RotateWaitpointHmacSecret>),
 }
 
-/// The answers to them.
+/// The outcome of a [`KeyringCommand`].
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum KeyringReply {
     /// Of `seed_waitpoint_hmac_secret`.

@@ -1,4 +1,6 @@
-//! `set_lane_shares`: starts or ends the fair turns of a lane. The settings travel in the lane's order.
+//! `set_lane_shares`: turns fair scheduling between a lane's keys on or off, and sets their weights.
+//!
+//! The settings are part of the [`LaneOrder`], which `lanes.rs` distributes to every partition.
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject, text};
@@ -14,12 +16,12 @@ const WEIGHT_MAX: u32 = 100;
 /// The most keys of a lane with a weight above 1.
 const KEYS_MAX: usize = 1000;
 
-/// Changes the fair turns of a lane, and answers its order.
+/// Changes a lane's fairness settings, and returns the resulting [`LaneOrder`].
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct OrderShares {
     /// The lane.
     pub lane_id: LaneId,
-    /// The operator's choice. Without one, an earlier choice stays.
+    /// True turns fair scheduling off, false turns it on, and `None` leaves it unchanged.
     pub off: Option<bool>,
     /// The weights to change.
     pub weights: BTreeMap<String, u32>,
@@ -37,6 +39,8 @@ impl OrderShares {
             }
             fairness.weights.insert(key.clone(), weight);
         }
+
+        // The default weight of 1 is not stored.
         fairness.weights.retain(|_, weight| *weight > 1);
         let count = fairness.weights.len();
         if count > KEYS_MAX {
@@ -60,6 +64,8 @@ impl Step for OrderShares {
         if let Some(old) = old.filter(|_| before.as_ref() == Some(&fairness)) {
             return Ok(old);
         }
+
+        // Executions that were queued while fairness was off still need a round; see `GiveRound`.
         let owes_rounds = !fairness.is_off && (order.owes_rounds() || before.is_none_or(|before| before.is_off));
         order.extensions.keep(owes_rounds.then_some(&OwesRounds))?;
         order.extensions.set(&fairness)?;
@@ -68,7 +74,8 @@ impl Step for OrderShares {
     }
 }
 
-/// Writes a ready execution without a round again. Its partition gives it one, as to all ready work that it stages.
+/// Rewrites a ready execution that has no round (a position in a fair queue) yet. The partition assigns a round to
+/// every ready execution that it writes.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct GiveRound(pub ExecutionId);
 

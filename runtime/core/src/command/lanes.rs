@@ -1,7 +1,8 @@
-//! `set_lane_state`: orders a state, applies it in each partition, and gates claims by it.
+//! `set_lane_state`: changes a lane's state in every partition, and blocks claims in paused or disabled lanes.
 //!
-//! The system partition numbers the orders of a lane. A partition ignores an order older than its own, so
-//! concurrent and repeated fan-outs end in the same state everywhere.
+//! The system partition stores the requested settings as a versioned [`LaneOrder`] (an instruction, not a sort
+//! order). [`ApplyLaneOrder`] copies it to each partition, and [`SettleLaneOrder`] marks it as complete. A partition
+//! ignores older versions, so concurrent and retried changes end in the same state everywhere.
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject, text};
@@ -69,6 +70,7 @@ impl Step for SetLaneState {
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<LaneOrdered, Halt> {
         text::optional(text::line, "reason", self.reason.as_deref())?;
+
         let old = view.view.named::<LaneOrder>(&LaneOrder::key_of(&self.lane_id));
         let old = old.as_deref();
         let order = match old {
@@ -85,9 +87,12 @@ impl Step for SetLaneState {
         if old != Some(&order) {
             view.view.put_named(order.clone());
         }
+
         let previous = old.map_or(LaneState::Active, |old| old.state);
         if previous != self.state {
-            let (lane_id, state, reason) = (self.lane_id.clone(), self.state.to_string(), self.reason.clone());
+            let lane_id = self.lane_id.clone();
+            let state = self.state.to_string();
+            let reason = self.reason.clone();
             view.view.notify(on.context.now, Notice::LaneStateChanged { lane_id, state, reason });
         }
         Ok((Arc::new(order), previous))
@@ -118,6 +123,7 @@ impl Step for ApplyLaneOrder {
         if view.named::<LaneVersion>(&LaneVersion::key_of(lane_id)).is_some_and(|known| known.version >= version) {
             return Ok(false);
         }
+
         let registered_at = view.lane(lane_id).map_or(on.context.now, |lane| lane.registered_at);
         view.put(Record::Lane(Arc::new(Lane { lane_id: lane_id.clone(), state, registered_at })));
         view.put_named(LaneVersion { lane_id: lane_id.clone(), version });

@@ -1,7 +1,7 @@
-//! Issuing, losing and giving back leases, and the attempts they drive.
+//! Issues and ends leases, and starts, pauses and ends their attempts.
 //!
-//! Every door into and out of the active phase goes through here, so that a
-//! lease, its attempt, its events and its timers change together.
+//! Every transition into or out of the active phase uses these functions, so that a lease, its attempt, its events
+//! and its timers change together.
 
 use crate::error::EngineError;
 use crate::event::{Fact, LeaseFact};
@@ -21,7 +21,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// The lease under which an attempt started over. Its claim neither began nor resumed the attempt.
+/// Marks a lease that reruns an attempt after `cut_off`, as opposed to starting or resuming it.
 #[derive(PartialEq, bincode::Encode, bincode::Decode)]
 pub(super) struct Rerun(pub LeaseEpoch);
 
@@ -29,7 +29,7 @@ impl Extension for Rerun {
     const TAG: u16 = Tag::Rerun as u16;
 }
 
-/// A lease that was issued, as its worker needs it.
+/// The details of a new lease that its worker needs.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ClaimedExecution {
     /// The execution.
@@ -44,7 +44,7 @@ pub struct ClaimedExecution {
     pub attempt_id: AttemptId,
     /// Why the attempt exists.
     pub attempt_type: AttemptType,
-    /// When the lease lapses unless renewed.
+    /// When the lease expires unless it is renewed.
     pub lease_expires_at: TimestampMs,
     /// The duration of the lease after each renewal.
     pub lease_ttl_ms: u64,
@@ -101,7 +101,7 @@ pub(super) struct FreshAttempt {
     pub execution_deadline_at: Option<TimestampMs>,
 }
 
-/// Refuses a lease that would have lapsed when it is issued.
+/// Refuses a lease that would expire immediately.
 pub(super) fn check_ttl(lease_ttl_ms: u64) -> Result<(), EngineError> {
     if lease_ttl_ms == 0 {
         return Err(EngineError::invalid_input("lease_ttl_ms: 0, at least 1"));
@@ -121,18 +121,20 @@ pub(super) fn start_attempt(
     now: TimestampMs,
 ) -> ClaimedExecution {
     let mut next = execution.clone();
-    // Whoever reads the task reports a damaged tag.
+    // A corrupt extension must not fail the claim here. It is reported when the task is read.
     if view.format() >= Format::SIX && keep_time(&mut next).is_err() {
         next.clone_from(execution);
     }
+
     let index = AttemptIndex(execution.total_attempt_count);
     if let Some(mut previous) = next.attempt.take() {
         if !previous.lifecycle.is_terminal() {
             previous.end(AttemptLifecycle::InterruptedReclaimed, now);
         }
-        // The last attempt has no record of its own, so there is nothing to look for.
+        // The current attempt is stored inside the execution, so no separate record of it can exist yet.
         view.put_new(Record::Attempt(Arc::new(previous)));
     }
+
     let lineage = lineage(execution, kind);
     let lease = lease(execution, grantee, fresh.attempt_id, now);
     next.attempt = Some(Attempt {
@@ -160,21 +162,24 @@ pub(super) fn start_attempt(
     if next.started_at.is_none() {
         next.started_at = Some(now);
     }
+
     let timeout_ms = fresh.attempt_timeout_ms.filter(|ms| *ms != 0).or_else(|| policy_attempt_timeout_ms(execution));
     next.attempt_timeout = timeout_ms.map(|ms| AttemptTimeout::At(now.plus(ms)));
     if let Some(deadline) = fresh.execution_deadline_at.filter(|at| at.0 != 0) {
         next.deadline_at = Some(deadline);
     }
-    let what = match &execution.lease {
+
+    let fact = match &execution.lease {
         Some(lost) => LeaseFact::Reclaimed { old_lease_epoch: lost.lease_epoch },
         None => LeaseFact::Acquired { reason: reason.map(str::to_owned) },
     };
-    activate(view, next, lease, kind, what, now)
+    activate(view, next, lease, kind, fact, now)
 }
 
 /// Continues an interrupted attempt under a new lease.
 ///
-/// A run that was cut off keeps its kind. If the execution has output, it gets a new attempt and thus a new stream.
+/// A run stopped by [`cut_off`] is repeated with the same [`HandleKind`]. If the execution has streamed output, it gets
+/// a new attempt instead, so that the repeated output goes to a new stream.
 pub(super) fn resume_attempt(
     view: &mut View<'_>,
     execution: &Execution,
@@ -186,18 +191,21 @@ pub(super) fn resume_attempt(
     let mut next = execution.clone();
     let missing = || EngineError::corruption("execution", "attempt", "missing on an interrupted execution");
     let attempt = next.attempt.as_mut().ok_or_else(missing)?;
-    let remembered = match execution.attempt_timeout {
+    let stored_remaining_ms = match execution.attempt_timeout {
         Some(AttemptTimeout::Remaining(ms)) => Some(ms),
         _ => None,
     };
-    let attempt_timeout_ms = remaining_attempt_timeout_ms.filter(|ms| *ms > 0).or(remembered);
+    let attempt_timeout_ms = remaining_attempt_timeout_ms.filter(|ms| *ms > 0).or(stored_remaining_ms);
+
     let is_rerun = view.format() >= Format::FOUR && attempt.was_cut_off();
     if is_rerun && execution.has_stream() {
-        // Not every claim mints an id for an attempt, but each mints one for its lease.
-        let (attempt_id, policy_json) = (AttemptId::from_uuid(grantee.lease_id.as_uuid()), attempt.policy_json.take());
+        // Not every kind of claim generates an attempt id, so derive it from the new lease id.
+        let attempt_id = AttemptId::from_uuid(grantee.lease_id.as_uuid());
+        let policy_json = attempt.policy_json.take();
         let fresh = FreshAttempt { attempt_id, policy_json, attempt_timeout_ms, execution_deadline_at: None };
         return Ok(start_attempt(view, execution, grantee, fresh, HandleKind::Reclaimed, None, now));
     }
+
     let lease = lease(execution, grantee, attempt.attempt_id, now);
     attempt.lifecycle = AttemptLifecycle::Started;
     attempt.resumed_at = if is_rerun { attempt.resumed_at } else { Some(now) };
@@ -211,9 +219,10 @@ pub(super) fn resume_attempt(
     if is_rerun {
         next.set_extension(&Rerun(lease.lease_epoch))?;
     }
+
     next.attempt_timeout = attempt_timeout_ms.map(|ms| AttemptTimeout::At(now.plus(ms)));
-    let what = LeaseFact::Acquired { reason: Some(reason.to_owned()) };
-    Ok(activate(view, next, lease, kind, what, now))
+    let fact = LeaseFact::Acquired { reason: Some(reason.to_owned()) };
+    Ok(activate(view, next, lease, kind, fact, now))
 }
 
 pub(super) fn policy_attempt_timeout_ms(execution: &Execution) -> Option<u64> {
@@ -226,6 +235,7 @@ pub(super) fn policy_attempt_timeout_ms(execution: &Execution) -> Option<u64> {
         .filter(|ms| *ms != 0)
 }
 
+/// Returns why the next attempt exists: as the first one, a reclaim, a retry or a replay.
 fn lineage(execution: &Execution, kind: HandleKind) -> Lineage {
     if kind == HandleKind::Reclaimed {
         let cause = execution.attempt.as_ref().and_then(|attempt| attempt.suspension_id.as_deref());
@@ -234,6 +244,7 @@ fn lineage(execution: &Execution, kind: HandleKind) -> Lineage {
             previous_attempt_index: execution.current_attempt_index(),
         };
     }
+
     match &execution.pending {
         None => Lineage::Initial,
         Some(Pending::Retry { reason, previous_attempt_index, .. }) => {
@@ -266,12 +277,13 @@ fn lease(execution: &Execution, grantee: &Grantee, attempt_id: AttemptId, now: T
     lease
 }
 
+/// Stores the execution as active under a new lease, and emits the lease event.
 fn activate(
     view: &mut View<'_>,
     mut next: Execution,
     lease: Lease,
     kind: HandleKind,
-    what: LeaseFact,
+    fact: LeaseFact,
     now: TimestampMs,
 ) -> ClaimedExecution {
     next.grant = None;
@@ -281,9 +293,11 @@ fn activate(
     next.lease_revoke_reason = None;
     next.blocking_detail = None;
     next.clear_codec_fault();
-    // Any other lease follows one that was given back, which ends a row of reclaims.
-    let is_reclaim = matches!(what, LeaseFact::Reclaimed { .. });
+
+    // Only consecutive reclaims count. Any other claim means that the previous lease ended normally.
+    let is_reclaim = matches!(fact, LeaseFact::Reclaimed { .. });
     next.lease_reclaim_count = if is_reclaim { next.lease_reclaim_count + u32::from(next.costs_reclaim()) } else { 0 };
+
     let attempt_type = next.attempt.as_ref().map_or(AttemptType::Initial, |attempt| attempt.lineage.attempt_type());
     let claimed = ClaimedExecution {
         execution_id: next.id,
@@ -298,22 +312,23 @@ fn activate(
         worker_instance_id: lease.worker_instance_id.clone(),
         kind,
     };
+
     next.lease = Some(lease);
     let vector = next.vector().leased();
     next.transition(vector, now);
-    tell_lease(view, &next, what, now);
+    tell_lease(view, &next, fact, now);
     view.put_execution(Arc::new(next));
     claimed
 }
 
-/// Tells something about the execution's current or last lease.
-pub(super) fn tell_lease(view: &mut View<'_>, execution: &Execution, what: LeaseFact, now: TimestampMs) {
+/// Emits an event about the execution's lease, if it has one.
+pub(super) fn tell_lease(view: &mut View<'_>, execution: &Execution, fact: LeaseFact, now: TimestampMs) {
     if let Some(lease) = &execution.lease {
         view.tell(
             execution.id,
             now,
             Fact::Lease {
-                what,
+                what: fact,
                 lease_id: lease.lease_id,
                 lease_epoch: lease.lease_epoch,
                 attempt_index: execution.current_attempt_index(),
@@ -324,18 +339,19 @@ pub(super) fn tell_lease(view: &mut View<'_>, execution: &Execution, what: Lease
     }
 }
 
-/// Marks a lapsed lease. The execution stays active and can be reclaimed.
+/// Marks a lease as expired. The execution stays active and can be reclaimed.
 pub(super) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: TimestampMs) -> Result<(), EngineError> {
     let mut next = execution.clone();
     if let Some(lease) = execution.lease.as_ref().filter(|lease| execution.is_lost_to_outage(lease)) {
         next.set_extension(&ExcusedLapse(lease.lease_epoch))?;
-        // The worker has cancelled its handler at the lease's end, so that has not run out of time.
+        // The worker cancelled its handler when the lease ended, so a later timeout no longer applies.
         next.attempt_timeout.take_if(|_| execution.attempt_timeout_at() > Some(lease.expires_at));
     }
     if execution.timeout_on_call().is_some() {
         // A live worker would have called at the time limit, so nothing shows that the handler was too slow.
         next.attempt_timeout = None;
     }
+
     let vector = next.vector().lease_expired();
     next.transition_of_lease(vector, now);
     next.lease_expired_at = Some(now);
@@ -344,8 +360,7 @@ pub(super) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: Time
     Ok(())
 }
 
-/// Takes the lease off an execution that leaves the active phase and tells
-/// why. The epoch survives.
+/// Removes the lease from an execution that leaves the active phase, and emits the reason. The lease epoch is kept.
 pub(super) fn release(view: &mut View<'_>, next: &mut Execution, reason: &str, now: TimestampMs) {
     tell_lease(view, next, LeaseFact::Released { reason: reason.to_owned() }, now);
     next.lease = None;
@@ -372,15 +387,15 @@ pub(super) fn end_attempt(
     }
 }
 
-/// Interrupts the current attempt: it gives its lease back and goes on later,
-/// with what is left of its time.
+/// Releases the lease and parks the current attempt, which continues later with its remaining timeout.
 pub(super) fn interrupt(view: &mut View<'_>, next: &mut Execution, suspension_id: &str, park: Park, now: TimestampMs) {
     pause(view, next, suspension_id, suspension_id, now);
     let vector = next.vector().interrupted(park);
     next.transition(vector, now);
 }
 
-/// Interrupts a run that starts over, with all of its time. [`Attempt::was_cut_off`] must know the cause.
+/// Interrupts a run that will be repeated, and does not count its time toward the timeout. `cause` must be one that
+/// [`Attempt::was_cut_off`] recognizes.
 pub(super) fn cut_off(view: &mut View<'_>, next: &mut Execution, cause: &str, park: Park, now: TimestampMs) {
     if view.format() >= Format::FOUR {
         restore_time(next);
@@ -388,17 +403,16 @@ pub(super) fn cut_off(view: &mut View<'_>, next: &mut Execution, cause: &str, pa
     interrupt(view, next, cause, park, now);
 }
 
-/// Stops the clock of the attempt at the time that it had when its present lease was issued.
+/// Pauses the attempt timeout, and resets it to the time that remained when the current lease was issued.
 pub(super) fn restore_time(next: &mut Execution) {
     if let (Some(at), Some(lease)) = (next.attempt_timeout_at(), &next.lease) {
-        // A redelivery may have moved the timeout of a marked lease.
+        // A redelivery restarts a `TimeoutOnCall`, so use its stored length instead of the lease's start.
         let limit_ms = next.timeout_on_call().map_or(at.since(lease.acquired_at), |mark| mark.limit_ms);
         next.attempt_timeout = Some(AttemptTimeout::Remaining(limit_ms.max(1)));
     }
 }
 
-/// Suspends the current attempt: it gives its lease back and goes on when its
-/// suspension ends, with what is left of its time.
+/// Releases the lease and suspends the current attempt, which continues later with its remaining timeout.
 pub(super) fn suspend(
     view: &mut View<'_>,
     next: &mut Execution,
@@ -417,19 +431,20 @@ fn pause(view: &mut View<'_>, next: &mut Execution, suspension_id: &str, release
         attempt.suspended_at = Some(now);
         attempt.suspension_id = Some(suspension_id.to_owned());
     }
-    // The worker may have waited out an outage with this report, and that must not shorten the next run.
+
+    // An outage may have delayed the worker's call, and that must not shorten the next run.
     if next.timeout_on_call().is_some() && next.grace().is_some() {
         restore_time(next);
     }
     release(view, next, released, now);
+
     if let Some(AttemptTimeout::At(at)) = next.attempt_timeout {
-        // One millisecond at least: an attempt that used its time up is
-        // still owed the timer that ends it.
+        // Keep at least 1 ms, so that an attempt with no time left still gets the timer that ends it.
         next.attempt_timeout = Some(AttemptTimeout::Remaining(at.since(now).max(1)));
     }
 }
 
-/// Puts an execution into its terminal state and tells everybody.
+/// Puts an execution into its terminal state, and emits the completion event.
 pub(super) fn terminate(
     view: &mut View<'_>,
     next: &mut Execution,

@@ -1,4 +1,4 @@
-//! Tells the system partition of accepted work that did not run.
+//! Reports *losses*, accepted work that did not run, to the system partition. `keep_losses.rs` counts them there.
 
 use crate::envelope::readable;
 use crate::error::EngineError;
@@ -11,7 +11,7 @@ use crate::view::View;
 
 const REASON_BYTES: usize = 512;
 
-/// Stages the note of a loss that an execution shows.
+/// Reports the loss of a stored execution.
 pub(super) fn note(
     view: &mut View<'_>,
     cause: LossCause,
@@ -24,7 +24,8 @@ pub(super) fn note(
     send(view, Lost { cause, namespace, kind, execution_id: execution.id, reason: reason.to_owned(), at })
 }
 
-/// Stages the note of a committed create that was refused. An unreadable one has no namespace and kind.
+/// Reports a create that was refused after its sender had committed. `names` has its namespace and kind, unless the
+/// create could not be decoded.
 pub(super) fn note_create(
     view: &mut View<'_>,
     execution_id: ExecutionId,
@@ -37,7 +38,7 @@ pub(super) fn note_create(
     send(view, Lost { cause: LossCause::Create, namespace, kind, execution_id, reason: error.to_string(), at })
 }
 
-/// An older format has no place for the note.
+/// Sends the report as an intent. Formats before 6 cannot store it, so it is dropped there.
 fn send(view: &mut View<'_>, lost: Lost) -> Result<(), EngineError> {
     if view.format() >= Format::SIX {
         let reason = fitted(readable(&lost.reason), REASON_BYTES);

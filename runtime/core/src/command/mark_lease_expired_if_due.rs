@@ -7,8 +7,7 @@ use crate::ids::ExecutionId;
 use crate::state::OwnershipState;
 use crate::view::View;
 
-/// Arguments of `mark_lease_expired_if_due`. Never refused: what does not
-/// apply is an outcome.
+/// Arguments of `mark_lease_expired_if_due`. It is never refused; the outcome says if there was nothing to do.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct MarkLeaseExpired {
     /// The id of the execution.

@@ -1,4 +1,4 @@
-//! Stores the name from which the id of a limit is derived, so that lists can show it.
+//! Stores the name of a budget or quota policy, so that lists can show it. The limit's id is derived from that name.
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject};
@@ -10,7 +10,7 @@ use crate::record::{Extension, Extensions, Named, Tag};
 use crate::view::View;
 use std::sync::Arc;
 
-/// An id has only one name, so the tag may outlast a definition.
+/// A limit's name. An id has only one possible name, so it stays valid when the limit is redefined.
 #[derive(bincode::Encode, bincode::Decode)]
 struct LimitName(String);
 
@@ -38,7 +38,7 @@ pub struct NameLimit {
 }
 
 impl NameLimit {
-    /// Returns the command, or none if the name is the id itself. Refuses the name of another id.
+    /// Returns the command, or `None` if the name is just the id. Fails if the name resolves to a different id.
     pub fn of(limit: LimitId, name: &str, config: &PartitionConfig) -> Result<Option<Self>, EngineError> {
         let id = match limit {
             LimitId::Budget(_) => BudgetId::resolve(name)?.as_uuid(),
@@ -47,6 +47,7 @@ impl NameLimit {
         if id != limit.uuid() {
             return Err(EngineError::invalid_input(format!("name: {name:?} stands for the id {id}; give that id")));
         }
+
         Ok(uuid::Uuid::try_parse(name).is_err().then(|| Self {
             home: limit.home(config),
             limit,

@@ -1,4 +1,4 @@
-//! Logs changed tags and the interventions of operators.
+//! Adds notices to the event log for tag changes and operator actions, such as holds and cancellations.
 
 use super::{Command, HoldOutcome, ReleaseOutcome, Reply};
 use crate::log::Notice;
@@ -13,7 +13,8 @@ pub(super) fn follow(view: &mut View<'_>, command: &Command, reply: Option<&Repl
     if let (Command::RunDeferred(run), Some(Reply::RunDeferred(Some(ran)))) = (command, reply) {
         return follow(view, &run.command, (**ran).as_ref().ok(), now);
     }
-    let asked = match (command, reply) {
+
+    let hold_notice = match (command, reply) {
         (Command::HoldExecution(args), Some(Reply::HoldExecution(HoldOutcome::Held))) => {
             Some((args.execution_id, Notice::Held { reason: args.reason.clone() }))
         }
@@ -22,18 +23,20 @@ pub(super) fn follow(view: &mut View<'_>, command: &Command, reply: Option<&Repl
         }
         _ => None,
     };
-    let (mut of_executions, mut others) = (Vec::from_iter(asked), Vec::new());
+
+    let mut execution_notices = Vec::from_iter(hold_notice);
+    let mut flow_notices = Vec::new();
     for change in view.staged() {
         match (&change.old, &change.new) {
             (old, Some(Record::Execution(new))) => {
-                let notices = tags(old.as_ref().and_then(Record::as_execution), new);
+                let notices = tag_notices(old.as_ref().and_then(Record::as_execution), new);
                 let caused = reply.and_then(|_| intervention(command, new, now));
-                of_executions.extend(notices.into_iter().chain(caused).map(|notice| (new.id, notice)));
+                execution_notices.extend(notices.into_iter().chain(caused).map(|notice| (new.id, notice)));
             }
             (Some(Record::Flow(FlowRecord::Flow(old))), Some(Record::Flow(FlowRecord::Flow(new))))
                 if old.cancelled.is_none() =>
             {
-                others.extend(new.cancelled.as_ref().map(|cancelled| Notice::FlowCancelRequested {
+                flow_notices.extend(new.cancelled.as_ref().map(|cancelled| Notice::FlowCancelRequested {
                     namespace: new.namespace.clone(),
                     flow_id: new.flow_id,
                     reason: cancelled.reason.clone(),
@@ -42,10 +45,11 @@ pub(super) fn follow(view: &mut View<'_>, command: &Command, reply: Option<&Repl
             _ => {}
         }
     }
-    for (id, notice) in of_executions {
+
+    for (id, notice) in execution_notices {
         view.notify_of(id, now, notice);
     }
-    for notice in others {
+    for notice in flow_notices {
         view.notify(now, notice);
     }
     view.label_entries();
@@ -63,11 +67,12 @@ fn intervention(command: &Command, changed: &Execution, now: TimestampMs) -> Opt
     }
 }
 
-fn tags(old: Option<&Arc<Execution>>, new: &Execution) -> Vec<Notice> {
+fn tag_notices(old: Option<&Arc<Execution>>, new: &Execution) -> Vec<Notice> {
     let mut notices = Vec::new();
     if old.is_some_and(|old| Arc::ptr_eq(&old.tags, &new.tags)) {
         return notices;
     }
+
     for (key, value) in new.tags.iter() {
         let before = old.and_then(|old| old.tags.get(key));
         if before != Some(value) {

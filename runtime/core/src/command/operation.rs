@@ -1,19 +1,19 @@
-//! Ties the arguments of a command to the type of its answer.
+//! Links the arguments of a command to the type of its outcome, so that callers get typed results.
 
 use super::{Command, Reply};
 
-/// An operation's arguments, with the answer it gives.
+/// The arguments of an operation.
 pub trait Operation: Sized + Send + 'static {
-    /// The answer.
+    /// The result of a successful call.
     type Outcome: Send + 'static;
-    /// The one name of the operation.
+    /// The name of the operation.
     const NAME: &'static str;
     /// True only for [`Minted`].
     const MINTED: bool = false;
 
-    /// As one of all commands.
+    /// Wraps the arguments in a [`Command`].
     fn into_command(self) -> Command;
-    /// Reads the answer back out of a reply.
+    /// Extracts this operation's outcome from a [`Reply`].
     ///
     /// # Errors
     ///
@@ -23,7 +23,7 @@ pub trait Operation: Sized + Send + 'static {
 
 /// An operation whose ids were generated for this call. The records that it creates need not be looked up.
 ///
-/// A repeat must not be wrapped, because the first try may have stored them.
+/// Do not wrap a retry, because the first call may have stored those records.
 #[derive(Debug)]
 pub struct Minted<O>(pub O);
 

@@ -14,9 +14,8 @@ use std::sync::Arc;
 
 /// Arguments of `progress`.
 ///
-/// Refused with `invalid_input` (percent over 100, message) and then by the
-/// validation sequence of writes under a lease; a lapsed lease is reported,
-/// not marked. Nobody reports progress without a fence.
+/// Refused with `invalid_input` (percent over 100, message) and then with the errors of fence validation. An expired
+/// lease is reported but not marked. The fence is required, even from an operator.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct UpdateProgress {
     /// The id of the execution.
@@ -25,8 +24,7 @@ pub struct UpdateProgress {
     pub fence: FenceTriple,
     /// 0 to 100; none leaves it as it was.
     pub percent: Option<u8>,
-    /// For people, at most [`text::REASON_BYTES_MAX`] bytes; none leaves it
-    /// as it was.
+    /// A human-readable message of at most [`text::REASON_BYTES_MAX`] bytes. `None` keeps the previous one.
     pub message: Option<String>,
 }
 
@@ -38,7 +36,8 @@ pub struct ProgressUpdated {
 }
 
 impl UpdateProgress {
-    /// Returns the codec's report, if the message is one. An empty report ends the wait.
+    /// Extracts the error from a message with which an SDK reports that it is waiting for its codec. An empty result
+    /// means that the wait is over.
     fn codec_report(&self, execution: &Execution) -> Option<&str> {
         match self.message.as_deref()? {
             // A released SDK ends the wait with an empty message.
@@ -58,6 +57,7 @@ impl Decide for UpdateProgress {
             return Err(EngineError::invalid_input(format!("percent: {percent}, at most 100")).into());
         }
         text::optional(text::reason, "message", self.message.as_deref())?;
+
         let held = fencing::validate(
             view,
             context,
@@ -67,6 +67,7 @@ impl Decide for UpdateProgress {
             Override::Nobody,
             OnLapse::Report,
         )?;
+
         let mut next = (*held.execution).clone();
         next.progress.percent = self.percent.or(next.progress.percent);
         if let Some(report) = self.codec_report(&next).filter(|_| view.format() >= Format::SIX) {

@@ -10,8 +10,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Arguments of `promote_delayed`. Never refused: what does not apply is an
-/// outcome.
+/// Arguments of `promote_delayed`. It is never refused; the outcome says if there was nothing to do.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct PromoteDelayed {
     /// The id of the execution.
@@ -64,13 +63,14 @@ impl Decide for PromoteDelayed {
         if execution.delay_until.max(execution.lingers_until()?).is_some_and(|until| until > context.now) {
             return Ok(PromoteOutcome::NotYetDue);
         }
+
         promote(view, &execution, context.now);
         Ok(PromoteOutcome::Promoted)
     }
 }
 
-/// Makes a delayed execution eligible. Which attempt comes next stays, since
-/// it decides how the execution is claimed.
+/// Makes a delayed execution eligible. The attempt state is kept, because it tells the next claim whether to start or
+/// resume an attempt.
 pub(super) fn promote(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
     let mut next = execution.clone();
     next.delay_until = None;

@@ -1,7 +1,7 @@
 //! Ends a quorum that rejections have made unreachable, for a suspension with the option `until_rejected`.
 //!
-//! The first vote at each waitpoint counts. A rejection is stored as a satisfier whose waitpoint is not among the
-//! counted ones, so the record needs no further field.
+//! Only the first vote at each waitpoint counts. A rejection is stored in the suspension's list of satisfying
+//! signals, but its waitpoint is not counted toward the quorum. This avoids a new field in the record.
 
 use crate::access::votes::voted_already;
 use crate::error::EngineError;
@@ -10,10 +10,10 @@ use crate::suspension::{
     CompositeBody, CountKind, Heard, ResumeCondition, SignalEffect, SignalMatcher, WaitpointBinding,
 };
 
-/// The name of a vote against.
+/// The signal name of a rejection.
 const REJECTED: &str = "rejected";
 
-/// Refuses the option `until_rejected` for a condition that is no quorum.
+/// Refuses the option `until_rejected` unless the condition is a quorum.
 pub(super) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(), EngineError> {
     let is_quorum = matches!(
         condition,
@@ -39,6 +39,7 @@ impl Suspension {
         if !self.note().until_rejected {
             return Ok(self.progress.hear(&self.condition, signal));
         }
+
         let has_rejected = self.progress.rejecting(&self.condition).contains(signal.waitpoint_key);
         let is_undecided = self.progress.lacking(&self.condition).1.contains(signal.waitpoint_key);
         match signal.signal_name {

@@ -1,8 +1,7 @@
-//! `rebase`: moves the elapsed timers of an execution after a step of the clock.
+//! `rebase`: adjusts an execution's timers after the clock has jumped.
 //!
-//! Records carry dates. A lease, an attempt timeout, a grant, a backoff and a
-//! resume delay mean a length of time, so their dates move with the step.
-//! A requested delay, a deadline and a suspension timeout stay where they are.
+//! Records store absolute times. Leases, attempt timeouts, grants, backoffs and resume delays are meant as durations,
+//! so they move with the jump. Requested start dates, deadlines and suspension timeouts do not move.
 
 use super::Decide;
 use crate::decision::{Context, Rejection};
@@ -18,7 +17,7 @@ use std::sync::Arc;
 pub struct Rebase {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// The sum of the clock's steps since the execution last changed.
+    /// The sum of the clock's jumps since the execution last changed.
     pub by_ms: i64,
 }
 
@@ -39,6 +38,7 @@ impl Decide for Rebase {
         else {
             return Ok(Rebased { moved: false });
         };
+
         let shift = |at: &mut TimestampMs| at.0 = at.0.saturating_add(self.by_ms);
         let mut next = (*execution).clone();
         if let Some(lease) = &mut next.lease {
@@ -58,16 +58,18 @@ impl Decide for Rebase {
             shift(&mut grant.created_at);
             shift(&mut grant.expires_at);
         }
+
         if let Some(until) = &mut next.delay_until {
             match execution.vector().blocking_reason() {
                 BlockingReason::WaitingForRetryBackoff | BlockingReason::WaitingForResumeDelay => shift(until),
-                // Work that was given back was due at once and stays so.
+                // A task that was given back was due immediately, and must stay due if the clock jumps back.
                 BlockingReason::WaitingForDelay if *until <= execution.last_transition_at => {
                     *until = context.now.min(*until);
                 }
                 _ => {}
             }
         }
+
         let moved = next != *execution;
         if moved {
             next.last_mutation_at = context.now;

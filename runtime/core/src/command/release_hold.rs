@@ -1,4 +1,4 @@
-//! `release_hold`: an operator lets a held execution go on.
+//! `release_hold`: removes an operator's hold, so that the execution can start.
 
 use super::rule::InFlow;
 use super::{Decide, UnblockExecution, standing};
@@ -53,7 +53,7 @@ impl Decide for ReleaseHold {
     }
 }
 
-/// Removes the hold that an ended execution keeps for its replay, or a message for its turn.
+/// Removes a hold that is saved for later: for a finished execution's replay, or until a message is first in line.
 fn release_kept(view: &mut View<'_>, mut next: Execution, context: &Context) -> Result<ReleaseOutcome, Rejection> {
     let Some(hold) = standing::read(view, &next, context.now)?.filter(Beneath::is_hold) else {
         return Ok(ReleaseOutcome::NotHeld);

@@ -17,9 +17,9 @@ pub struct RenewLease {
     pub execution_id: ExecutionId,
     /// The attempt the lease drives.
     pub attempt_index: AttemptIndex,
-    /// Proof of the lease; nobody renews without one.
+    /// Proof of the lease; always required.
     pub fence: FenceTriple,
-    /// From now on, this long; may shorten the lease.
+    /// The new duration, counted from now. It may shorten the lease.
     pub lease_ttl_ms: u64,
 }
 
@@ -49,6 +49,7 @@ impl Decide for RenewLease {
             Override::Nobody,
             OnLapse::Mark,
         )?;
+
         let mut next = (*held.execution).clone();
         let mut lease = held.lease;
         lease.renew(context.now, self.lease_ttl_ms);

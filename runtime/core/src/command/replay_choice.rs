@@ -1,4 +1,4 @@
-//! Names the two choices that distinguish the kinds of replay.
+//! The two options of a replay: how the execution was selected, and which of its steps run again.
 
 use crate::record::Replay;
 
@@ -14,7 +14,7 @@ pub(super) enum Selection {
 /// The stored steps that a replay runs again.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum StepChoice {
-    /// All after a success, and otherwise none.
+    /// The default: all steps if the execution had succeeded, and otherwise none.
     Unchosen,
     /// None, even if the state of an actor has changed since.
     Keep,

@@ -1,16 +1,16 @@
-//! `replay_execution`: run an ended execution once more, whatever its
-//! outcome. A hold that it had at its end applies again.
+//! `replay_execution`: runs a finished execution again, whatever its outcome. A hold that it had when it finished
+//! applies again.
 //!
 //! A replay has five stages. A refusal in any of them discards all that is staged.
 //!
-//! 1. Check it against its mailbox and its parent, end the waits for its end, and check its limit of replays.
-//!    The limit comes last, because the other refusals name a remedy.
-//! 2. Pass the replay of a failed, posted undo to its parent, and stop. Only the parent's partition can order it
-//!    against a replay of the parent, so the undo stays ended until that answers.
-//! 3. Take back the key of a singleton. This may give it a predecessor, so the record is read again afterwards.
-//! 4. Reopen it, and forget the steps that must run again. The old record says whether it had succeeded.
-//! 5. Refuse steps that rest on an earlier state of an actor. This depends on the place in the mailbox, which the
-//!    message gets in stage 4.
+//! 1. Check the execution's mailbox and parent, end any waits for its outcome, and check the replay limit. The limit
+//!    comes last, because the other errors tell the caller what to do.
+//! 2. For a failed undo that was created by a post, forward the request to its parent and stop. Only the parent's
+//!    partition can order it against a replay of the parent, so the undo stays finished until the parent responds.
+//! 3. Restore a singleton's idempotency key. This may make it wait for another holder, so its record is read again.
+//! 4. Reopen the execution, and forget the steps that must run again. The old record says whether it had succeeded.
+//! 5. Refuse stored steps that were based on an earlier state of an actor. This depends on the message's position in
+//!    the mailbox, which stage 4 assigns.
 
 use super::replay_choice::{Selection, StepChoice};
 use super::rule::{InFlow, Yields};
@@ -28,7 +28,7 @@ use crate::view::View;
 
 /// Arguments of `replay_execution`.
 ///
-/// Refused, in this order, with `invalid_input` (texts),
+/// Refused, in this order, with `invalid_input` (strings),
 /// `execution_not_found`, `execution_not_terminal` and
 /// `max_replays_exhausted`. A member of a flow is refused with
 /// `invalid_dependency` while its dependencies cannot be met. A child whose parent has not ended is refused with
@@ -65,7 +65,7 @@ impl Decide for ReplayExecution {
     }
 }
 
-/// The replay of one execution among many, by a flow or a bulk job. Nobody named it, so it keeps its start date.
+/// A replay by a flow or a bulk job. Unlike a replay by id, it keeps the execution's start date.
 pub(super) struct ReplayAmongMany(pub ReplayExecution);
 
 impl Yields for ReplayAmongMany {
@@ -135,19 +135,23 @@ impl ReplayExecution {
             return Err(StateKind::ExecutionNotTerminal.into());
         }
         execution.check_not_erased()?;
+
         mailbox::check_replay(view, &execution, selection)?;
         steps::before_replay(view, context, &execution, selection)?;
         if execution.counted_replays() >= execution.replay_cap() && !mailbox::is_poison(view, &execution)? {
             return Err(StateKind::MaxReplaysExhausted.into());
         }
+
         let request = Replay::new(self.requested_by.clone(), self.reason.clone(), choice);
         if steps::ask_replay(view, &execution, request, context.now)? {
             return Ok(Replayed { execution_id: self.execution_id, public_state: execution.vector().public_state() });
         }
+
         duplicates::take_key_back(view, &execution, selection)?;
         let mut prepared = (*view.execution(self.execution_id)?).clone();
         prepared.remove_extension::<StartDeadline>();
         groups::spare(view, &mut prepared)?;
+
         let public_state = self.reopen(view, context, &prepared, selection)?;
         match choice {
             StepChoice::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,
@@ -156,6 +160,7 @@ impl ReplayExecution {
             }
             StepChoice::Unchosen | StepChoice::Keep => {}
         }
+
         mailbox::after_replay(view, self.execution_id, choice)?;
         Ok(Replayed { execution_id: self.execution_id, public_state })
     }
@@ -168,8 +173,9 @@ impl ReplayExecution {
         execution: &Execution,
         selection: Selection,
     ) -> Result<PublicState, Rejection> {
-        // A parent that resumes its child comes here directly.
+        // Checked again, because a parent that resumes its child calls this function directly.
         execution.check_not_erased()?;
+
         let now = context.now;
         let mut next = execution.clone();
         next.replay_count += 1;
@@ -184,6 +190,7 @@ impl ReplayExecution {
         if let Some(ResultRef::Stored(_)) = next.result.take() {
             view.put_blob(BlobKey { execution: self.execution_id.uuid(), kind: BlobKind::Result }, None);
         }
+
         // A deadline that has passed would end the replay before it begins.
         next.deadline_at = next.deadline_at.filter(|at| *at > now);
         next.pending = Some(Pending::Replay {
@@ -191,18 +198,21 @@ impl ReplayExecution {
             requested_by: self.requested_by.clone().unwrap_or_default(),
             previous_attempt_index: next.attempt.as_ref().map(|attempt| attempt.index),
         });
+
         let skipped = execution.vector().terminal_outcome() == TerminalOutcome::Skipped;
         let kept = standing::read(view, &next, now)?;
         standing::write(view, &mut next, None)?;
-        // A replay that names an execution ends its start date, unless it was only skipped.
+        // A replay by id drops the start date, unless the execution was only skipped.
         let starts_now = selection == Selection::Named && !skipped;
-        // The date of an execution that has run with a journal may be that of a park. `NEVER` is a successor's.
+        // Also drop a date that the user did not request: the wake time of a parked workflow, or the `NEVER` of an
+        // execution that was waiting for its key's previous holder.
         let is_a_wait = (execution.has_journal() && execution.attempt.is_some())
             || kept.as_ref().and_then(Beneath::wake_at) == Some(NEVER);
         let kept = if starts_now || is_a_wait { kept.and_then(Beneath::without_date) } else { kept };
         let park = standing::show(&mut next, kept, now);
         let vector = next.vector().replayed(park);
         next.transition(vector, now);
+
         let replay_type = if skipped && next.flow_id.is_some() { "skipped_flow_member" } else { "normal" };
         let replay_type = replay_type.to_owned();
         view.tell(next.id, now, Fact::Replayed { replay_count: next.replay_count, replay_type });

@@ -44,15 +44,18 @@ impl Decide for RescheduleExecution {
         if !is_limited && next.vector().public_state() != PublicState::Delayed && !next.vector().is_eligible() {
             return Err(ContentionKind::ExecutionNotEligible.into());
         }
+
         let delay_until = self.delay_until.filter(|until| *until > now);
         let mut vector = *next.vector();
         if delay_until != next.delay_until.filter(|until| *until > now) {
             if next.live_grant(now).is_some() {
                 return Err(StateKind::GrantAlreadyExists.into());
             }
+
             next.grant = None;
-            (next.blocked_at, next.blocking_detail) = (None, None);
-            // A due execution stays delayed here: only a promotion wakes one.
+            next.blocked_at = None;
+            next.blocking_detail = None;
+            // Even an execution that is due now stays delayed, until its timer promotes it.
             next.delay_until = Some(delay_until.unwrap_or(now));
             next.count_start_from(delay_until, now)?;
             vector = vector.parked(Park::Until(DelayReason::Requested));

@@ -11,8 +11,7 @@ use crate::view::View;
 
 /// Arguments of `resume_execution`.
 ///
-/// Refused with `execution_not_found` and `execution_not_suspended`, which a
-/// repeat gets as well.
+/// Refused with `execution_not_found` and `execution_not_suspended`. A retry gets the latter too.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ResumeExecution {
     /// The id of the execution.
@@ -45,6 +44,7 @@ impl Decide for ResumeExecution {
         if execution.vector().lifecycle_phase() != LifecyclePhase::Suspended || waits.open().is_none() {
             return Err(StateKind::ExecutionNotSuspended.into());
         }
+
         let closed = Closed {
             at: context.now,
             reason: CloseReason::Resumed,

@@ -12,10 +12,9 @@ use std::sync::Arc;
 
 /// Arguments of `revoke_lease`.
 ///
-/// Refused, in this order, with `invalid_input` (reason),
-/// `execution_not_found`, `execution_not_active` and `stale_lease` (another
-/// lease than expected). A lease that is lost already, or held by another
-/// process than the one named, is an outcome.
+/// Refused, in this order, with `invalid_input` (reason), `execution_not_found`, `execution_not_active` and
+/// `stale_lease` (not the expected lease). It succeeds without a change if the lease is already lost, or if a
+/// different process holds it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RevokeLease {
     /// The id of the execution.
@@ -24,7 +23,7 @@ pub struct RevokeLease {
     pub expected_lease_id: Option<LeaseId>,
     /// Nothing is done when another process holds the lease; none means any.
     pub worker_instance_id: Option<WorkerInstanceId>,
-    /// For people; at most [`text::REASON_BYTES_MAX`] bytes.
+    /// A human-readable reason; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: String,
 }
 
@@ -67,6 +66,7 @@ impl Decide for RevokeLease {
             }
             OwnershipState::Leased | OwnershipState::Unowned => {}
         }
+
         let Some(lease) = &execution.lease else {
             return Err(ContentionKind::NoActiveLease.into());
         };
@@ -76,6 +76,7 @@ impl Decide for RevokeLease {
         if self.worker_instance_id.as_ref().is_some_and(|instance| *instance != lease.worker_instance_id) {
             return Ok(RevokeOutcome::AlreadySatisfied { reason: "different_worker_instance_id" });
         }
+
         let revoked = RevokeOutcome::Revoked { lease_id: lease.lease_id, lease_epoch: lease.lease_epoch };
         let mut next = (*execution).clone();
         next.lease_revoked_at = Some(context.now);

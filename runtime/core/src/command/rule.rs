@@ -1,4 +1,4 @@
-//! The traits that the file of a command implements.
+//! Defines `Decide`, the trait of a command on one execution. Other commands implement `Step`, in `step.rs`.
 
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
@@ -7,40 +7,44 @@ use crate::record::{RecordKey, WaitKey};
 use crate::state::PublicState;
 use crate::view::View;
 
-/// Ties a command to its outcome. The list of commands implements it.
+/// Gives a command its outcome type. The `commands!` macro implements it.
 pub(crate) trait Yields {
     type Outcome;
 }
 
-/// A step that a flow adds to a command on a member.
+/// Extra work that is needed when a command's execution is a member of a flow.
 pub(crate) enum InFlow<C: Yields + ?Sized> {
-    /// Blocks the member while a dependency is open. The function selects the state to correct.
+    /// Blocks the member while it has unmet dependencies. The function returns the outcome's state field to update.
     AwaitDependencies(fn(&mut C::Outcome) -> &mut PublicState),
-    /// Reopens the member's join. The function selects the state to correct.
+    /// Evaluates the member's dependencies again. The function returns the outcome's state field to update.
     Replay(fn(&mut C::Outcome) -> &mut PublicState),
-    /// Decides on the hold or delay of a member that still waits for its dependencies.
+    /// Changes the hold or delay that applies once the member's dependencies are met.
     Beneath(fn(&C, &mut Option<Beneath>) -> C::Outcome),
 }
 
 /// The rule that decides an operation. Private to the core: the outside calls [`decide`](super::decide).
 pub(crate) trait Decide: Yields {
-    /// The step that its flow adds when it succeeds on a member.
+    /// The extra work after this command succeeds on a member of a flow.
     const IN_FLOW: Option<InFlow<Self>> = None;
 
-    /// The execution it is about.
+    /// Returns the execution that the command acts on.
     fn execution_id(&self) -> ExecutionId;
-    /// Records it names besides that execution.
+
+    /// Returns other records to load before deciding.
     fn further_keys(&self) -> Vec<RecordKey> {
         Vec::new()
     }
-    /// Records of suspension it names.
+
+    /// Returns the suspension, waitpoint and signal records to load before deciding.
     fn wait_keys(&self) -> Vec<WaitKey> {
         Vec::new()
     }
-    /// Under what nothing is stored if its ids were minted for it.
+
+    /// Returns the records that cannot exist yet, and need no lookup, if the command's ids are newly generated.
     fn minted(&self) -> Vec<RecordKey> {
         Vec::new()
     }
-    /// The rule.
+
+    /// Stages the command's changes in `view`, and returns its outcome.
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Self::Outcome, Rejection>;
 }

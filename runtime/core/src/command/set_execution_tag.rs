@@ -44,6 +44,7 @@ impl Decide for SetExecutionTag {
                 let detail = format!("{GROUP_TAG}: this tag only shows the group; give `group` with the submit");
                 return Err(EngineError::invalid_input(detail).into());
             }
+
             let mut tags = (*execution.tags).clone();
             tags.insert(self.key.clone(), self.value.clone());
             validate_tags(&tags)?;

@@ -1,8 +1,7 @@
 //! `settle`: apply every timer of an execution that is due now.
 //!
-//! The owner's timers call it; so does a takeover for leases whose holder is
-//! known to be gone. It applies the same rules as the operations that do one
-//! of these things by name.
+//! The partition sends this command when a timer fires, and after a takeover for leases whose worker is known to be
+//! dead. It uses the same rules as the individual commands, such as `expire_execution` and `promote_delayed`.
 
 use super::expire_execution::{self, ExpirePhase};
 use super::waiting::close_waitpoints;
@@ -20,8 +19,7 @@ use std::sync::Arc;
 pub struct Settle {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// A lease epoch whose holder is known to be gone: its lease is lost
-    /// whatever its expiry says.
+    /// The epoch of a lease whose worker is known to be dead. That lease expires immediately.
     pub holder_gone: Option<LeaseEpoch>,
 }
 
@@ -30,7 +28,7 @@ pub struct Settle {
 pub struct SettleOutcome {
     /// A delayed execution became eligible.
     pub promoted: bool,
-    /// A lease was marked as lapsed.
+    /// A lease was marked as expired.
     pub lease_expired: bool,
     /// The attempt or the execution ran out of time.
     pub expired: Option<ExpirePhase>,
@@ -50,12 +48,13 @@ impl Decide for Settle {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<SettleOutcome, Rejection> {
         let now = context.now;
         let mut done = SettleOutcome::default();
-        // Each step consumes what was due, so as many turns as there are kinds
-        // of timers are the end.
+
+        // Apply the timers in the order in which they became due. Each iteration clears one, so the loop ends.
         loop {
             let Some(execution) = view.find_execution(self.execution_id) else {
                 return Ok(done);
             };
+
             let lease_lost_at = execution
                 .lease
                 .as_ref()
@@ -68,6 +67,7 @@ impl Decide for Settle {
                     (expires_at <= now).then_some(expires_at)
                 });
             let due = next_due(&execution).filter(|(at, _)| *at <= now);
+
             match (lease_lost_at, due) {
                 (Some(lost_at), due) if due.is_none_or(|(at, _)| lost_at <= at) => {
                     leasing::mark_expired(view, &execution, now)?;
@@ -93,8 +93,8 @@ impl Decide for Settle {
                     done.grant_dropped = true;
                 }
                 (_, Some((_, DueKind::Waits))) => {
-                    // What is missing shows as nothing due; the decision is
-                    // made again then.
+                    // Records that are not loaded yet look as if nothing were due. Stop here: the command is decided
+                    // again after the load.
                     if !self.settle_waits(view, context, &mut done)? {
                         return Ok(done);
                     }
@@ -106,8 +106,7 @@ impl Decide for Settle {
 }
 
 impl Settle {
-    /// Acts on the deadlines of what the execution waits for; whether any had
-    /// come.
+    /// Expires the pending waitpoints and the suspension that are due. Returns true if any was.
     fn settle_waits(
         &self,
         view: &mut View<'_>,
@@ -122,10 +121,10 @@ impl Settle {
             view.put_waits(waits);
             done.waitpoints_closed += ran_out.len() as u32;
         }
+
         let expired = match waits.open() {
             Some(suspension) => {
-                // One suspension leaves at most one such signal, so its own id
-                // serves.
+                // A suspension has at most one timeout signal, so the signal can reuse the suspension's id.
                 let timeout_signal_id = SignalId::from_uuid(suspension.suspension_id.as_uuid());
                 let expire = ExpireSuspension { execution_id: self.execution_id, timeout_signal_id };
                 expire.decide(view, context)?
@@ -135,6 +134,7 @@ impl Settle {
         if let ExpireSuspensionOutcome::Expired { behavior } = expired {
             done.suspension_expired = Some(behavior);
         }
+
         view.follow_waits();
         Ok(done.suspension_expired.is_some() || !ran_out.is_empty())
     }

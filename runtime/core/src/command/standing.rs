@@ -1,7 +1,8 @@
-//! Keeps the hold and the start date of an execution over its end, so that a replay obeys them.
+//! Saves an execution's hold and start date (its *standing*) while its state cannot express them: after it has
+//! finished, or while it waits in a mailbox. They apply again after a replay, or when the wait ends.
 //!
-//! A member has them in its member record, where they also wait beneath its dependencies. Any other execution has them
-//! in a tag, and so loses them under format 3.
+//! The saved value is a [`Beneath`]. A flow member stores it in its member record. Any other execution stores it in
+//! an extension, which format 3 does not support, so there it is lost.
 
 use crate::error::EngineError;
 use crate::format::Format;
@@ -12,7 +13,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Returns the hold or the delay that the state of an execution shows.
+/// Returns the hold or delay that currently applies to an execution.
 pub(super) fn shown(execution: &Execution) -> Option<Beneath> {
     let vector = execution.vector();
     match (vector.eligibility_state(), execution.delay_until) {
@@ -26,13 +27,15 @@ pub(super) fn shown(execution: &Execution) -> Option<Beneath> {
     }
 }
 
-/// Writes a hold or a delay into an execution, and returns the place at which it then waits.
+/// Applies a saved hold or delay to an execution, and returns the waiting state that it should enter.
 pub(super) fn show(next: &mut Execution, beneath: Option<Beneath>, now: TimestampMs) -> Park {
     next.delay_until = beneath.as_ref().and_then(Beneath::wake_at).filter(|at| *at > now);
-    (next.blocked_at, next.blocking_detail) = (None, None);
+    next.blocked_at = None;
+    next.blocking_detail = None;
     match beneath {
         Some(Beneath::Hold(detail) | Beneath::HoldOverDelay(detail, _)) => {
-            (next.blocked_at, next.blocking_detail) = (Some(now), detail);
+            next.blocked_at = Some(now);
+            next.blocking_detail = detail;
             Park::Blocked(BlockedBy::Operator)
         }
         _ if next.delay_until.is_none() => Park::Eligible,
@@ -42,21 +45,21 @@ pub(super) fn show(next: &mut Execution, beneath: Option<Beneath>, now: Timestam
     }
 }
 
-/// Stores the hold or the date of an execution that is about to end.
+/// Saves the hold or start date of an execution that is about to finish.
 pub(super) fn keep(view: &mut View<'_>, next: &mut Execution, now: TimestampMs) -> Result<(), EngineError> {
     let standing = shown(next).and_then(|shown| shown.standing(now));
     if standing.is_some() { write(view, next, standing) } else { Ok(()) }
 }
 
-/// Returns the hold or the date of an ended execution.
+/// Returns the saved hold or start date.
 pub(super) fn read(view: &mut View<'_>, ended: &Execution, now: TimestampMs) -> Result<Option<Beneath>, EngineError> {
     ended.standing(member(view, ended).as_deref(), now)
 }
 
-/// Replaces the hold or the date of an ended execution.
+/// Replaces the saved hold or start date.
 pub(super) fn write(view: &mut View<'_>, next: &mut Execution, beneath: Option<Beneath>) -> Result<(), EngineError> {
     let mut extensions = next.extras.get().map(|extras| extras.extensions.clone()).unwrap_or_default();
-    // An execution may have joined its flow after its end.
+    // Even a member may have the extension, if it joined its flow after it finished.
     extensions.remove::<Beneath>();
     match (member(view, next), beneath) {
         (Some(member), beneath) if member.beneath != beneath => {

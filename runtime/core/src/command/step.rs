@@ -1,4 +1,4 @@
-//! Defines the trait of a rule that is not bound to one execution.
+//! Defines `Step`, the trait of a command that is not limited to one execution. It is unrelated to workflow steps.
 
 use super::Subject;
 use super::flow::{FlowView, Halt, On};
@@ -7,7 +7,7 @@ use crate::record::RecordKey;
 
 /// A rule on any records of one partition, of any family.
 ///
-/// To end or move an execution, it runs that execution's rule through `member_step::decide`, so that flows follow.
+/// To change an execution's state, call its rule through `member_step::decide`, so that its flow is updated too.
 pub(crate) trait Step: Yields {
     /// Returns the subject, which determines the partition.
     fn subject(&self) -> Subject;
@@ -17,6 +17,7 @@ pub(crate) trait Step: Yields {
         Vec::new()
     }
 
-    /// Decides. A try that reads a record outside memory counts for nothing and is repeated after the load.
+    /// Stages the changes and returns the outcome. If it reads a record that is not loaded, the result is discarded
+    /// and it is called again after the load.
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Self::Outcome, Halt>;
 }

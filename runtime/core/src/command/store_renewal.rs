@@ -1,8 +1,7 @@
-//! `store_renewal`: store a renewal that the owner answered from memory.
+//! `store_renewal`: persists a lease renewal that the partition has already confirmed from memory.
 //!
-//! Renewals are answered from memory; within half a ttl the promise is
-//! stored. It is stored as it was given: a worker that stopped renewing is
-//! not kept alive by the owner's bookkeeping.
+//! The partition stores the promised expiry within half a TTL. It stores exactly that expiry, not one counted from
+//! now, so this write cannot extend the lease of a worker that has stopped renewing.
 
 use super::{Decide, leasing};
 use crate::decision::{Context, Rejection};
@@ -13,12 +12,12 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Arguments of `store_renewal`. The promise itself comes with the context.
+/// Arguments of `store_renewal`. The new expiry is `Context::promised_until`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StoreRenewal {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// The lease that was promised to live longer.
+    /// The epoch of the renewed lease.
     pub lease_epoch: LeaseEpoch,
 }
 
@@ -26,7 +25,7 @@ pub struct StoreRenewal {
 /// ended meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct RenewalStored {
-    /// When the lease lapses, as stored now.
+    /// The expiry that is now stored.
     pub expires_at: Option<TimestampMs>,
 }
 
@@ -49,6 +48,7 @@ impl Decide for StoreRenewal {
         if promised <= lease.expires_at {
             return Ok(RenewalStored { expires_at: Some(lease.expires_at) });
         }
+
         lease.renew(promised.minus(lease.ttl_ms), lease.ttl_ms);
         let mut next = (*execution).clone();
         next.lease = Some(lease);

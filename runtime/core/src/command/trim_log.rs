@@ -1,4 +1,4 @@
-//! `trim_log`: remove the old end of a partition's event log.
+//! `trim_log`: removes the oldest entries of a partition's event log.
 
 use super::Subject;
 use super::flow::{FlowView, Halt, On};

@@ -10,7 +10,7 @@ use crate::view::Need;
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are decisions, and one is made per command")]
 pub enum Verdict {
-    /// These must be in memory, then it is decided anew.
+    /// These records must be loaded, and the command must then be decided again.
     Needs(Vec<Need>),
     /// It is decided.
     Decided(Decision),
@@ -26,15 +26,13 @@ impl Verdict {
     }
 }
 
-/// The outcome of a command: what to write, and what to say once it is
-/// written.
+/// The changes that a command makes, and the response to send once they are committed.
 #[derive(Clone, Debug)]
 pub struct Decision {
     /// The changes to write.
     pub changes: ChangeSet,
     /// The reply or error for the caller.
     pub outcome: Result<Reply, EngineError>,
-    /// The records the answer rests on. It must not leave before every
-    /// staged change to one of them is durable.
+    /// The records that the outcome depends on. The response must wait until all staged changes to them are durable.
     pub touched: Vec<RecordKey>,
 }

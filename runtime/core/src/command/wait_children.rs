@@ -1,5 +1,4 @@
-//! `wait_children`: the worker gives its lease back and the attempt goes on
-//! when the executions it depends on have ended.
+//! `wait_children`: releases the worker's lease until the execution's dependencies in its flow have finished.
 
 use super::delay::Delayed;
 use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
@@ -13,12 +12,12 @@ use std::sync::Arc;
 
 /// Arguments of `wait_children`.
 ///
-/// Refused by the validation sequence of writes under a lease.
+/// Refused with the errors of fence validation.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct WaitChildren {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// Proof of the lease; an operator may do without.
+    /// Proof of the lease; optional for an operator.
     pub fence: FenceTriple,
     /// The party that requests the change.
     pub source: Source,
@@ -42,10 +41,10 @@ impl Decide for WaitChildren {
             Override::Operator,
             OnLapse::Mark,
         )?;
+
         let mut next = (*held.execution).clone();
-        // An execution has no inbound edges, so nothing is left unsatisfied,
-        // and waiting for nothing must not last for ever.
         next.apply_allowance(context.now)?;
+        // Without dependencies it can continue at once. `IN_FLOW` blocks it afterwards if it has unmet ones.
         leasing::interrupt(view, &mut next, "waiting_children", Park::Eligible, context.now);
         let public_state = next.vector().public_state();
         view.put_execution(Arc::new(next));

@@ -15,14 +15,15 @@ pub const BUFFERED_SIGNALS_MAX: usize = 1024;
 
 /// Closes the open suspension with all its waitpoints.
 pub(super) fn close_suspension(view: &mut View<'_>, waits: &mut Waits, closed: Closed) {
-    let (reason, now) = (closed.reason, closed.at);
+    let reason = closed.reason;
+    let now = closed.at;
     let Some(suspension) = waits.current.as_mut().filter(|suspension| suspension.is_open()) else { return };
     suspension.closed = Some(closed);
     let bound: Vec<WaitpointId> = suspension.waitpoints.iter().map(|bound| bound.waitpoint_id).collect();
     close_waitpoints(view, waits, &bound, reason, now);
 }
 
-/// Closes waitpoints that are open and strikes them off the list.
+/// Closes the given waitpoints, and removes them from the execution's list of open ones.
 pub(super) fn close_waitpoints(
     view: &mut View<'_>,
     waits: &mut Waits,
@@ -41,8 +42,7 @@ pub(super) fn close_waitpoints(
     waits.expiries.retain(|(id, _)| !ids.contains(id));
 }
 
-/// Lets a suspended execution go on, at once or after a delay. `after` is
-/// what the delay follows, for people.
+/// Resumes a suspended execution, immediately or after a delay. `after` is appended to the description of the delay.
 pub(super) fn let_go_on(
     view: &mut View<'_>,
     execution: &Execution,
@@ -59,6 +59,7 @@ pub(super) fn let_go_on(
         next.delay_until = Some(now.plus(delay_ms));
         Park::Until(DelayReason::ResumeDelay)
     };
+
     let vector = next.vector().interrupted(park);
     next.transition(vector, now);
     let public_state = next.vector().public_state();
@@ -66,8 +67,7 @@ pub(super) fn let_go_on(
     public_state
 }
 
-/// Closes what the executions waited for that the staged changes end,
-/// whichever door they ended by.
+/// Closes the suspension and waitpoints of every execution that the staged changes finish, whichever command did it.
 pub(super) fn close_what_ended(view: &mut View<'_>, now: TimestampMs) {
     let ended: Vec<Arc<Execution>> = view
         .staged()
@@ -80,14 +80,16 @@ pub(super) fn close_what_ended(view: &mut View<'_>, now: TimestampMs) {
             _ => None,
         })
         .collect();
+
     for execution in ended {
-        // One that never waited is spared the look.
+        // Avoid loading the record for an execution that has never waited.
         if execution.waits.is_none() {
             continue;
         }
         let Some(waits) = view.find_waits(execution.id).filter(|waits| !waits.open_waitpoints.is_empty()) else {
             continue;
         };
+
         let mut waits = (*waits).clone();
         let reason = close_reason(&execution);
         let closed = Closed { at: now, reason, closer_signal_id: None, timeout_signal_id: None, resume_trigger: None };
@@ -98,8 +100,8 @@ pub(super) fn close_what_ended(view: &mut View<'_>, now: TimestampMs) {
     }
 }
 
-/// Why what an ended execution waited for is closed. One that ended by itself
-/// gives up the waitpoints it made and never used.
+/// Returns the close reason for a finished execution's waitpoints. After a success or failure they were simply
+/// unused.
 fn close_reason(execution: &Execution) -> CloseReason {
     match execution.vector().terminal_outcome() {
         TerminalOutcome::Success | TerminalOutcome::Failed | TerminalOutcome::None => CloseReason::ProactiveClose,

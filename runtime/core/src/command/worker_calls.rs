@@ -6,7 +6,7 @@ use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::Execution;
 use crate::time::TimestampMs;
 
-/// Returns the lease whose holder gets the answer of a command.
+/// Returns the lease of the worker that receives this command's response, if any.
 pub(super) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
     let epoch = match command {
         Command::RenewLease(args) => args.fence.lease_epoch,
@@ -24,7 +24,7 @@ pub(super) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
         Command::GiveBack(args) => Some(args.fence.lease_epoch),
         Command::AwaitHandler(args) => Some(args.call.fence.lease_epoch),
         Command::SettleDelivery(args) if !args.is_delivered => Some(args.fence.lease_epoch),
-        // The holder has learnt of the breach from the answer to its own report.
+        // The worker has learned of the exceeded budget from the response to its own usage report.
         Command::StopLease(stop) => stop.0.lease_epoch,
         _ => None,
     }?;

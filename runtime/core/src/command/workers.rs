@@ -77,6 +77,7 @@ impl RegisterWorker {
         within("kinds", self.kinds.len() as u64, 0..=WORKER_KINDS_MAX as u64)?;
         self.kinds.iter().try_for_each(|kind| text::name("kinds", kind))?;
         text::optional(text::line, "version", self.version.as_deref())?;
+
         Ok(Registration {
             namespace: self.namespace.clone().unwrap_or_else(|| Namespace::new(NAMESPACE)),
             instance: self.worker_instance_id.clone(),
@@ -112,7 +113,7 @@ pub enum RegisterOutcome {
     Refreshed,
 }
 
-/// Registers a worker. For one in a node's process, a repeat without news writes nothing.
+/// Registers a worker. For a worker inside a node's process, an unchanged registration is not written again.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct EnlistWorker {
     /// The worker.
@@ -127,8 +128,11 @@ impl Step for EnlistWorker {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<RegisterOutcome, Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
+        let view = &mut view.view;
+        let now = on.context.now;
         let mut new = self.worker.record(self.node, now)?;
+
+        // Remove an expired registration first, so that the worker counts as new.
         sweep(view, &new.key(), &[], now);
         let Some(old) = view.named::<Registration>(&new.key()) else {
             let (namespace, worker_id, worker_instance_id) = names(&new);
@@ -136,10 +140,12 @@ impl Step for EnlistWorker {
             view.put_named(new);
             return Ok(RegisterOutcome::Registered);
         };
+
         if old.worker_id != new.worker_id {
             return Err(EngineError::invalid_input("instance_id reassigned").into());
         }
-        (new.registered_at, new.heard_at) = (old.registered_at, old.heard_at);
+        new.registered_at = old.registered_at;
+        new.heard_at = old.heard_at;
         if self.node.is_none() || new != *old {
             view.put_named(Registration { heard_at: now, ..new });
         }
@@ -182,8 +188,9 @@ impl Step for HeartbeatWorker {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<HeartbeatOutcome, Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
-        let Some(old) = living(view, self.namespace.as_ref(), &self.worker_instance_id, now) else {
+        let view = &mut view.view;
+        let now = on.context.now;
+        let Some(old) = live_registration(view, self.namespace.as_ref(), &self.worker_instance_id, now) else {
             return Ok(HeartbeatOutcome::NotRegistered);
         };
         view.put_named(Registration { heard_at: now, ..(*old).clone() });
@@ -226,10 +233,12 @@ impl Step for MarkWorkerDead {
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<MarkDeadOutcome, Halt> {
         text::optional(text::line, "reason", self.reason.as_deref())?;
-        let (view, now) = (&mut view.view, on.context.now);
-        let Some(old) = living(view, self.namespace.as_ref(), &self.worker_instance_id, now) else {
+        let view = &mut view.view;
+        let now = on.context.now;
+        let Some(old) = live_registration(view, self.namespace.as_ref(), &self.worker_instance_id, now) else {
             return Ok(MarkDeadOutcome::NotRegistered);
         };
+
         let (namespace, worker_id, worker_instance_id) = names(&old);
         let reason = self.reason.clone().unwrap_or_default();
         view.notify(now, Notice::WorkerMarkedDead { namespace, worker_id, worker_instance_id, reason });
@@ -238,7 +247,7 @@ impl Step for MarkWorkerDead {
     }
 }
 
-/// Removes those of some registrations that no longer live. The outcome is their number.
+/// Removes the given registrations if they have expired or their node is dead. Returns how many were removed.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SweepWorkers {
     /// The keys of the registrations.
@@ -269,7 +278,7 @@ fn names(worker: &Registration) -> (Namespace, WorkerId, WorkerInstanceId) {
     (worker.namespace.clone(), worker.worker_id.clone(), worker.instance.clone())
 }
 
-fn living(
+fn live_registration(
     view: &mut View<'_>,
     namespace: Option<&Namespace>,
     instance: &WorkerInstanceId,

@@ -1,4 +1,8 @@
-//! Derives an execution's position among its handler's steps from its last suspension.
+//! Tracks which waits a handler has already completed.
+//!
+//! A handler runs from its first line after every suspension, and only receives the latest suspension. Each wait is
+//! therefore a named *step*. The suspension's continuation pointer, a JSON string, stores the name of the waiting
+//! step and the values of all earlier steps, which return those values instead of waiting again.
 
 use super::{Halt, Resumed};
 use leasehold_contract::SuspensionView;
@@ -21,15 +25,17 @@ struct Pointer {
 /// An execution's position among its handler's steps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Place {
-    /// The step that was just resumed, and by what.
+    /// The name and the result of the step that was just resumed.
     last: Option<(String, Resumed)>,
     /// The values that earlier steps saved.
     kept: BTreeMap<String, Value>,
 }
 
 impl Place {
-    /// The place behind a suspension. One that was not made by a step, or did
-    /// not end with a resume, passes nothing.
+    /// Restores the position from the latest suspension.
+    ///
+    /// If no step created that suspension, the handler starts from the beginning. If it has no result, the saved
+    /// values are restored and its step waits again.
     pub(super) fn after(view: SuspensionView) -> Self {
         let pointer = view.continuation_metadata_pointer.as_deref();
         let Some(Ok(pointer)) = pointer.map(serde_json::from_str::<Pointer>) else { return Self::default() };
@@ -44,12 +50,12 @@ impl Place {
         })
     }
 
-    /// Returns the result of the step's wait, if this is the step that was resumed.
+    /// Takes the result of the wait, if this is the step that was resumed. A second call returns `None`.
     pub(super) fn resumed(&mut self, step: &str) -> Option<Resumed> {
         self.last.take_if(|(last, _)| last == step).map(|(_, resumed)| resumed)
     }
 
-    /// Keeps what a step has to tell.
+    /// Saves a step's value for later runs of the handler.
     pub(super) fn keep(&mut self, step: &str, value: &impl Serialize) -> Result<(), Halt> {
         let value = crate::json::check(&value)
             .and_then(|()| serde_json::to_value(value))
@@ -58,7 +64,7 @@ impl Place {
         Ok(())
     }
 
-    /// The continuation pointer of a suspension at a step.
+    /// Builds the continuation pointer for suspending at `step`. Fails if the saved values exceed the size limit.
     pub(super) fn pointer(&self, step: &str) -> Result<String, Halt> {
         let pointer = Pointer { step: step.to_owned(), kept: self.kept.clone() };
         let pointer = serde_json::to_string(&pointer)
