@@ -1,39 +1,40 @@
-//! Admits only callers that are in the roster of this node's own store.
+//! Accepts requests only from nodes in the roster, which is the list of registered nodes in this node's own store.
 //!
-//! A copy of a store has its id, its secret and its cards, so a node on the copy passes the proof of a connection.
-//! That node has registered only in the copy. A node registers before it calls, and a buried one never returns.
-//! One read of the roster after a caller's first request therefore judges it for good.
+//! A copy of a store has the same id, secret and node info, so a node that runs on the copy can authenticate here. But
+//! that node is registered only in the copy. A node registers before it sends a request, and the id of a dead node is
+//! never reused. So one read of the roster that starts after a caller's first request gives a final result.
 
 use super::Cluster;
 use leasehold_core::ids::NodeId;
 use std::collections::BTreeSet;
 
-/// The cause that a refused caller gets. Nodes recognise it, so it is part of the protocol.
+/// The error text for a rejected caller. Other nodes compare it, so it is part of the protocol and must not change.
 pub(super) const NOT_A_MEMBER: &str =
     "its store does not list the calling node; that node runs on a copy of the store, or its lease has lapsed";
 
-/// The most refused callers that are remembered.
+/// The maximum number of rejected callers to remember.
 const REFUSED_MAX: usize = 1024;
 
-/// The state of admission in one life.
+/// The roster reads and rejected callers of one incarnation of this node.
 #[derive(Default)]
 pub(super) struct Callers {
-    /// The number of the last read of the roster that the steward has begun, and of the last that succeeded.
+    /// The sequence number of the last roster read that the rebalancer started.
     begun: u64,
+    /// The sequence number of the last roster read that succeeded.
     done: u64,
-    /// The callers that cause no further read.
+    /// Callers that were already rejected. Their requests do not trigger another read.
     refused: BTreeSet<NodeId>,
 }
 
 impl Cluster {
-    /// Returns the number of a read of the roster that is about to be sent.
+    /// Returns the sequence number for a roster read that is about to start.
     pub(super) fn begin_roster(&self) -> u64 {
         let callers = &mut self.directory().callers;
         callers.begun += 1;
         callers.begun
     }
 
-    /// Notes that the directory has the members of this read.
+    /// Wakes the callers that wait for the given roster read. Call this after updating the directory.
     pub(super) fn finish_roster(&self, number: u64) {
         self.directory().callers.done = number;
         self.roster_read.notify_waiters();
@@ -53,6 +54,8 @@ impl Cluster {
             }
             callers.begun
         };
+
+        // Request a new read. One that is already in flight may have started before the caller registered.
         self.doubt_roster();
         loop {
             let read = self.roster_read.notified();
@@ -64,10 +67,13 @@ impl Cluster {
             }
             read.await;
         }
+
+        // The read may have finished between the two checks above, so check again under the lock.
         let mut directory = self.directory();
         if directory.members.contains_key(&caller) {
             return true;
         }
+
         let refused = &mut directory.callers.refused;
         if refused.len() == REFUSED_MAX {
             refused.pop_first();

@@ -1,6 +1,6 @@
-//! Defines what the store keeps for a cluster: a card for each node, the operators' wishes and the secret.
+//! The cluster data in the store: each node's info, the operators' placement overrides and the shared secret.
 //!
-//! Cards and wishes are JSON. A reader ignores unknown fields, so two versions of the program can share them.
+//! Node info and overrides are JSON. Readers ignore unknown fields, so different versions can run side by side.
 
 use leasehold_backend::{Entropy, Membership, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// The tries of a change of the wishes that races with other operators.
+/// The maximum number of compare-and-swap attempts when several operators change the overrides at once.
 const SWAPS_MAX: usize = 16;
 
 /// The description that a node publishes of itself.
@@ -18,7 +18,7 @@ const SWAPS_MAX: usize = 16;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Card {
-    /// Names the process over all its lives.
+    /// Identifies the process. Unlike the node id, it is the same for all incarnations.
     pub process: Uuid,
     /// The start of the process, by the store's clock.
     pub started_at: TimestampMs,
@@ -26,7 +26,7 @@ pub struct Card {
     pub address: String,
     /// The address of the public API.
     pub http_address: String,
-    /// A name that outlives restarts.
+    /// A name that stays the same across restarts.
     pub label: String,
     /// The zone.
     pub zone: String,
@@ -34,22 +34,22 @@ pub struct Card {
     pub weight: f64,
     /// The version of the program.
     pub version: String,
-    /// The newest version of the requests between nodes that it reads.
+    /// The newest version of the node-to-node protocol that the node supports.
     pub protocol: u32,
-    /// The newest rule of placement that it knows.
+    /// The newest version of the placement algorithm that the node supports.
     pub rule: u32,
     /// The newest version of records that it reads.
     pub record: u8,
     /// The version of records that it writes. A node that cannot read it owns nothing.
     pub writes: u8,
-    /// True once the process is ending.
+    /// True once the process is shutting down.
     pub leaving: bool,
-    /// True if it waits for the previous actor of a key. A node before 0.5.0 does not.
+    /// True if the node waits for a key's previous actor to stop before it starts the next. False before 0.5.0.
     pub awaits_actors: bool,
 }
 
 impl Card {
-    /// Reads a stored card. Returns `None` for bytes that name no address.
+    /// Parses stored node info. Returns `None` if it is invalid or has no address.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok().filter(|card: &Self| !card.address.is_empty())
     }
@@ -59,7 +59,7 @@ impl Card {
     }
 }
 
-/// An operator's stop of all balancing.
+/// An operator's request to pause rebalancing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Hold {
@@ -69,27 +69,27 @@ pub struct Hold {
     pub reason: String,
 }
 
-/// The operators' wishes. Every node reads them with each heartbeat.
+/// Operators' overrides of the automatic placement. Every node reads them with each heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Wishes {
     /// Stops balancing. Leaving, drained and dead nodes still lose their partitions.
     pub hold: Option<Hold>,
-    /// The nodes that are to own nothing. A drain ends with the node's life.
+    /// The nodes that should own no partitions. A drain applies to one incarnation, because the next has a new id.
     pub drained: BTreeSet<NodeId>,
-    /// The label of the node that is to own a partition, by the partition's number.
+    /// Maps the number of a pinned partition to the label of the node that should own it.
     pub pins: BTreeMap<i32, String>,
 }
 
 impl Wishes {
-    /// Reads the stored wishes.
+    /// Parses the stored overrides. Returns the defaults if none are stored.
     pub fn decode(bytes: Option<&[u8]>) -> StoreResult<Self> {
         let wishes = bytes.map_or_else(|| Ok(Self::default()), serde_json::from_slice);
         wishes.map_err(|error| EngineError::corruption("settings", "wishes", &error.to_string()).into())
     }
 
-    /// Changes the stored wishes atomically, and returns them. Unreadable ones are replaced.
+    /// Updates the stored overrides atomically and returns the result. A corrupt value is treated as the defaults.
     pub async fn change(store: &dyn Membership, change: impl Fn(&mut Self)) -> StoreResult<Self> {
         let mut stored = store.read_setting(Setting::Wishes).await?;
         for _ in 0..SWAPS_MAX {

@@ -1,4 +1,4 @@
-//! Notes the nodes that are gone or do not answer, for `leasehold cluster why` and for the counts.
+//! Tracks lost and unresponsive nodes, for `leasehold cluster why` and to flag incomplete cluster statistics.
 
 use super::card::Card;
 use super::peer::Peer;
@@ -8,17 +8,19 @@ use crate::env::Env;
 use leasehold_core::ids::NodeId;
 use std::time::Duration;
 
-/// The time for which a lost node is reported, and the most that are.
+/// The time for which a lost node is reported.
 const REPORTED_FOR: Duration = Duration::from_mins(10);
+/// The maximum number of lost nodes to remember.
 const REPORTED_MAX: usize = 32;
 
 impl Cluster {
-    /// Notes that the roster no longer lists a peer.
+    /// Records that the roster no longer lists a peer. The peer counts as lost unless it announced its shutdown.
     pub(super) fn note_gone(&self, env: &Env, peer: &Peer, card: &Card) {
         if card.weight > 0.0 {
-            // The peer's throughput is gone with it, so the sums of the others are whole only from now on.
+            // The peer's counters are gone, so cluster-wide throughput is only accurate from now on.
             env.meters.restart_window(env.clock.monotonic());
         }
+
         if !card.leaving && !peer.has_left() {
             let mut lost = lock(&self.lost);
             if lost.len() == REPORTED_MAX {
@@ -39,7 +41,7 @@ impl Cluster {
         lock(&self.lost).iter().filter_map(aged).collect()
     }
 
-    /// Names the other members that have counts and are not among those that `answered`.
+    /// Names the peers whose statistics are missing: they own partitions or are leaving, but have not `answered`.
     pub(crate) fn missing_nodes(&self, answered: &[NodeId]) -> Vec<String> {
         let directory = self.directory();
         let is_missing = |node: &NodeId| {

@@ -1,4 +1,6 @@
-//! Holds a node's knowledge of members, owners and moves under way.
+//! A node's cached view of the cluster: the members, the owner of each partition and the moves in progress.
+//!
+//! The view may be stale. That is safe, because the store checks ownership on every commit.
 
 use super::Cluster;
 use super::callers::Callers;
@@ -13,39 +15,40 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Another member, its address, and the way to it or the cause for which there is none.
+/// Another member's id and address, with its client or the reason why it is unreachable.
 type Other = (NodeId, String, EngineResult<Arc<Peer>>);
 
 /// The stage of a move on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Moving {
-    /// This node gives the partition.
+    /// This node is handing the partition over.
     Out,
-    /// This node has agreed to take it from a giver, until a monotonic time, or the end of that giver or its epoch.
+    /// This node has accepted an offer from `giver` and reserves capacity for the partition. The reservation ends at
+    /// the monotonic time `until`, when the giver leaves the roster, or when the partition gets a new epoch.
     Awaited { giver: NodeId, until: Duration },
-    /// This node takes and loads it.
+    /// This node is acquiring and loading the partition.
     In,
 }
 
-/// The knowledge of one life.
+/// The view of one incarnation. It is cleared when the incarnation ends.
 #[derive(Default)]
 pub(super) struct Directory {
-    /// This node, while it lives.
+    /// This node's id, or `None` between incarnations.
     pub node: Option<NodeId>,
     /// The live nodes, this one included.
     pub members: BTreeMap<NodeId, Option<Card>>,
-    /// The other members that have a card.
+    /// The other members that have published their node info.
     pub peers: BTreeMap<NodeId, Arc<Peer>>,
     pub wishes: Wishes,
     pub owners: BTreeMap<Partition, Owner>,
     /// Counts the partitions that this node has gained.
     pub gains: u64,
     pub moving: BTreeMap<Partition, Moving>,
-    /// The monotonic time from which partitions are balanced.
+    /// The monotonic time at which rebalancing may start.
     pub settles_at: Duration,
     /// True once a peer has connected to this node.
     pub is_reached: bool,
-    /// The monotonic time since which this node has reached no owner.
+    /// The monotonic time since which no partition owner has been reachable.
     pub ownerless_since: Option<Duration>,
     /// True while this node has no lease, and a peer has shown that the store works for others.
     pub is_shut_out: bool,
@@ -58,7 +61,7 @@ impl Directory {
         self.members.values().flatten().map(|card| card.writes).max().unwrap_or(0)
     }
 
-    /// Returns the seats as this node sees them.
+    /// Returns each member's role in placement. A node too old to read the records in use is treated as leaving.
     pub fn seats(&self) -> BTreeMap<NodeId, Seat> {
         let written = self.written();
         let seat = |node: NodeId, card: Option<&Card>| match self.peers.get(&node).map(|peer| peer.reach()) {
@@ -70,6 +73,7 @@ impl Directory {
         self.members.iter().map(|(node, card)| (*node, seat(*node, card.as_ref()))).collect()
     }
 
+    /// Builds the placement table for the current members, owners and pins.
     pub fn table(&self, config: &PartitionConfig) -> Table {
         let cards = self.members.iter().filter_map(|(node, card)| Some((*node, card.as_ref()?)));
         let owner_of = |partition| self.owners.get(&partition).map(|owner| owner.node);
@@ -86,7 +90,7 @@ impl Directory {
         matches!(self.moving.get(&partition), Some(Moving::Out | Moving::In))
     }
 
-    /// Frees the room that was promised to a former owner. A consent under its epoch can no longer take effect.
+    /// Cancels the reservation for an offer from a former owner. A handover under its old epoch can no longer succeed.
     fn stop_awaiting(&mut self, former: Owner) {
         if matches!(self.moving.get(&former.partition), Some(Moving::Awaited { giver, .. }) if *giver == former.node) {
             self.moving.remove(&former.partition);
@@ -95,23 +99,26 @@ impl Directory {
 }
 
 impl Cluster {
-    /// Takes in owners from any source. The higher epoch wins, so their order does not matter.
+    /// Merges ownership updates from the store or from peers. The higher epoch wins, so their order does not matter.
     pub(super) fn learn(&self, owners: impl IntoIterator<Item = Owner>) {
         let mut directory = self.directory();
-        let (mut has_changed, mut is_own) = (false, false);
+        let mut has_changed = false;
+        let mut affects_this_node = false;
         for owner in owners {
             let known = directory.owners.get(&owner.partition).copied();
             if known.is_none_or(|known| known.epoch < owner.epoch) {
                 directory.owners.insert(owner.partition, owner);
                 has_changed = true;
-                is_own |= [Some(owner.node), known.map(|known| known.node)].contains(&directory.node);
+                affects_this_node |= [Some(owner.node), known.map(|known| known.node)].contains(&directory.node);
                 directory.gains += u64::from(directory.node == Some(owner.node));
                 if let Some(former) = known {
                     directory.stop_awaiting(former);
                 }
             }
         }
-        if let Some(node) = directory.node.filter(|_| is_own) {
+
+        // Update the partitions in which this node places new ids, and notify the peers.
+        if let Some(node) = directory.node.filter(|_| affects_this_node) {
             let own = directory.owned(node).map(|owner| owner.partition);
             self.homes.set(own.filter(|at| at.holds_executions()).map(|at| at.index).collect());
             self.news.note();
@@ -133,12 +140,13 @@ impl Cluster {
         directory.peers.get(&directory.owners.get(&partition)?.node).cloned()
     }
 
-    /// Lists all other members. Fails while this node has not read the roster in its present life.
+    /// Lists all other members. Fails if this incarnation has not read the roster yet.
     pub(crate) fn others(&self) -> EngineResult<Vec<Other>> {
         let directory = self.directory();
         if directory.members.is_empty() {
             return Err(cut("this node has not read the members of its cluster; it has lost its lease or its store"));
         }
+
         let other = |node: &NodeId| match directory.peers.get(node) {
             Some(peer) => match peer.reach() {
                 Reach::Doubtful(cause) => (*node, peer.address.clone(), Err(cut(cause))),

@@ -1,4 +1,6 @@
-//! Runs the cluster's tasks for each life of the node.
+//! Runs the cluster's background tasks: the server for peers, remote claims and the rebalancer.
+//!
+//! A node that loses its lease registers again under a new id. The tasks restart for each such incarnation.
 
 use super::directory::Directory;
 use super::member::Member;
@@ -15,7 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Cluster {
-    /// Checks that the store can carry a cluster, and gets the secret.
+    /// Checks that the store and the options are valid for a cluster, and loads the shared secret.
     pub(crate) async fn prepare(&self, env: &Env) -> StoreResult<()> {
         let Some(store) = env.backend.membership().filter(|_| !env.backend.exclusive()) else {
             return Err(StoreError::refused(format!(
@@ -27,6 +29,7 @@ impl Cluster {
         if !(0.0..=1000.0).contains(&self.options.weight) {
             return Err(StoreError::refused("The weight of a node must be from 0 to 1000."));
         }
+
         let secret = match &self.options.secret {
             Some(secret) => secret.clone(),
             None => card::shared_secret(store, &*env.entropy).await?,
@@ -43,14 +46,16 @@ pub(crate) async fn first_round(engine: &EngineHandle) {
     }
 }
 
-/// Follows the lives of the node.
+/// Waits for each new incarnation of the node and runs the cluster's tasks for it.
 pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     let run = async move {
         let cluster = engine.env.cluster.clone()?;
-        let (mut lives, mut former) = (cluster.life.subscribe(), None);
+        let mut lives = cluster.life.subscribe();
+        let mut former = None;
         loop {
             let is_new = |life: &Option<Life>| life.as_ref().is_some_and(|life| !life.ended.is_cancelled());
             let life = lives.wait_for(is_new).await.ok()?.clone()?;
+
             let endpoint = Endpoint {
                 network: cluster.options.network.clone(),
                 clock: engine.env.clock.clone(),
@@ -61,16 +66,16 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
             };
             let dispatcher = engine.node.dispatcher.get();
             let member = Member { engine: engine.clone(), cluster: cluster.clone(), life, endpoint, dispatcher };
-            former = Some(live(Arc::new(member), former).await);
+            former = Some(run_incarnation(Arc::new(member), former).await);
         }
     };
     run.map(|_: Option<()>| ()).boxed()
 }
 
-/// Empties the directory when a life ends in any way.
-struct Living<'a>(&'a Cluster);
+/// Clears the directory and closes the connections to peers when an incarnation ends, even by a panic.
+struct DirectoryGuard<'a>(&'a Cluster);
 
-impl Drop for Living<'_> {
+impl Drop for DirectoryGuard<'_> {
     fn drop(&mut self) {
         let ended = std::mem::take(&mut *self.0.directory());
         ended.peers.values().for_each(|peer| peer.link.reset());
@@ -79,11 +84,13 @@ impl Drop for Living<'_> {
     }
 }
 
-/// Returns the partitions that the node owned at the end of the life.
-async fn live(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> BTreeSet<Partition> {
-    let (cluster, node) = (&*member.cluster, member.life.node);
+/// Runs until the incarnation ends. Returns the partitions that it owned, which the next one gets as `former`.
+async fn run_incarnation(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> BTreeSet<Partition> {
+    let cluster = &*member.cluster;
+    let node = member.life.node;
     *cluster.directory() = Directory { node: Some(node), ..Directory::default() };
-    let _living = Living(cluster);
+    let _guard = DirectoryGuard(cluster);
+
     tokio::select! {
         biased;
         () = member.life.ended.cancelled() => {}
@@ -91,7 +98,8 @@ async fn live(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> BTree
         () = demand::run(&member) => {}
         () = Steward::new(member.clone(), former).run() => {}
     }
-    // The peers do the same when they miss this life in the roster.
+
+    // Restart the throughput window, as the peers do when this incarnation disappears from the roster.
     member.env().meters.restart_window(member.now());
     cluster.directory().owned(node).map(|owner| owner.partition).collect()
 }

@@ -1,4 +1,4 @@
-//! Shows a node's view of its cluster, and lets the node leave.
+//! The cluster methods of `EngineHandle`: reporting this node's view, and leaving the cluster gracefully.
 
 use super::directory::Moving;
 use super::peer::Reach;
@@ -14,7 +14,8 @@ use std::time::Duration;
 impl EngineHandle {
     /// Returns this node's view of its cluster, or `None` without one. It never waits for the store or a peer.
     pub fn cluster_report(&self) -> Option<ClusterReport> {
-        let (cluster, config) = (self.env.cluster.as_ref()?, &self.env.options.partitions);
+        let cluster = self.env.cluster.as_ref()?;
+        let config = &self.env.options.partitions;
         let (rows, commit_p99_us) = {
             let totals = self.env.meters.totals();
             (totals.commit_rows.sum, totals.commit_p99_us())
@@ -23,10 +24,12 @@ impl EngineHandle {
             let meters = cluster.meters();
             (meters.forwarded_total(), meters.moved_total())
         };
+
         let lost = cluster.lost_nodes(self.env.clock.monotonic());
         let actor_kinds = Some(self.node.kinds.names());
         let singles = self.fleets().into_iter().filter(leasehold_fleet::FleetHandle::is_single);
         let single_fleets = Some(singles.map(|fleet| fleet.options().worker_id.to_string()).collect());
+
         let directory = cluster.directory();
         let table = directory.table(config);
         let moving_out = directory.moving.values().filter(|stage| **stage == Moving::Out).count();
@@ -38,6 +41,7 @@ impl EngineHandle {
             is_up: matches!(reach, Reach::Up { .. }),
             trouble: if let Reach::Doubtful(cause) = reach { Some(cause) } else { None },
         };
+
         Some(ClusterReport {
             node: directory.node,
             is_ready: cluster.knows_owners.load(Ordering::Acquire) && !cluster.is_leaving(),
@@ -66,7 +70,7 @@ impl EngineHandle {
         self.env.cluster.as_ref().map(|cluster| cluster.homes.clone())
     }
 
-    /// Hands all partitions over to other nodes, and takes no more. The node goes on forwarding calls.
+    /// Hands all partitions over to other nodes, and takes no more. The node continues to forward calls.
     ///
     /// Returns at once without a cluster, and as soon as no other node can take anything.
     ///
@@ -75,28 +79,31 @@ impl EngineHandle {
     /// `timeout` if partitions are still here after `grace`.
     pub async fn leave_cluster(&self, grace: Duration) -> EngineResult<()> {
         let Some(cluster) = &self.env.cluster else { return Ok(()) };
+
         crate::apps::keyed::begin_leaving(self, grace);
         cluster.is_leaving.store(true, Ordering::Release);
         cluster.news.note();
-        // A node that has just started may be missing in the last roster.
+        // Refresh the roster: a node that has just started could take partitions, but may not be listed yet.
         cluster.doubt_roster();
-        let mut over = self.env.clock.sleep(grace);
+
+        let mut timeout = self.env.clock.sleep(grace);
         loop {
             let changed = cluster.changed.notified();
             {
                 let directory = cluster.directory();
                 let Some(own) = directory.node else { return Ok(()) };
                 let seats = directory.seats();
-                let has_heir = seats.values().any(|seat| matches!(seat, Seat::Sharing(_)));
+                let has_receiver = seats.values().any(|seat| matches!(seat, Seat::Sharing(_)));
                 let is_empty = directory.owned(own).next().is_none() && directory.moving.is_empty();
-                if seats.get(&own) == Some(&Seat::Leaving) && (is_empty || !has_heir) {
+                if seats.get(&own) == Some(&Seat::Leaving) && (is_empty || !has_receiver) {
                     return Ok(());
                 }
             }
+
             tokio::select! {
                 biased;
                 () = changed => {}
-                () = &mut over => {
+                () = &mut timeout => {
                     return Err(EngineError::Timeout { op: "leave_cluster", elapsed_ms: grace.as_millis() as u64 });
                 }
             }

@@ -1,23 +1,20 @@
-//! Holds what the cluster's tasks share in one life of the node.
+//! The context that the cluster's tasks share during one incarnation, and the steps that follow acquiring a partition.
 
 use super::{Cluster, Life};
 use crate::engine::EngineHandle;
 use crate::env::Env;
 use crate::node::NodeMsg;
 use crate::write::dispatcher::DispatcherHandle;
-
 use leasehold_backend::{Membership, Owner, StoreResult, Taken};
-
 use leasehold_link::Endpoint;
-
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// The lead of a taken partition's time beyond which the store's clock is read.
+/// If an acquired partition's time is further ahead of this node's time than this, the store's clock is read again.
 const AHEAD_MAX_MS: u64 = 100;
 
-/// One life of a node in its cluster.
+/// One incarnation of this node as a member of its cluster.
 pub(super) struct Member {
     pub engine: EngineHandle,
     pub cluster: Arc<Cluster>,
@@ -39,19 +36,19 @@ impl Member {
         self.env().clock.monotonic()
     }
 
-    /// Returns `None` if the work takes longer than `most`.
-    pub async fn within<T>(&self, most: Duration, work: impl Future<Output = T>) -> Option<T> {
+    /// Returns `None` if the work takes longer than `timeout`.
+    pub async fn within<T>(&self, timeout: Duration, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             done = work => Some(done),
-            () = self.env().clock.sleep(most) => None,
+            () = self.env().clock.sleep(timeout) => None,
         }
     }
 
-    /// Advances partition time and the format to those of partitions just taken. After an error they must not be served.
+    /// Catches up with the time and the store format of newly acquired partitions. If it fails, do not serve them.
     pub async fn note_taken(&self, taken: &[Taken]) -> StoreResult<()> {
         let env = self.env();
-        // The former owner may have seen a step of the store's clock before this node's next heartbeat.
+        // The store's clock may have jumped since our last heartbeat, and the former owner has already seen that.
         if taken.iter().any(|one| one.time > env.time.now().plus(AHEAD_MAX_MS)) {
             let sent = self.now();
             match env.backend.now().await {
@@ -59,18 +56,22 @@ impl Member {
                 Err(error) => env.store_health.note(&error),
             }
         }
+
         crate::node::note_taken(env, taken, env.time.now(), None);
         env.follow_format().await
     }
 
-    /// Starts the actors of partitions that were taken, and then announces them.
+    /// Starts the actors of acquired partitions, then announces the new owner. `reason` is a metric label.
     pub async fn serve(&self, taken: &[Taken], reason: &'static str) {
         if taken.is_empty() {
             return;
         }
-        let (node, (port, served)) = (self.life.node, oneshot::channel());
+
+        let node = self.life.node;
+        let (port, served) = oneshot::channel();
         let serve = NodeMsg::Serve { node, taken: taken.to_vec(), port };
         let is_sent = self.engine.node.actor.as_ref().is_some_and(|actor| actor.cast(serve).is_ok());
+
         if is_sent && served.await.is_ok() && !self.life.ended.is_cancelled() {
             self.cluster.learn(taken.iter().map(|one| Owner { partition: one.partition, node, epoch: one.epoch }));
             self.cluster.meters().took(reason, taken.len());

@@ -1,22 +1,22 @@
-//! Counts moves and forwarded commands.
+//! In-memory counters of partition moves and forwarded commands. `metrics.rs` exports them.
 
 use super::{Cluster, lock};
-
 use crate::shared::meters::{CALL, Histogram};
-
 use std::collections::BTreeMap;
 use std::sync::MutexGuard;
-
 use std::time::Duration;
 
 #[derive(Default)]
 pub(super) struct Meters {
-    /// Partitions by reason and result.
+    /// The partitions offered to other nodes, by reason and result.
     pub moves: BTreeMap<[&'static str; 2], u64>,
+    /// The partitions acquired, by reason.
     pub takeovers: BTreeMap<&'static str, u64>,
     /// Commands by operation and result.
     pub forwarded: BTreeMap<[&'static str; 2], u64>,
+    /// The latency of forwarded requests.
     pub forward: Histogram,
+    /// The duration of handovers, with one sample for each moved partition.
     pub pause: Histogram,
 }
 

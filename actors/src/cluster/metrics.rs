@@ -11,6 +11,7 @@ impl EngineHandle {
     pub(crate) fn write_cluster(&self, sheet: &mut Sheet) {
         let Some(cluster) = &self.env.cluster else { return };
         let peers: Vec<_> = cluster.directory().peers.values().cloned().collect();
+
         for peer in &peers {
             sheet.count(Metric::LinkUp, &[&peer.address], u64::from(peer.is_up()));
         }
@@ -18,6 +19,7 @@ impl EngineHandle {
             sheet.count(Metric::LinkWaiting, &[label], peers.iter().map(|peer| peer.link.waiting(lane) as u64).sum());
         }
         sheet.count(Metric::HeldCallers, &[], cluster.held.load(Ordering::Relaxed) as u64);
+
         let meters = cluster.meters();
         for (metric, counts) in [(Metric::Moves, &meters.moves), (Metric::Forwarded, &meters.forwarded)] {
             for (labels, count) in counts {

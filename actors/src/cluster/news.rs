@@ -1,4 +1,6 @@
-//! Sends this node's state to its peers, and listens to theirs.
+//! Exchanges status updates and pings with peers, and detects peers that stop responding.
+//!
+//! A status update says which partitions a node owns, what unclaimed work it has, and whether it is leaving.
 
 use super::callers::NOT_A_MEMBER;
 use super::member::Member;
@@ -14,14 +16,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const PING_EVERY: Duration = Duration::from_millis(500);
-/// A peer is doubtful after so many pings are missing.
+/// A peer counts as unreachable after this many ping intervals without a response.
 const MISSES_MAX: u32 = 3;
-/// The connection of payloads is pinged so many times more rarely, and may be so many times slower.
-const DATA_PATIENCE: u32 = 6;
-/// The pause before a doubtful peer is tried again.
+/// Multiplies the ping interval and timeout for the data connection, which also carries payloads.
+const DATA_PING_FACTOR: u32 = 6;
+/// The delay before reconnecting to an unreachable peer.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Yields news for a peer: at once, with each change, and at least with each ping.
+/// Streams this node's status to a peer: immediately, after each change, and at least once per ping interval.
 pub(super) fn tell(member: Arc<Member>, to: NodeId) -> impl Stream<Item = EngineResult<News>> {
     let cluster = &member.cluster;
     let mut directory = cluster.directory();
@@ -32,47 +34,57 @@ pub(super) fn tell(member: Arc<Member>, to: NodeId) -> impl Stream<Item = Engine
         cluster.doubt_roster();
     }
     drop(directory);
+
     let seen = cluster.news.count();
-    stream::unfold((member, seen, None), |(member, mut seen, mut told)| async move {
-        let (cluster, mut ping) = (&member.cluster, member.env().clock.sleep(PING_EVERY));
+    stream::unfold((member, seen, None), |(member, mut seen, mut last_sent)| async move {
+        let cluster = &member.cluster;
+        let mut ping = member.env().clock.sleep(PING_EVERY);
         loop {
-            let is_ping = told.is_none()
+            let is_ping = last_sent.is_none()
                 || tokio::select! {
                     biased;
                     () = &mut ping => true,
                     () = cluster.news.after(seen) => false,
                 };
             seen = cluster.news.count();
-            let (needs, is_leaving) = (member.dispatcher.needs(), cluster.is_leaving());
+
+            let needs = member.dispatcher.needs();
+            let is_leaving = cluster.is_leaving();
             let directory = cluster.directory();
-            let has_changed = told.replace((directory.gains, is_leaving)) != told;
-            let owned = directory.owned(member.life.node).take_while(|_| has_changed).map(Held::of).collect();
+            let current = (directory.gains, is_leaving);
+            let has_changed = last_sent.replace(current) != Some(current);
+            let owned =
+                if has_changed { directory.owned(member.life.node).map(Held::of).collect() } else { Vec::new() };
             drop(directory);
+
             if is_ping || has_changed || !needs.groups.is_empty() {
-                return Some((Ok(News { is_leaving, owned, needs }), (member, seen, told)));
+                return Some((Ok(News { is_leaving, owned, needs }), (member, seen, last_sent)));
             }
         }
     })
 }
 
-/// Keeps a connection to a peer for as long as it is a member.
+/// Stays connected to a peer and reconnects after failures. The rebalancer stops this task when the peer is gone.
 pub(super) async fn listen(member: Arc<Member>, peer: Arc<Peer>) {
     let cluster = &member.cluster;
     loop {
         let Err(error) = tokio::select! {
             biased;
-            ended = hear(&member, &peer) => ended,
+            ended = receive_status(&member, &peer) => ended,
             ended = ping(&member, &peer, &Ping {}, 1) => ended,
-            ended = ping(&member, &peer, &PingData {}, DATA_PATIENCE) => ended,
-            ended = spread_lanes(&member, &peer) => ended,
+            ended = ping(&member, &peer, &PingData {}, DATA_PING_FACTOR) => ended,
+            ended = announce_lanes(&member, &peer) => ended,
             ended = relay::follow(&member, &peer) => ended,
         };
+
         let cause = if let EngineError::Transport { message, .. } = error { message } else { error.to_string() };
-        // Either sign proves that the store has served another node. A peer gets a new identity only from there.
-        let has_store = cause == NOT_A_MEMBER || peer.link.is_replaced();
-        if has_store && member.engine.node.lease.as_ref().is_some_and(|lease| lease.left().is_zero()) {
+        // A peer needs the store both to reject us and to register under a new id. If our own lease has expired, either
+        // event shows that the store is down only for this node.
+        let peer_reaches_store = cause == NOT_A_MEMBER || peer.link.is_replaced();
+        if peer_reaches_store && member.engine.node.lease.as_ref().is_some_and(|lease| lease.left().is_zero()) {
             cluster.directory().is_shut_out = true;
         }
+
         let before = peer.set_reach(Reach::Doubtful(cause.clone()));
         peer.link.reset();
         member.dispatcher.forget_needs(peer.node);
@@ -80,14 +92,17 @@ pub(super) async fn listen(member: Arc<Member>, peer: Arc<Peer>) {
             if before != (Reach::Up { is_leaving: true }) {
                 tracing::warn!(node = %peer.node, address = peer.address, cause, "a node cannot be reached");
             }
-            // It may have said goodbye to the store.
+            // The peer may have deregistered, so read the roster again.
             cluster.doubt_roster();
         }
+
         member.env().clock.sleep(RETRY_PAUSE).await;
     }
 }
 
-/// Fails if the work outlasts three intervals. They are counted one by one, so a stall of this node costs one.
+/// Fails if `work` takes longer than [`MISSES_MAX`] intervals.
+///
+/// Each interval has its own timer, so a long stall of this process counts as only one miss.
 async fn in_time<T>(member: &Member, every: Duration, work: impl Future<Output = EngineResult<T>>) -> EngineResult<T> {
     let mut work = pin!(work);
     for _ in 0..MISSES_MAX {
@@ -95,28 +110,31 @@ async fn in_time<T>(member: &Member, every: Duration, work: impl Future<Output =
             return done;
         }
     }
+
     let waited = every * MISSES_MAX;
     Err(cut(format!(
         "it has not answered for {waited:?}; it is frozen or overloaded, or its cluster.advertise is blocked"
     )))
 }
 
-async fn ping(member: &Member, peer: &Peer, ping: &impl Request, patience: u32) -> EngineResult<Infallible> {
-    let every = PING_EVERY * patience;
+async fn ping(member: &Member, peer: &Peer, ping: &impl Request, factor: u32) -> EngineResult<Infallible> {
+    let every = PING_EVERY * factor;
     loop {
         let next = member.env().clock.sleep(every);
-        // A standing request takes no room, so a crowded link is still pinged.
+        // Streaming requests do not count toward the link's limit on calls, so this also works on a saturated link.
         in_time(member, every, async { peer.open(ping).await?.next().await }).await?;
         next.await;
     }
 }
 
-async fn hear(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
+/// Applies a peer's status updates until the stream fails or times out.
+async fn receive_status(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
     let cluster = &member.cluster;
     let mut standing = in_time(member, PING_EVERY, peer.open(&Listen {})).await?;
     loop {
         let News { is_leaving, owned, needs } = in_time(member, PING_EVERY, standing.next()).await?;
         cluster.learn(owned.into_iter().map(|held| held.by(peer.node)));
+
         let before = peer.set_reach(Reach::Up { is_leaving });
         if before != (Reach::Up { is_leaving }) {
             tracing::info!(node = %peer.node, address = peer.address, is_leaving, "a node answers");
@@ -127,8 +145,8 @@ async fn hear(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
     }
 }
 
-/// Names the lanes that have workers, because a node reads a queue only then.
-async fn spread_lanes(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
+/// Tells the peer which lanes have workers, because a node loads a lane's queue only once it has a worker.
+async fn announce_lanes(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
     let mut sent = 0;
     loop {
         let lanes = member.env().read_order.lanes_after(sent).await;

@@ -1,7 +1,6 @@
-//! Sends requests to another node, and holds whether it answers.
+//! The client for another node: sends typed requests to it and tracks whether it is reachable.
 
 use super::{Card, lock};
-
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
@@ -13,17 +12,17 @@ use serde::de::DeserializeOwned;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The label of errors of a link.
+/// The `backend` label that distinguishes transport errors between nodes from those of the store.
 const BACKEND: &str = "cluster";
 
-/// A request, with its route and the type of its answers.
+/// A request between nodes, with its route, its connection (control or data) and its response type.
 pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
     const ROUTE: &'static str;
     const LANE: Lane;
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 }
 
-/// The state of the way to a peer.
+/// The reachability of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reach {
     /// The first connection is being made.
@@ -31,11 +30,11 @@ pub(super) enum Reach {
     Up {
         is_leaving: bool,
     },
-    /// It does not answer, for this cause.
+    /// The peer does not respond. The text is the reason.
     Doubtful(String),
 }
 
-/// Another node of the cluster, in one of its lives.
+/// One incarnation of another node in the cluster.
 pub(crate) struct Peer {
     pub node: NodeId,
     pub address: String,
@@ -48,7 +47,7 @@ pub(crate) struct Peer {
     has_left: AtomicBool,
 }
 
-/// Returns the error of a request that got no answer.
+/// Converts the failure of a request that got no response into an engine error.
 pub(super) fn unanswered(failure: Failure) -> EngineError {
     match failure {
         Failure::Crowded => {
@@ -59,7 +58,7 @@ pub(super) fn unanswered(failure: Failure) -> EngineError {
     }
 }
 
-/// Returns the error of a link that has failed.
+/// Builds the transport error for a failed connection to a peer.
 pub(super) fn cut(message: impl Into<String>) -> EngineError {
     EngineError::Transport { backend: BACKEND, kind: BackendErrorKind::Transport, message: message.into() }
 }
@@ -86,13 +85,13 @@ impl Peer {
         lock(&self.reach).clone()
     }
 
-    /// Returns the state before.
+    /// Sets the reachability and returns the previous value.
     pub(super) fn set_reach(&self, reach: Reach) -> Reach {
         self.has_left.fetch_or(reach == Reach::Up { is_leaving: true }, Ordering::Relaxed);
         std::mem::replace(&mut lock(&self.reach), reach)
     }
 
-    /// Returns true once it has announced that it leaves.
+    /// Returns true once the peer has announced that it is leaving, even if it has since become unreachable.
     pub(super) fn has_left(&self) -> bool {
         self.has_left.load(Ordering::Relaxed)
     }
@@ -101,7 +100,7 @@ impl Peer {
         matches!(*lock(&self.reach), Reach::Up { .. })
     }
 
-    /// Returns the answer to a request. It fails at the latest when the peer becomes doubtful.
+    /// Sends a request and waits for the response. It fails at the latest when the peer is marked unreachable.
     pub async fn ask<R: Request>(&self, request: &R) -> EngineResult<R::Answer> {
         let answer = self.link.call(R::LANE, R::ROUTE, wire::encode(request)?).await;
         wire::decode_answer(&answer.map_err(unanswered)?)?
@@ -109,7 +108,7 @@ impl Peer {
 
     /// Sends a request that must not run twice. [`Self::has_missed`] is true of its error only if it never ran.
     ///
-    /// It counts as a standing request, so a slow application takes no room from commands.
+    /// It is sent as a streaming request, so slow application code does not use up the link's limit on calls.
     pub async fn ask_once<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<R::Answer> {
         let unknown = EngineError::OutcomeUnknown { op };
         let mut answers = match self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await {
@@ -117,6 +116,7 @@ impl Peer {
             Err(Failure::Broken(_)) => return Err(unknown),
             Err(failure) => return Err(unanswered(failure)),
         };
+
         let answer = answers.next().await.and_then(Result::ok);
         answer.and_then(|answer| wire::decode_answer(&answer).ok()).unwrap_or(Err(unknown))
     }
@@ -132,7 +132,7 @@ impl Peer {
         }
     }
 
-    /// Opens a standing request.
+    /// Opens a streaming request, which stays open and can have many responses.
     pub async fn open<R: Request>(&self, request: &R) -> EngineResult<Standing<R::Answer>> {
         let answers = self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await.map_err(unanswered)?;
         let answers = stream::unfold(answers, |mut answers| async move { Some((answers.next().await?, answers)) });
@@ -140,11 +140,11 @@ impl Peer {
     }
 }
 
-/// The answers to a standing request.
+/// The responses to a streaming request.
 pub(crate) struct Standing<T>(BoxStream<'static, EngineResult<T>>);
 
 impl<T> Standing<T> {
-    /// Waits for the next answer. The end of the answers is an error.
+    /// Waits for the next response. The end of the stream is an error.
     pub async fn next(&mut self) -> EngineResult<T> {
         self.0.next().await.unwrap_or_else(|| Err(cut("the node has ended the request")))
     }

@@ -1,8 +1,8 @@
-//! Decides which node is to own which partition. The rule is pure, and every node applies it for itself.
+//! Decides which node should own which partition. The algorithm is pure, and every node runs it independently.
 //!
-//! Each family of partitions is shared out alone, by weight, in whole numbers. A partition stays where it is
-//! unless its owner is above its share. A rendezvous score breaks all ties. Every move brings giver and
-//! receiver closer to their shares, so the moves end.
+//! Each partition family is divided separately among the nodes, in proportion to their weights. The number that a node
+//! should own is its *share*. A partition stays where it is unless its owner is above its share. Rendezvous hashing
+//! breaks ties. Every move brings both nodes closer to their shares, so rebalancing terminates.
 
 use super::card::{Card, Wishes};
 use leasehold_core::ids::NodeId;
@@ -10,15 +10,15 @@ use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The number of this rule. Of several rules, the lowest that a live node names applies.
+/// The version of this algorithm, published in the node info. The lowest version among the live nodes applies.
 pub const RULE: u32 = 1;
-/// The most partitions that leave a node at once, on a fast store.
+/// The maximum number of partitions in one move, on a fast store.
 pub const LEAVING_MAX: usize = 8;
 
 const FAMILIES: [PartitionFamily; 4] =
     [PartitionFamily::Flow, PartitionFamily::Budget, PartitionFamily::Quota, PartitionFamily::System];
 
-/// The part that a live node has in placement.
+/// The role of a live node in placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seat {
     /// It has a share of this weight, which is above 0.
@@ -40,7 +40,7 @@ impl Seat {
     }
 }
 
-/// The claim of a node on free partitions, which grows while they stay free.
+/// Which free partitions a node may take. The scope widens the longer they stay free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
     /// Those for which it has the best score among the nodes below their share.
@@ -51,7 +51,7 @@ pub enum Turn {
     All,
 }
 
-/// Partitions that are to go to one receiver.
+/// A planned move of partitions to one receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gift {
     /// The receiver.
@@ -62,19 +62,19 @@ pub struct Gift {
     pub is_needed: bool,
 }
 
-/// The nodes and owners of one moment, with the shares that follow.
+/// A snapshot of the nodes and partition owners, with the shares computed from it.
 #[derive(Clone, Debug)]
 pub struct Table {
     seats: BTreeMap<NodeId, Seat>,
-    /// Every partition, with its owner if that has a seat.
+    /// Every partition, with its owner if that node is live.
     owners: BTreeMap<Partition, Option<NodeId>>,
-    /// Pinned partitions are outside the shares.
+    /// Pinned partitions do not count toward the shares.
     pins: BTreeMap<Partition, NodeId>,
-    /// The share less the partitions owned.
+    /// Each node's share minus the partitions that it owns. Negative if it owns too many.
     room: BTreeMap<(NodeId, PartitionFamily), i64>,
 }
 
-/// Returns the rendezvous score. It is part of the rule, so it never changes under one [`RULE`].
+/// Returns the rendezvous hash. All nodes must agree on it, so changing it requires a new [`RULE`].
 fn score(node: NodeId, number: i32) -> u64 {
     let (high, low) = node.as_uuid().as_u64_pair();
     // The finaliser of SplitMix64.
@@ -86,7 +86,7 @@ fn score(node: NodeId, number: i32) -> u64 {
     mix(high ^ mix(low ^ mix(number as u64)))
 }
 
-/// Resolves the pins of the wishes among nodes with their cards. A label that no node has pins nothing.
+/// Resolves the label of each pin to a node that is not leaving. A pin without such a node is ignored.
 pub fn pins<'a>(
     wishes: &Wishes,
     cards: impl Iterator<Item = (NodeId, &'a Card)> + Clone,
@@ -108,6 +108,7 @@ impl Table {
     ) -> Self {
         let owners = config.all().map(|at| (at, owner_of(at).filter(|node| seats.contains_key(node)))).collect();
         pins.retain(|at, node| config.contains(*at) && matches!(seats.get(node), Some(Seat::Sharing(_))));
+
         let mut table = Self { seats, owners, pins, room: BTreeMap::new() };
         for (number, family) in (1..).zip(FAMILIES) {
             table.share_out(config, family, -number);
@@ -115,10 +116,11 @@ impl Table {
         table
     }
 
-    /// Uses the method of Sainte-Laguë, under which no share shrinks when a node goes.
-    fn share_out(&mut self, config: &PartitionConfig, family: PartitionFamily, tie: i32) {
-        let mut shares: Vec<_> = self.sharing().map(|(node, weight)| (node, u64::from(weight), 0)).collect();
-        shares.sort_by_key(|(node, ..)| score(*node, tie));
+    /// Computes `room` for one family with the Sainte-Laguë method, under which no share shrinks when a node leaves.
+    fn share_out(&mut self, config: &PartitionConfig, family: PartitionFamily, tie_seed: i32) {
+        let mut shares: Vec<_> = self.sharing().map(|(node, weight)| (node, u64::from(weight), 0_u64)).collect();
+        shares.sort_by_key(|(node, ..)| score(*node, tie_seed));
+
         for partition in config.of_family(family).filter(|at| !self.pins.contains_key(at)) {
             if let Some(owner) = self.owners[&partition] {
                 if self.seats[&owner] == Seat::Fixed {
@@ -126,7 +128,11 @@ impl Table {
                 }
                 *self.room.entry((owner, family)).or_default() -= 1;
             }
-            let next = shares.iter_mut().max_by(|a, b| (a.1 * (2 * b.2 + 1)).cmp(&(b.1 * (2 * a.2 + 1))));
+
+            // The highest `weight / (2 * share + 1)` gets the next unit. Cross-multiplying avoids the division.
+            let next = shares.iter_mut().max_by(|(_, weight_a, share_a), (_, weight_b, share_b)| {
+                (*weight_a * (2 * *share_b + 1)).cmp(&(*weight_b * (2 * *share_a + 1)))
+            });
             if let Some((node, _, share)) = next {
                 *share += 1;
                 *self.room.entry((*node, family)).or_default() += 1;
@@ -173,11 +179,13 @@ impl Table {
         self.room.values().all(|room| *room == 0) && self.pins.iter().all(|(at, node)| self.owners[at] == Some(*node))
     }
 
-    /// Returns the free partitions that a node takes.
+    /// Returns the free partitions that `node` should acquire.
     pub fn to_take(&self, node: NodeId, turn: Turn) -> Vec<Partition> {
         if !matches!(self.seat(node), Some(Seat::Sharing(_))) {
             return Vec::new();
         }
+
+        // At first every node simulates the same assignment and takes only its own part, so they do not compete.
         let mut room = self.room.clone();
         let mut is_taken = |at: &Partition| {
             if let Some(pinned) = self.pins.get(at) {
@@ -189,15 +197,19 @@ impl Table {
             *room.entry((best, at.family)).or_default() -= 1;
             best == node
         };
+
         self.free().filter(|at| turn == Turn::All || is_taken(at)).collect()
     }
 
-    /// Returns the next move of a node. It balances only if `balances` is true and nothing is free.
+    /// Plans the next move from `node` to a peer for which `receives` is true.
+    ///
+    /// Pinned partitions and those of a leaving node always move. Others move only if `balances` is true and no
+    /// partition is free.
     pub fn to_give(&self, node: NodeId, balances: bool, receives: impl Fn(NodeId) -> bool) -> Option<Gift> {
         self.to_give_up_to(LEAVING_MAX, node, balances, receives)
     }
 
-    /// Acts as [`Self::to_give`] for a move of up to `most` partitions. One above the usual size spans families.
+    /// Like [`Self::to_give`], for up to `most` partitions. Above [`LEAVING_MAX`], a move may mix families.
     pub fn to_give_up_to(
         &self,
         most: usize,
@@ -209,29 +221,38 @@ impl Table {
             Seat::Fixed => return None,
             seat => seat == Seat::Leaving,
         };
+
+        // Partitions that are pinned to another node move first.
         let pinned_to = |at: &Partition| self.pins.get(at).copied().filter(|to| *to == node || receives(*to));
         if let Some(to) = self.owned(node).filter_map(|at| pinned_to(&at)).find(|to| *to != node) {
             let partitions = self.owned(node).filter(|at| pinned_to(at) == Some(to)).take(most).collect();
             return Some(Gift { to, partitions, is_needed: true });
         }
+
         if !is_leaving && (!balances || self.free().next().is_some()) {
             return None;
         }
+
+        // In each family, the receiver is the node that is furthest below its share.
         let mut gifts = FAMILIES.into_iter().filter_map(|family| {
             let others = self.sharing().map(|(other, _)| other).filter(|other| *other != node && receives(*other));
             let to = others.max_by_key(|other| (self.room(*other, family), Reverse(*other)))?;
-            let (room, excess) = (self.room(to, family), -self.room(node, family));
+            let room = self.room(to, family);
+            let excess = -self.room(node, family);
             let count = match (is_leaving, room > 0) {
                 (true, true) => room,
+                // A leaving node must give its partitions away even if that puts the receiver above its share.
                 (true, false) => LEAVING_MAX as i64,
                 (false, _) => room.min(excess).max(0),
             };
-            let goes = |at: &Partition| at.family == family && (is_leaving || !self.pins.contains_key(at));
-            let mut partitions: Vec<_> = self.owned(node).filter(goes).collect();
+
+            let can_move = |at: &Partition| at.family == family && (is_leaving || !self.pins.contains_key(at));
+            let mut partitions: Vec<_> = self.owned(node).filter(can_move).collect();
             partitions.sort_by_key(|at| score(node, at.number()));
             partitions.truncate(count as usize);
             (!partitions.is_empty()).then_some(Gift { to, partitions, is_needed: is_leaving })
         });
+
         let mut gift = gifts.next()?;
         if most > LEAVING_MAX {
             gift.partitions.extend(gifts.filter(|next| next.to == gift.to).flat_map(|next| next.partitions));

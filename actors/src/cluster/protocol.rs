@@ -1,7 +1,7 @@
-//! Defines the requests between nodes. Commands have their form in [`leasehold_core::wire`].
+//! Defines the requests between nodes. Forwarded commands are encoded in [`leasehold_core::wire`].
 //!
-//! A request with an unknown field is refused whole, and unknown fields of an answer are ignored. A new field
-//! is therefore optional, and is sent only once the cards of all members name a protocol that has it.
+//! A request with an unknown field is rejected, while unknown fields in a response are ignored. A new field must
+//! therefore be optional, and is sent only once the node info of every member lists a protocol version that has it.
 
 pub(crate) use super::peer::Request;
 
@@ -10,7 +10,6 @@ use crate::write::dispatcher::{Floors, Needs, WorkerSpec};
 use bytes::Bytes;
 use leasehold_backend::Owner;
 use leasehold_contract::{ActorTask, Assignment, EngineError, EngineResult, Task, TaskSteps, TaskTerms};
-
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId, WorkerId};
 use leasehold_core::log::LogEntry;
@@ -28,6 +27,7 @@ pub(super) const COMMANDS_ROUTE: &str = "commands";
 /// The route at which a node answers an empty map with an encoded `Result` of its [`super::ClusterReport`].
 pub const REPORT_ROUTE: &str = "report";
 
+/// Declares each request as `Connection Name(route) { fields } -> Response;`.
 macro_rules! requests {
     ($($(#[$doc:meta])* $lane:ident $name:ident($route:expr) {
         $($(#[$attribute:meta])* $field:ident: $type:ty),*
@@ -51,22 +51,23 @@ macro_rules! requests {
 }
 
 requests! {
-    /// Stands open. It is answered with each change and each ping.
+    /// Streams the receiver's status, after each change and at least once per ping interval.
     Control Listen("news") {} -> News;
-    /// Proves that requests arrive. News proves only the other direction.
+    /// Checks that requests reach the peer. Its status updates prove only the other direction.
     Control Ping("ping") {} -> ();
-    /// The same for the connection of payloads.
+    /// The same check for the data connection.
     Data PingData("ping-data") {} -> ();
-    /// Has the queues of lanes read, because they have a worker.
+    /// Asks the receiver to load the queues of these lanes, because they have a worker.
     Control Want("want") { lanes: Vec<LaneId> } -> ();
-    /// Proposes a move. The answer lists the accepted partitions.
+    /// Proposes a move. The response lists the accepted partitions.
     Control Offer("offer") { partitions: Vec<Partition>, is_needed: bool } -> Vec<Partition>;
-    /// Gives the consent to a move. The answer lists the partitions taken, once they are loaded.
+    /// Permits the receiver to acquire released partitions. The response lists those it acquired, with their new
+    /// epochs.
     Control Go("go") { given: Vec<Held> } -> Vec<Held>;
     /// Claims ready work for a worker of the sender, without waiting for more.
     ///
-    /// With `searches` it tries each partition for one task, and passes over work that a limit holds back.
-    /// It has `floors` only from format 4 on.
+    /// With `searches`, it tries each partition for one task and skips work that a budget or quota blocks. `floors` is
+    /// sent only from store format 4 on.
     Data Claim("claim") {
         worker: WorkerSpec,
         credits: u32,
@@ -76,15 +77,15 @@ requests! {
     } -> Claimed;
     /// Finds the executions that a request has claimed.
     Control ClaimedBefore("claimed-before") { request_id: RequestId } -> Leased;
-    /// Reads the promised expiry of a lease.
+    /// Reads the expiry that the owner has promised for a lease, which may be later than the stored one.
     Control LeaseExpiry("lease") { execution_id: ExecutionId } -> Option<TimestampMs>;
-    /// Stands open until an execution has ended.
+    /// Waits until an execution has finished.
     Data Watch("watch") { execution_id: ExecutionId } -> Ended;
-    /// Reloads a partition whose index was mended.
+    /// Reloads a partition whose index was repaired.
     Control Reload("reload") { partition: Partition } -> ();
-    /// Reads the ends of the receiver's logs.
+    /// Reads the latest position (the head) of each event log that the receiver owns.
     Control ReadHeads("heads") {} -> Vec<(Partition, EventId)>;
-    /// Stands open. It is answered with the entries that the receiver commits.
+    /// Streams the log entries that the receiver commits.
     Data FollowLog("log") {} -> Logged;
     /// Runs an operation that needs the receiver's memory. Arguments and outcome have their public JSON form.
     Data Call("call") { name: String, arguments: Bytes } -> Bytes;
@@ -120,7 +121,7 @@ requests! {
     Control Report(REPORT_ROUTE) {} -> super::ClusterReport;
 }
 
-/// A partition under an epoch.
+/// A partition with the epoch under which it is owned.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Held {
     pub partition: Partition,
@@ -137,16 +138,17 @@ impl Held {
     }
 }
 
-/// The state of a node.
+/// The status update that a node streams to its peers.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct News {
     pub is_leaving: bool,
-    /// Its partitions, if it has gained any since the last news.
+    /// All partitions of the node. Empty if it has neither gained one nor begun to leave since the last update.
     pub owned: Vec<Held>,
+    /// Its unclaimed work.
     pub needs: Needs,
 }
 
-/// The result of a claim.
+/// The response to a claim. Task details are in optional lists parallel to `tasks`, which older nodes ignore.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Claimed {
     tasks: Vec<Task>,
@@ -159,7 +161,7 @@ pub(crate) struct Claimed {
     /// The mailbox of each task, or nothing if no task has one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     actors: Vec<Option<Box<ActorTask>>>,
-    /// The lanes of the tasks that take fair turns.
+    /// The lanes of these tasks that use fair scheduling.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     fair: Vec<LaneId>,
     needs: Needs,
@@ -172,9 +174,11 @@ impl Claimed {
         if actors.iter().all(Option::is_none) {
             actors.clear();
         }
+
         let mut fair: Vec<_> =
             assignments.iter().filter(|one| one.fair).map(|one| one.claimed.lane_id.clone()).collect();
         fair.dedup();
+
         let (tasks, mut steps): (_, Vec<_>) = assignments.into_iter().map(Assignment::into_parts).unzip();
         if steps.iter().all(Option::is_none) {
             steps.clear();
@@ -183,18 +187,21 @@ impl Claimed {
     }
 
     pub fn into_parts(self) -> (Vec<Assignment>, Needs) {
-        let (mut steps, mut terms) = (self.steps.into_iter(), self.terms.into_iter());
+        let mut steps = self.steps.into_iter();
+        let mut terms = self.terms.into_iter();
         let mut actors = self.actors.into_iter();
+
         let join = |task| {
             let mut one = Assignment::new(task, steps.next().flatten()).with_terms(terms.next());
-            (one.actor, one.fair) = (actors.next().flatten(), self.fair.contains(&one.claimed.lane_id));
+            one.actor = actors.next().flatten();
+            one.fair = self.fair.contains(&one.claimed.lane_id);
             one
         };
         (self.tasks.into_iter().map(join).collect(), self.needs)
     }
 }
 
-/// The executions that a request holds.
+/// The executions that are leased to one claim request.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Leased {
     pub executions: Vec<ExecutionId>,
@@ -202,7 +209,7 @@ pub(crate) struct Leased {
     pub partitions: Vec<u16>,
 }
 
-/// An execution as it ended.
+/// The final state of an execution.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Ended {
     #[serde(with = "wire::stored")]
@@ -218,7 +225,7 @@ pub(crate) struct Entry {
     pub entry: LogEntry,
 }
 
-/// The next entries of a node's logs. Heads stand for entries that are only in the store.
+/// The next entries of a node's logs. `heads` is set if entries were skipped and must be read from the store.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Logged {
     pub entries: Vec<Entry>,

@@ -1,6 +1,6 @@
-//! Judges whether a node of a cluster can serve callers.
+//! Decides whether a cluster node is ready to serve requests, for `/readyz`.
 //!
-//! An outage of the store for all nodes changes nothing here. It would take them all out of their load balancer.
+//! A store outage that affects every node leaves them ready. Otherwise the load balancer would remove them all.
 
 use super::Cluster;
 use super::directory::Directory;
@@ -23,14 +23,14 @@ impl Directory {
         self.owners.values().any(|owner| Some(owner.node) == self.node || is_up(owner.node))
     }
 
-    /// Returns true while the peers that own partitions could not give this node any.
-    fn awaits_a_call(&self) -> bool {
+    /// Returns true if peers own partitions but none has connected to this node, so they could not hand any over.
+    fn awaits_first_connection(&self) -> bool {
         !self.is_reached && self.owners.values().any(|owner| self.peers.contains_key(&owner.node))
     }
 }
 
 impl Cluster {
-    /// Returns the cause for which this node can do no work, although another node may.
+    /// Returns the reason if this node is isolated: it can do no work, although other nodes may be able to.
     pub(crate) fn isolation(&self, env: &Env) -> Option<&'static str> {
         let directory = self.directory();
         if directory.is_shut_out {
@@ -44,16 +44,19 @@ impl Cluster {
         if self.is_leaving() {
             return Err(LEAVING);
         }
+
         if let Some(cause) = self.isolation(env) {
             self.is_ready.store(false, Ordering::Release);
             return Err(cause);
         }
+
+        // These checks apply only at startup and after an isolation. Once they pass, the node stays ready.
         if !self.is_ready.load(Ordering::Acquire) {
             let directory = self.directory();
             if !self.knows_owners.load(Ordering::Acquire) || !directory.reaches_an_owner() {
                 return Err(NO_OWNER_YET);
             }
-            if self.options.weight > 0.0 && directory.awaits_a_call() {
+            if self.options.weight > 0.0 && directory.awaits_first_connection() {
                 return Err(NOT_REACHED);
             }
             self.is_ready.store(true, Ordering::Release);
@@ -63,15 +66,16 @@ impl Cluster {
 }
 
 impl EngineHandle {
-    /// Returns the verdict of `/readyz` with the cause of a refusal, or `None` without a cluster.
+    /// Returns the result of `/readyz`, with the reason if the node is not ready, or `None` without a cluster.
     ///
-    /// A node is ready once it has reached an owner of partitions. With a weight it must also have been reached,
-    /// unless no other node owns any. It stays ready until it leaves or is [isolated](Self::cluster_isolation).
+    /// A node is ready once it can reach a partition owner. If its weight is above 0 and peers own partitions, a peer
+    /// must also have connected to it. It stays ready until it leaves or is [isolated](Self::cluster_isolation).
     pub fn cluster_readiness(&self) -> Option<Result<(), &'static str>> {
         self.env.cluster.as_ref().map(|cluster| cluster.readiness(&self.env))
     }
 
-    /// Returns the cause if this node has reached no owner for longer than a lease, or has alone lost the store.
+    /// Returns the reason if this node has reached no partition owner for longer than a node lease, or has lost the
+    /// store while other nodes still reach it.
     pub fn cluster_isolation(&self) -> Option<&'static str> {
         self.env.cluster.as_ref()?.isolation(&self.env)
     }

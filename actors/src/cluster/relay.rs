@@ -1,7 +1,8 @@
-//! Carries the entries of each node's logs to the nodes that have subscribers.
+//! Streams each node's event log entries to the nodes that have subscribers.
 //!
-//! A relay begins with the heads of its logs, and repeats them after any break. A subscriber reads the
-//! difference from the store, so no entry is lost with a connection or in a move.
+//! The *head* of a partition's log is its latest position. A stream sends the heads when it starts and after any gap. A
+//! subscriber that is behind a head reads the missing entries from the store, so a broken connection or a partition
+//! move loses none.
 
 use super::forward::Holding;
 use super::member::Member;
@@ -20,12 +21,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::broadcast::error::TryRecvError;
 
-/// The most entries of one message.
+/// The maximum number of entries in one message.
 const ENTRIES_MAX: usize = 256;
 
 /// Yields the entries that this node commits.
 pub(super) fn tell(member: Arc<Member>) -> impl Stream<Item = EngineResult<Logged>> {
     let log = member.env().log.clone();
+    // `is_broken` means that the peer may have missed entries. It starts as true, so the first message has the heads.
     let state = (log.pushes.subscribe(), log.relays.subscribe(), log, true);
     stream::unfold(state, |(mut pushes, relay, log, mut is_broken)| async move {
         let mut logged = Logged::default();
@@ -33,7 +35,7 @@ pub(super) fn tell(member: Arc<Member>) -> impl Stream<Item = EngineResult<Logge
             let push = match pushes.try_recv() {
                 Err(TryRecvError::Empty) if is_broken || !logged.entries.is_empty() => break,
                 Err(TryRecvError::Empty) => pushes.recv().await.ok().flatten(),
-                // The sender lives as long as the log.
+                // The channel cannot close while we hold the log, so an error means that this receiver lagged.
                 push => push.ok().flatten(),
             };
             match push.as_deref() {
@@ -44,6 +46,7 @@ pub(super) fn tell(member: Arc<Member>) -> impl Stream<Item = EngineResult<Logge
                 None => is_broken = true,
             }
         }
+
         if is_broken {
             logged.heads = log.own_heads();
         }
@@ -63,6 +66,7 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
                 () = log.audience.absent() => break,
                 logged = standing.next() => logged?,
             };
+
             let hub = member.engine.node.events.as_ref().filter(|hub| hub.is_heard());
             for Entry { partition, id, entry } in logged.entries {
                 if let Some(hub) = hub.filter(|_| !entry.facts.is_empty()) {
@@ -75,11 +79,13 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
     }
 }
 
-/// Learns the heads of the logs whose owners answer, this node included. Returns their partitions.
+/// Updates the log heads from this node and every peer that responds. Returns the partitions that were covered.
 pub(crate) async fn ask_heads(engine: &EngineHandle) -> BTreeSet<Partition> {
-    let (log, mut answered) = (&engine.env.log, BTreeSet::new());
+    let log = &engine.env.log;
+    let mut answered = BTreeSet::new();
     let peers: Vec<_> = engine.env.cluster.iter().flat_map(|cluster| cluster.peers()).collect();
     let answers = join_all(peers.iter().map(|peer| peer.ask(&ReadHeads {}))).await;
+
     for heads in answers.into_iter().flatten().chain([log.own_heads()]) {
         answered.extend(heads.iter().map(|(partition, _)| *partition));
         log.raise(heads);
@@ -87,12 +93,13 @@ pub(crate) async fn ask_heads(engine: &EngineHandle) -> BTreeSet<Partition> {
     answered
 }
 
-/// Learns the present head of every log, so that a subscription from "now" begins behind all that was answered.
+/// Fetches the current head of every log, so that a subscription from "now" starts after all acknowledged changes.
 pub(crate) async fn learn_heads(engine: &EngineHandle) -> EngineResult<()> {
     let env = &*engine.env;
     let Some(cluster) = env.cluster.as_deref() else { return Ok(()) };
-    let (mut holding, mut missing) =
-        (Holding::new(cluster, env), env.options.partitions.all().collect::<BTreeSet<_>>());
+    let mut holding = Holding::new(cluster, env);
+    let mut missing: BTreeSet<_> = env.options.partitions.all().collect();
+
     loop {
         let changed = cluster.changed.notified();
         missing = &missing - &ask_heads(engine).await;

@@ -3,19 +3,19 @@
 use leasehold_core::ids::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// The way from a node to one of its peers.
+/// The state of a node's connection to one of its peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LinkReport {
     /// The peer.
     pub node: NodeId,
-    /// True if it answers.
+    /// True if the peer responds.
     pub is_up: bool,
-    /// The cause while it does not.
+    /// The reason why the peer is unreachable.
     pub trouble: Option<String>,
 }
 
-/// A node that was buried without having left its cluster.
+/// A node that was removed from the cluster without a graceful shutdown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LostNode {
@@ -25,7 +25,7 @@ pub struct LostNode {
     pub label: String,
     /// Its address for other nodes.
     pub address: String,
-    /// The time since its burial was noticed.
+    /// The time since its removal was noticed.
     pub ago_ms: u64,
 }
 
@@ -34,11 +34,11 @@ pub struct LostNode {
 #[serde(default)]
 #[non_exhaustive]
 pub struct ClusterReport {
-    /// The node's identity; absent between two lives.
+    /// The node's id. Absent after it has lost its lease, until it registers again.
     pub node: Option<NodeId>,
     /// True if it has registered once, knows the owners and is not leaving.
     pub is_ready: bool,
-    /// True once it hands its partitions over to end.
+    /// True once it has started to hand its partitions over for a shutdown.
     pub is_leaving: bool,
     /// The partitions that it serves.
     pub served: usize,
@@ -56,7 +56,7 @@ pub struct ClusterReport {
     pub is_balanced: bool,
     /// The time until balancing may begin.
     pub settles_in_ms: u64,
-    /// The ways to its peers.
+    /// The connections to its peers.
     pub links: Vec<LinkReport>,
     /// The rows that the process has committed.
     pub rows: u64,
@@ -64,7 +64,7 @@ pub struct ClusterReport {
     pub forwarded: u64,
     /// The partitions that the process has given away.
     pub moved: u64,
-    /// The upper bound of the bucket that holds the 99th percentile of its commits.
+    /// The 99th percentile of commit latency, rounded up to a histogram bucket.
     pub commit_p99_us: Option<u64>,
     /// The peers that it has lost in the last ten minutes.
     #[serde(skip_serializing_if = "Vec::is_empty")]

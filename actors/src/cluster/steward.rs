@@ -1,6 +1,8 @@
-//! Keeps the directory current, buries dead nodes, takes free partitions and starts moves.
+//! The rebalancer: keeps the directory current, removes dead nodes, acquires free partitions and starts moves.
 //!
-//! A round reads the store only on a doubt or a change. An idle cluster therefore sends nothing but heartbeats.
+//! Every node runs this loop. The roster, which is the store's list of nodes, normally arrives with the heartbeat. A
+//! round reads the store itself only after a change, or when another task suspects stale data (`doubt_roster`,
+//! `doubt_owners`). An idle cluster therefore sends the store nothing but heartbeats.
 
 use super::card::{Card, Wishes};
 use super::directory::Moving;
@@ -18,33 +20,36 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The times after which free partitions go to any node below its share, and to any node at all.
+/// Once partitions have been free for this long, any node below its share may take them.
 const SHARE_AFTER: Duration = Duration::from_millis(500);
+/// Once partitions have been free for this long, a node may exceed its share to take them.
 const ALL_AFTER: Duration = Duration::from_secs(2);
-/// The pause after a failed round, and between two reads that only a doubt asks for.
+/// The delay after a failed round, and the minimum interval between requested reads of the owners.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The interval at which the roster is read while a doubtful peer owns partitions.
+/// The interval at which the roster is read while an unreachable peer owns partitions.
 const DOUBT_EVERY: Duration = Duration::from_millis(500);
 
+/// The state of the loop for one incarnation. All times are monotonic.
 pub(super) struct Steward {
     member: Arc<Member>,
-    /// The partitions of the life before. The node takes these first.
+    /// The partitions of the previous incarnation. The node takes these first.
     former: Option<BTreeSet<Partition>>,
-    /// The card in the store.
+    /// The node info that was last written to the store.
     published: Option<Card>,
     silence: Silence,
-    /// All times are monotonic.
     began: Duration,
+    /// When the request for the last applied roster was sent. Older rosters are ignored.
     roster_sent: Duration,
+    /// When the partition owners were last read. `None` forces a read.
     owners_read: Option<Duration>,
-    /// The first moment at which another node's lease may have lapsed.
+    /// The earliest time at which another node's lease can expire. The roster is read again then.
     lapse_at: Option<Duration>,
     free_since: Option<Duration>,
     takes_again_at: Duration,
     /// The time of the next round.
     alarm: Option<Duration>,
     seats: BTreeMap<NodeId, Seat>,
-    /// The members without a card: since when, or `None` once that is logged.
+    /// When each member without node info was first seen, or `None` once the warning is logged.
     strangers: BTreeMap<NodeId, Option<Duration>>,
     listeners: BTreeMap<NodeId, Task>,
     giver: Arc<moves::Giver>,
@@ -74,18 +79,22 @@ impl Steward {
 
     pub async fn run(mut self) {
         let member = self.member.clone();
-        let (cluster, clock) = (&member.cluster, &member.env().clock);
+        let cluster = &member.cluster;
+        let clock = &member.env().clock;
         loop {
             self.alarm = None;
             let round = self.round().await;
             cluster.has_begun.cancel();
+
             if let Err(error) = round {
                 member.env().store_health.note(&error);
-                // A call may have taken effect.
-                (self.lapse_at, self.owners_read) = (Some(member.now()), None);
+                // The failed call may have taken effect, so read the roster and the owners again.
+                self.lapse_at = Some(member.now());
+                self.owners_read = None;
                 clock.sleep(PAUSE).await;
                 continue;
             }
+
             tokio::select! {
                 biased;
                 () = cluster.wake.notified() => {}
@@ -94,7 +103,7 @@ impl Steward {
         }
     }
 
-    /// Returns true if a time has come. Otherwise arranges a round for it.
+    /// Returns true if `at` has passed. Otherwise schedules a round for that time at the latest.
     fn is_due(&mut self, at: Duration) -> bool {
         let is_due = at <= self.member.now();
         if !is_due {
@@ -108,6 +117,7 @@ impl Steward {
         let cluster = &*member.cluster;
         self.publish().await?;
         self.read_roster().await?;
+
         let doubts = cluster.doubts_owners.load(Ordering::Acquire);
         if self.owners_read.is_none_or(|at| doubts && self.is_due(at + PAUSE)) {
             cluster.doubts_owners.store(false, Ordering::Release);
@@ -115,18 +125,23 @@ impl Steward {
             self.owners_read = Some(member.now());
             cluster.knows_owners.store(true, Ordering::Release);
         }
+
         let table = self.table();
         self.take(&table).await?;
         self.give(&table);
         Ok(())
     }
 
+    /// Writes this node's info to the store: at the start, and again when the node begins to leave.
     async fn publish(&mut self) -> StoreResult<()> {
-        let (cluster, env) = (&self.member.cluster, self.member.env());
+        let cluster = &self.member.cluster;
+        let env = self.member.env();
         if self.published.as_ref().is_some_and(|card| card.leaving == cluster.is_leaving()) {
             return Ok(());
         }
-        let (options, up) = (&cluster.options, self.member.now().saturating_sub(env.meters.started.0));
+
+        let options = &cluster.options;
+        let up = self.member.now().saturating_sub(env.meters.started.0);
         let card = Card {
             process: cluster.process,
             started_at: env.time.now().minus(up.as_millis() as u64),
@@ -143,34 +158,39 @@ impl Steward {
             leaving: cluster.is_leaving(),
             awaits_actors: true,
         };
+
         self.member.store().publish_card(self.member.life.node, &card.encode()).await?;
         cluster.directory().members.insert(self.member.life.node, Some(card.clone()));
         self.published = Some(card);
         Ok(())
     }
 
+    /// Applies the roster from the last heartbeat, and reads a newer one if needed.
     async fn read_roster(&mut self) -> StoreResult<()> {
         let member = self.member.clone();
         let cluster = &*member.cluster;
+
         let heard = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
         if let Some((roster, sent, received)) = heard {
-            self.take_in(roster, sent, received).await?;
+            self.apply_roster(roster, sent, received).await?;
             member.env().follow_format().await?;
         }
-        let waits_for_death = {
+
+        let has_unreachable_owner = {
             let directory = cluster.directory();
             let mut doubtful = directory.peers.values().filter(|peer| matches!(peer.reach(), Reach::Doubtful(_)));
             doubtful.any(|peer| directory.owned(peer.node).next().is_some())
         };
-        // A new peer's partitions must be reached at once, so that doubt has no pause.
+        // Requested roster reads are not throttled, because a new peer's partitions must be reachable immediately.
         if cluster.doubts_roster.swap(false, Ordering::AcqRel)
             || self.lapse_at.is_some_and(|at| self.is_due(at))
-            || waits_for_death && self.is_due(self.roster_sent + DOUBT_EVERY)
+            || has_unreachable_owner && self.is_due(self.roster_sent + DOUBT_EVERY)
         {
-            let (sent, number) = (member.now(), cluster.begin_roster());
+            let sent = member.now();
+            let number = cluster.begin_roster();
             let roster = member.store().roster().await?;
             member.env().time.measured(sent, roster.now);
-            self.take_in(roster, sent, member.now()).await?;
+            self.apply_roster(roster, sent, member.now()).await?;
             cluster.finish_roster(number);
             // The next round sets the alarms that follow from this roster.
             cluster.wake();
@@ -178,41 +198,51 @@ impl Steward {
         Ok(())
     }
 
-    /// Buries the nodes whose lease has lapsed, and follows the others.
-    async fn take_in(&mut self, roster: Roster, sent: Duration, received: Duration) -> StoreResult<()> {
+    /// Removes the nodes whose lease has expired from the store, and puts the others into the directory.
+    async fn apply_roster(&mut self, roster: Roster, sent: Duration, received: Duration) -> StoreResult<()> {
         let member = self.member.clone();
-        let (env, own) = (member.env(), member.life.node);
+        let env = member.env();
+        let own = member.life.node;
         if !roster.members.iter().any(|one| one.row.node == own && one.row.lives_at(roster.now)) {
-            // The next heartbeat ends this life. Until then the node must bury nobody and take nothing.
+            // Our own lease has expired, so the next heartbeat ends this incarnation. Until then it must not remove
+            // nodes or acquire partitions.
             member.engine.node.lease.iter().for_each(|lease| lease.doubted.notify_waiters());
             return Err(StoreError::busy("the node's lease has lapsed"));
         }
+
         let rows: Vec<NodeRow> = roster.members.iter().map(|one| one.row.clone()).collect();
         let silent = self.silence.dead(&rows, roster.now, sent, env.options.node_lease);
-        let (mut members, mut lapse_at) = (BTreeMap::from([(own, self.published.clone())]), None::<Duration>);
+        let mut members = BTreeMap::from([(own, self.published.clone())]);
+        let mut lapse_at = None::<Duration>;
         for one in roster.members.into_iter().filter(|one| one.row.node != own) {
-            let (node, is_silent) = (one.row.node, silent.contains(&one.row.node));
+            let node = one.row.node;
+            let is_silent = silent.contains(&one.row.node);
             if (is_silent || !one.row.lives_at(roster.now)) && env.backend.bury_node(node, is_silent).await? {
                 tracing::warn!(%node, "a node's lease has lapsed; its partitions are free");
                 continue;
             }
+
             let at = received + Duration::from_millis(one.row.expires_at.since(roster.now) + 1);
             lapse_at = Some(lapse_at.map_or(at, |first| first.min(at)));
             members.insert(node, one.card.as_deref().and_then(Card::decode));
         }
-        (self.roster_sent, self.lapse_at) = (sent, lapse_at);
+        self.roster_sent = sent;
+        self.lapse_at = lapse_at;
+
         let wishes = Wishes::decode(roster.wishes.as_deref()).inspect_err(|error| env.store_health.note(error));
-        self.note_strangers(&members);
-        self.follow(members, wishes.unwrap_or_default());
+        self.warn_of_missing_info(&members);
+        self.update_members(members, wishes.unwrap_or_default());
         Ok(())
     }
 
-    fn note_strangers(&mut self, members: &BTreeMap<NodeId, Option<Card>>) {
+    /// Warns once about each node that uses the store but has not joined the cluster.
+    fn warn_of_missing_info(&mut self, members: &BTreeMap<NodeId, Option<Card>>) {
         let now = self.member.now();
         self.strangers.retain(|node, _| members.get(node) == Some(&None));
         for (node, _) in members.iter().filter(|(_, card)| card.is_none()) {
-            // A new node publishes its card just after it has registered.
-            if self.strangers.entry(*node).or_insert(Some(now)).take_if(|since| now >= *since + ALL_AFTER).is_some() {
+            // Allow some time, because a new node publishes its info just after it registers.
+            let first_seen = self.strangers.entry(*node).or_insert(Some(now));
+            if first_seen.take_if(|since| now >= *since + ALL_AFTER).is_some() {
                 tracing::warn!(
                     %node,
                     "a node on this store is outside the cluster, so its partitions cannot be reached from here; \
@@ -223,15 +253,17 @@ impl Steward {
     }
 
     /// Replaces the members, and keeps one listener for each peer.
-    fn follow(&mut self, members: BTreeMap<NodeId, Option<Card>>, wishes: Wishes) {
+    fn update_members(&mut self, members: BTreeMap<NodeId, Option<Card>>, wishes: Wishes) {
         let member = &self.member;
         let mut directory = member.cluster.directory();
         if !directory.members.keys().eq(members.keys()) {
             self.owners_read = None;
         }
+
         let gone: Vec<_> = directory.peers.extract_if(.., |node, _| !members.contains_key(node)).collect();
         let has_gone = |giver: &NodeId| gone.iter().any(|(node, _)| node == giver);
         directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { giver, .. } if has_gone(giver)));
+
         for (node, card) in &members {
             let is_new = *node != member.life.node && !directory.peers.contains_key(node);
             let Some(card) = card.as_ref().filter(|_| is_new) else { continue };
@@ -242,15 +274,18 @@ impl Steward {
             directory.peers.insert(*node, peer.clone());
             self.listeners.insert(*node, member.life.tasks.hold(Role::Peer, news::listen(member.clone(), peer)));
         }
+
         let before = directory.written().max(leasehold_core::codec::RECORD_VERSION);
         let former = std::mem::replace(&mut directory.members, members);
-        (directory.wishes, directory.is_shut_out) = (wishes, false);
+        directory.wishes = wishes;
+        directory.is_shut_out = false;
         if directory.written() > before {
             tracing::error!(
                 "another node writes records that this program cannot read; this node gives its partitions up. Upgrade it"
             );
         }
         drop(directory);
+
         for (node, peer) in gone {
             if let Some(Some(card)) = former.get(&node) {
                 member.cluster.note_gone(member.env(), &peer, card);
@@ -262,27 +297,33 @@ impl Steward {
         }
     }
 
-    /// Returns the table of this moment. A change of any seat puts balancing off.
+    /// Builds the current placement table. Any change of the members or their roles postpones rebalancing.
     fn table(&mut self) -> Table {
-        let (cluster, now) = (&self.member.cluster, self.member.now());
+        let cluster = &self.member.cluster;
+        let now = self.member.now();
         let mut directory = cluster.directory();
         directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { until, .. } if *until <= now));
         directory.ownerless_since = (!directory.reaches_an_owner()).then(|| directory.ownerless_since.unwrap_or(now));
+
         let seats = directory.seats();
         if seats != self.seats {
-            (self.seats, directory.settles_at) = (seats, now + cluster.options.settle);
+            self.seats = seats;
+            directory.settles_at = now + cluster.options.settle;
             cluster.changed.notify_waiters();
         }
         directory.table(&self.member.env().options.partitions)
     }
 
-    /// Chooses among the free partitions.
+    /// Chooses the free partitions to acquire now. The longer they stay free, the more of them this node takes.
     fn free_to_take(&mut self, table: &Table) -> Vec<Partition> {
-        let (node, now) = (self.member.life.node, self.member.now());
+        let node = self.member.life.node;
+        let now = self.member.now();
         if table.free().next().is_none() {
-            (self.free_since, self.former) = (None, None);
+            self.free_since = None;
+            self.former = None;
             return Vec::new();
         }
+
         let since = *self.free_since.get_or_insert(now);
         let is_cut_off = {
             let directory = self.member.cluster.directory();
@@ -291,21 +332,27 @@ impl Steward {
         if self.is_due(since + ALL_AFTER) {
             return table.to_take(node, Turn::All);
         }
-        // After an outage of the store every process returns at about the same time, and takes what it had.
+
+        // After a store outage all nodes register again at about the same time, and each takes back what it owned.
         let is_returning = self.former.is_some() && !self.is_due(self.began + SHARE_AFTER);
         if let Some(former) = self.former.as_ref().filter(|_| is_returning) {
             return table.to_take(node, Turn::All).into_iter().filter(|at| former.contains(at)).collect();
         }
+
+        // No peer has connected to this node yet, so partitions taken here might be unreachable for them.
         if is_cut_off {
             return Vec::new();
         }
         table.to_take(node, if self.is_due(since + SHARE_AFTER) { Turn::Share } else { Turn::Own })
     }
 
-    /// Takes free partitions, and own ones that have no actor.
+    /// Acquires free partitions. Also re-acquires this node's own that have no actor, for example after a failed move.
     async fn take(&mut self, table: &Table) -> StoreResult<()> {
         let member = self.member.clone();
-        let (cluster, env, node) = (&*member.cluster, member.env(), member.life.node);
+        let cluster = &*member.cluster;
+        let env = member.env();
+        let node = member.life.node;
+
         let mut wanted = self.free_to_take(table);
         wanted.extend(table.owned(node).filter(|at| member.engine.router.routes().get(*at).is_none()));
         {
@@ -318,13 +365,15 @@ impl Steward {
         if wanted.is_empty() || !self.is_due(self.takes_again_at) {
             return Ok(());
         }
+
         let floor = u64::try_from(env.time.now().0).unwrap_or(0);
         let taken = env.backend.take_partitions(node, member.life.nonce, &wanted, floor).await?;
         member.note_taken(&taken).await?;
         let (own, free): (Vec<_>, Vec<_>) = taken.iter().partition(|one| one.previous_owner == Some(node));
         member.serve(&own, "again").await;
         member.serve(&free, "free").await;
-        // The pause also bounds the tries of a partition that cannot be loaded.
+
+        // The delay also throttles the retries of a partition that fails to load.
         if taken.len() < wanted.len() || !own.is_empty() {
             self.takes_again_at = member.now() + PAUSE;
         }
@@ -343,10 +392,12 @@ impl Steward {
             (directory.settles_at, directory.wishes.hold.is_some())
         };
         let balances = !table.is_balanced() && !is_held && self.is_due(settles_at);
+
         let Some(rests) = self.giver.rests() else { return };
         let mut receivers = member.cluster.peers();
         receivers.retain(|peer| rests.get(&peer.node).is_none_or(|until| self.is_due(*until)));
         let receives = |node| receivers.iter().any(|peer| peer.node == node);
+
         let gift = table.to_give_up_to(patience::move_size(member.env()), member.life.node, balances, receives);
         if let Some(gift) = gift
             && let Some(peer) = receivers.into_iter().find(|peer| peer.node == gift.to)

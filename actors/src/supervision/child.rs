@@ -1,7 +1,7 @@
 //! Runs a reconciler or a duty as an actor that is linked to its supervisor.
 //!
-//! The child runs its jobs side by side. A panic in one stops the child, and ractor sends the supervisor an event.
-//! The supervisor keeps all state, and gives the unfinished jobs to the child's successor.
+//! The child runs its jobs concurrently. A panic in one stops the child, and ractor sends the supervisor an event. The
+//! supervisor keeps all state, and gives the unfinished jobs to the restarted child.
 
 use super::restarts::Restarts;
 use super::roles::Role;
@@ -13,10 +13,10 @@ use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRunti
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A turn of a reconciler, or the loop of a duty.
+/// One unit of a reconciler's work, or the whole loop of a duty.
 pub(crate) type Job = BoxFuture<'static, ()>;
 
-/// Returns the actor whose end an event reports, and the cause.
+/// Returns the actor's id and the cause if the event reports that an actor has failed or stopped.
 pub(crate) fn ended(event: SupervisionEvent) -> Option<(ActorId, String)> {
     match event {
         SupervisionEvent::ActorFailed(cell, error) => {
@@ -35,14 +35,14 @@ pub(crate) struct Child {
     supervisor: ActorCell,
     tree: Arc<Tree>,
     restarts: Restarts,
-    /// The monotonic time at which the pause after the last failure ends.
+    /// The monotonic time at which the backoff after the last failure ends.
     resumes_at: Duration,
     running: Option<Running>,
 }
 
 struct Running {
     actor: ActorRef<(Scope, Job)>,
-    /// The supervisor ends these itself, because ractor stops children in an order that no seed repeats.
+    /// The supervisor cancels these itself: ractor stops children in random order, which would break seeded tests.
     jobs: Tasks,
 }
 
@@ -53,7 +53,7 @@ impl Drop for Running {
 }
 
 impl Child {
-    /// Returns a child that starts with its first job.
+    /// Creates the handle. The actor is not started until it gets a job.
     pub fn new(role: Role, supervisor: ActorCell, tree: &Arc<Tree>, partition: Option<Partition>) -> Self {
         let restarts = Restarts::default();
         Self { role, partition, supervisor, tree: tree.clone(), restarts, resumes_at: Duration::ZERO, running: None }
@@ -62,7 +62,7 @@ impl Child {
     /// Sends a job. `job` gets the id of the actor that will run it.
     pub fn run(&mut self, job: impl FnOnce(ActorId) -> Job) {
         let running = self.running.take().unwrap_or_else(|| self.start());
-        // If the actor has ended, its supervisor is about to hear of that.
+        // The send fails only if the actor has stopped, and the supervisor then gets an event.
         drop(running.actor.cast((running.jobs.0.clone(), job(running.actor.get_id()))));
         self.running = Some(running);
     }
@@ -74,7 +74,7 @@ impl Child {
         Running { jobs: Tasks::of(actor.get_cell(), &self.tree, self.partition), actor }
     }
 
-    /// Returns true for the id of the actor that runs now.
+    /// Returns true if `id` is the current actor, and not one from before a restart.
     pub fn is(&self, id: ActorId) -> bool {
         self.running.as_ref().is_some_and(|running| running.actor.get_id() == id)
     }
@@ -84,14 +84,14 @@ impl Child {
         self.running = None;
     }
 
-    /// Ends the jobs of an actor that has failed. Its successor begins with a pause.
+    /// Records a failure and cancels the jobs. The next actor waits for the backoff before it runs any job.
     pub fn fail(&mut self) {
         self.stop();
         let now = self.tree.clock.monotonic();
         self.resumes_at = now + self.restarts.fail(now);
     }
 
-    /// Returns true if it has failed too often.
+    /// Returns true if the child has exceeded the restart limit.
     pub fn is_past_bound(&self) -> bool {
         self.restarts.is_past_bound()
     }

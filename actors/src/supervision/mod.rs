@@ -2,7 +2,7 @@
 //! See `docs/design/write-path.md#supervision`.
 //!
 //! A [`Child`] is a linked actor that its supervisor restarts by the policy of [`Restarts`]. [`Tasks`] end with their
-//! owner, and report a panic to it. The [`Tree`] counts both by [`Role`], for people to see.
+//! owner, and report a panic to it. The [`Tree`] counts both by [`Role`], for `leasehold supervision`.
 
 mod child;
 mod restarts;

@@ -1,9 +1,9 @@
-//! Holds the one policy for restarts: at once, then after pauses that double, up to a bound.
+//! The restart policy of all supervisors: the first restart is immediate, and later ones back off exponentially.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The bound: so many restarts within [`WINDOW`].
+/// The restart limit: the number of failures allowed within [`WINDOW`].
 const RESTARTS_MAX: usize = 10;
 const WINDOW: Duration = Duration::from_mins(1);
 
@@ -17,18 +17,19 @@ pub(crate) struct Restarts {
 }
 
 impl Restarts {
-    /// Notes a failure at a monotonic time. Returns the pause before the restart, which is about 5 s past the bound.
+    /// Records a failure at a monotonic time. Returns the delay before the restart, which is at most about 5 s.
     pub fn fail(&mut self, now: Duration) -> Duration {
         self.failures.retain(|at| now.saturating_sub(*at) <= WINDOW);
         if self.is_past_bound() {
             self.failures.pop_front();
         }
+
         let earlier = self.failures.len();
         self.failures.push_back(now);
         earlier.checked_sub(1).map_or(Duration::ZERO, |doublings| FIRST_PAUSE * (1 << doublings))
     }
 
-    /// Returns true if the last failure was one too many.
+    /// Returns true if the last failure exceeded the restart limit.
     pub fn is_past_bound(&self) -> bool {
         self.failures.len() > RESTARTS_MAX
     }

@@ -1,4 +1,4 @@
-//! Starts tasks that end with their owner. No other file of this crate may start a task.
+//! Spawns tasks that are cancelled with their owner and report panics to it. No other file of this crate may spawn.
 
 use super::roles::Role;
 use super::tree::{Presence, Tree};
@@ -23,7 +23,7 @@ pub(crate) type Task = AbortOnDropHandle<()>;
 struct Owner {
     tree: Arc<Tree>,
     partition: Option<Partition>,
-    /// Ends the tasks in an order that a seed repeats.
+    /// Cancels the tasks in a deterministic order, so that seeded tests are reproducible.
     ended: CancellationToken,
     on_panic: Box<dyn Fn(String) + Send + Sync>,
     background: Background,
@@ -73,17 +73,18 @@ impl Scope {
         &self.0.background
     }
 
-    /// Runs work until it ends or the owner does.
+    /// Spawns a task that is cancelled when the owner stops.
     pub fn spawn(&self, role: Role, work: impl Future<Output = ()> + Send + 'static) {
         self.start(role, Some(self.0.tree.enter(role, 1)), self.0.ended.clone(), work.boxed());
     }
 
-    /// Runs work until it ends or its handle is dropped. It may outlast the owner, for example to report its end.
+    /// Spawns a task that is cancelled when its handle is dropped. It may outlive the owner, for example to report that
+    /// the owner has stopped.
     pub fn hold(&self, role: Role, work: impl Future<Output = ()> + Send + 'static) -> Task {
         Task::new(self.start(role, Some(self.0.tree.enter(role, 1)), CancellationToken::new(), work.boxed()))
     }
 
-    /// Runs work of an actor that already counts under this role.
+    /// Like [`Self::spawn`], but does not count the task in the tree, where its child actor is already counted.
     pub(super) fn spawn_job(&self, role: Role, work: BoxFuture<'static, ()>) {
         self.start(role, None, self.0.ended.clone(), work);
     }
@@ -96,7 +97,7 @@ impl Scope {
         work: BoxFuture<'static, ()>,
     ) -> JoinHandle<()> {
         let runtime = match role {
-            // The caller has entered the runtime of the heartbeats.
+            // The caller has already entered the heartbeat runtime.
             Role::Heartbeat => None,
             Role::KeyedActor => self.0.background.application(),
             _ => self.0.background.elsewhere(),
@@ -111,13 +112,16 @@ impl Scope {
                 scope.0.tree.panic_if_planted(role);
                 work.await;
             };
-            // Duties are few, so a flood of readers need not stop them. Feeds are as many as their callers.
+
+            // Background tasks are few, so their reads are not rejected under overload. Request tasks, such as feeds,
+            // get no such exemption, because their number grows with the callers.
             let work = urgency::needed_if(role != Role::Request, work);
             let outcome = tokio::select! {
                 biased;
                 () = ended.cancelled() => return,
                 outcome = urgency::marked(role.is_urgent(), scope.catch(role, work)) => outcome,
             };
+
             if let Err(cause) = outcome {
                 (scope.0.on_panic)(format!("{}: {cause}", role.path()));
             }
@@ -142,7 +146,7 @@ impl Scope {
         cause
     }
 
-    /// Turns a panic into the error of a busy store. The calls must be safe to repeat, so this is not for commits.
+    /// Turns a panic into a retryable "store busy" error. The calls must be idempotent, so this is not for commits.
     pub async fn guard<T>(&self, role: Role, calls: BoxFuture<'_, StoreResult<T>>) -> StoreResult<T> {
         self.catch(role, calls).await.unwrap_or_else(|cause| Err(StoreError::busy(format!("a call panicked: {cause}"))))
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The time for which a restart counts as recent.
 pub(crate) const RECENT: Duration = Duration::from_mins(10);
 
-/// The most recent restarts that are counted for one role.
+/// The maximum number of recent restarts that are counted for one role.
 const RECENT_MAX: usize = 1000;
 
 const CAUSE_CHARS: usize = 300;
@@ -22,7 +22,7 @@ const CAUSE_CHARS: usize = 300;
 #[derive(Default)]
 struct Failures {
     count: u64,
-    /// The monotonic times of the latest.
+    /// The monotonic times of the latest failures.
     times: VecDeque<Duration>,
     last: Option<(Rfc3339, String)>,
 }
@@ -31,12 +31,12 @@ struct Failures {
 struct Row {
     running: AtomicU64,
     failures: Mutex<Failures>,
-    /// The number of next tasks that panic at their start.
+    /// Fault injection: this many of the next tasks panic when they start.
     #[cfg(any(test, feature = "chaos"))]
     planted: AtomicU64,
 }
 
-/// The supervision tree of a node, folded by role.
+/// The statistics of a node's supervision tree, with one row for each role.
 pub(crate) struct Tree {
     pub(super) clock: Arc<dyn Clock>,
     rows: [Row; Role::ALL.len()],
@@ -47,7 +47,7 @@ impl Tree {
         Arc::new(Self { clock, rows: std::array::from_fn(|_| Row::default()) })
     }
 
-    /// Counts so many as running.
+    /// Adds `count` to the role's running total until the returned guard is dropped.
     pub fn enter(self: &Arc<Self>, role: Role, count: u64) -> Presence {
         let mut presence = Presence { tree: self.clone(), role, count: 0 };
         presence.set(count);
@@ -58,6 +58,7 @@ impl Tree {
     pub fn fail(&self, role: Role, partition: Option<Partition>, cause: &str) {
         let mut text = partition.map(|partition| format!("{partition}: ")).unwrap_or_default();
         text.extend(cause.chars().take(CAUSE_CHARS));
+
         let mut failures = lock(&self.rows[role as usize].failures);
         failures.count += 1;
         failures.last = Some((Rfc3339(self.clock.now()), text));
@@ -72,6 +73,7 @@ impl Tree {
         let failures = lock(&row.failures);
         let monotonic = self.clock.monotonic();
         let ages = failures.times.iter().map(|at| monotonic.saturating_sub(*at));
+
         let mut view = Supervised::default();
         role.path().clone_into(&mut view.kind);
         view.running = row.running.load(Ordering::Relaxed);
@@ -95,7 +97,7 @@ impl Tree {
     }
 }
 
-/// Counts as running until it is dropped.
+/// A guard that counts actors or tasks as running until it is dropped.
 pub(crate) struct Presence {
     tree: Arc<Tree>,
     role: Role,
@@ -105,6 +107,7 @@ pub(crate) struct Presence {
 impl Presence {
     pub fn set(&mut self, count: u64) {
         if count != self.count {
+            // With wrapping arithmetic, one addition handles both an increase and a decrease.
             self.tree.rows[self.role as usize].running.fetch_add(count.wrapping_sub(self.count), Ordering::Relaxed);
             self.count = count;
         }

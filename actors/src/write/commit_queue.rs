@@ -1,8 +1,8 @@
 //! Hands the slots with staged changes to the committers of a node.
 //!
-//! A slot goes to the first idle committer that the store allows for its partition, so the changes of one moment
-//! share a batch. That committer leaves a part of a large batch to the other idle ones. A slot never waits for a
-//! particular committer, only for the last commit of its own partition.
+//! A slot is the buffer in which a partition stages its changes. It goes to the lowest-numbered idle committer that the
+//! store allows for its partition, so concurrent changes share a batch. That committer leaves part of a large batch to
+//! the other idle ones. A slot is not tied to one committer, but a partition has at most one commit in flight.
 
 use crate::write::slot::Slot;
 use leasehold_core::error::EngineError;
@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The fewest rows that are worth a commit of their own when a batch is spread.
+/// The minimum number of rows per committer when a large batch is split.
 const SHARE_ROWS_MIN: usize = 256;
 
 /// The outcome of a partition's commit.
@@ -21,45 +21,42 @@ const SHARE_ROWS_MIN: usize = 256;
 pub enum Settled {
     /// It is durable.
     Durable,
-    /// It landed although the store did not say so; the partition goes on
-    /// under a new epoch.
+    /// The store's response was lost, but the commit was applied. The partition continues under a new epoch.
     Recovered {
         /// The new epoch.
         epoch: u64,
     },
-    /// It did not land and never will. The partition starts over, under the
-    /// new epoch where there is one.
+    /// The commit was not applied and never will be. The partition must reload.
     Failed {
         /// The error returned to callers.
         error: EngineError,
-        /// A new epoch, where one was taken.
+        /// The new epoch, if the partition was re-acquired.
         epoch: Option<u64>,
-        /// Which of its commands deserve another try.
+        /// The cause, which decides which commands are retried.
         blame: Blame,
     },
-    /// Somebody else owns the partition.
+    /// Another node owns the partition.
     Lost,
 }
 
 /// The cause of a failed commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blame {
-    /// Nothing: the store did not answer as it should.
+    /// No command is at fault: the store itself failed.
     Nothing,
-    /// One of its commands; the others deserve another try.
+    /// One of the commands caused the failure. The others can be retried.
     Command,
-    /// The executions it adds: the store has no room for them, and may have
-    /// some for the rest.
+    /// The store is too full for the new executions. The other commands may still fit.
     Growth,
 }
 
-/// Whoever is told what became of commits.
+/// Receives the outcomes of a partition's commits.
 pub trait CommitListener: Send + Sync {
-    /// The commit of that number has ended.
+    /// Reports the outcome of the commit with this number.
     fn settled(&self, commit: u64, settled: Settled);
 }
 
-/// A partition's staged changes and who is told about them.
+/// A partition's staged changes, and the listener for their commit.
 #[derive(Clone)]
 pub struct Client {
     /// The slot that holds the changes.
@@ -70,6 +67,7 @@ pub struct Client {
     pub turn: u64,
 }
 
+/// A slot in the queue, with the range of committers that may take it.
 struct Announced {
     partition: Partition,
     committers: Range<usize>,
@@ -82,7 +80,7 @@ struct Committers {
 }
 
 impl Committers {
-    /// Returns the committer that is to take a slot now.
+    /// Returns the committer that should take a slot now. `None` if all are busy or its partition is in a commit.
     fn taker(&self, slot: &Announced) -> Option<usize> {
         self.idle.range(slot.committers.clone()).next().copied().filter(|_| !self.in_flight.contains(&slot.partition))
     }
@@ -95,7 +93,7 @@ pub(crate) struct CommitQueue {
     closed: CancellationToken,
 }
 
-/// The way from a partition to the committers. They end with its last clone.
+/// A partition's handle on the queue. The committers stop when the last clone is dropped.
 #[derive(Clone)]
 pub struct CommitterHandle {
     queue: Arc<CommitQueue>,
@@ -103,22 +101,25 @@ pub struct CommitterHandle {
 }
 
 impl CommitterHandle {
-    /// Offers a slot with changes to some committers. A partition does so once, until the slot is taken or reset.
+    /// Queues a slot for any of the given committers. Do not call it again until the slot is taken or reset.
     pub fn announce(&self, partition: Partition, committers: Range<usize>, client: Client) {
         let all = self.queue.wakers.len();
-        // A server that has joined since this life began has no committers of its own.
+        // A store server that was added after this incarnation started has no committers of its own, so allow any.
         let committers = if committers.is_empty() || committers.end > all { 0..all } else { committers };
-        let (slot, (committers, waiting)) = (Announced { partition, committers, client }, &mut *self.queue.lock());
+
+        let slot = Announced { partition, committers, client };
+        let (committers, waiting) = &mut *self.queue.lock();
         self.queue.wake(committers, std::slice::from_ref(&slot));
         waiting.push(slot);
     }
 }
 
 impl CommitQueue {
-    /// Returns a queue for so many committers.
+    /// Creates a queue for `count` committers.
     pub fn new(count: usize) -> (Arc<Self>, CommitterHandle) {
         let state = Mutex::new((Committers { idle: (0..count).collect(), in_flight: BTreeSet::new() }, Vec::new()));
-        let (wakers, closed) = ((0..count).map(|_| Notify::new()).collect(), CancellationToken::new());
+        let wakers = (0..count).map(|_| Notify::new()).collect();
+        let closed = CancellationToken::new();
         let queue = Arc::new(Self { state, wakers, closed: closed.clone() });
         (queue.clone(), CommitterHandle { queue, _open: Arc::new(closed.drop_guard()) })
     }
@@ -148,39 +149,45 @@ impl CommitQueue {
         true
     }
 
-    /// Takes a committer's share, with each partition once. [`Self::finish`] must follow.
+    /// Takes a committer's next batch, with at most one slot per partition. Call [`Self::finish`] after the commit.
     ///
-    /// It has at most so many slots. Only a single one may exceed the allowance.
-    pub fn take(&self, committer: usize, most: usize, allowance: usize) -> Vec<(Partition, Client)> {
+    /// The total size stays within `allowance`, except that the first slot is taken even if it is larger.
+    pub fn take(&self, committer: usize, max_slots: usize, allowance: usize) -> Vec<(Partition, Client)> {
         let (committers, waiting) = &mut *self.lock();
-        let (mut rows, mut idle) = (0, 0);
+
+        // If there are enough rows, divide them evenly among the idle committers.
+        let mut rows = 0;
+        let mut idle = 0;
         for own in waiting.iter().filter(|slot| committers.taker(slot) == Some(committer)) {
             rows += own.client.slot.rows();
             idle = committers.idle.range(own.committers.clone()).count();
         }
         let shares = idle.min(rows / SHARE_ROWS_MIN);
-        let mut room = if shares > 1 { rows / shares } else { usize::MAX };
+        let mut rows_left = if shares > 1 { rows / shares } else { usize::MAX };
+
         let mut size = 0;
         let taken = waiting.extract_if(.., |slot| {
-            if room == 0 || committers.taker(slot) != Some(committer) {
+            if rows_left == 0 || committers.taker(slot) != Some(committer) {
                 return false;
             }
             let is_first = size == 0;
             size += slot.client.slot.size();
             let takes = is_first || size <= allowance;
             if takes {
-                room = room.saturating_sub(slot.client.slot.rows());
+                rows_left = rows_left.saturating_sub(slot.client.slot.rows());
                 committers.in_flight.insert(slot.partition);
             }
             takes
         });
-        let taken = taken.take(most).map(|slot| (slot.partition, slot.client)).collect();
+        let taken = taken.take(max_slots).map(|slot| (slot.partition, slot.client)).collect();
+
+        // Once this committer is busy, the remaining slots belong to the next idle one.
         committers.idle.remove(&committer);
         self.wake(committers, waiting);
         taken
     }
 
-    /// Frees a committer and its partitions, which have been sent their outcomes.
+    /// Makes a committer and its partitions available again. Call it after sending the partitions their outcomes.
     pub fn finish(&self, committer: usize, partitions: &[Partition]) {
         let (committers, waiting) = &mut *self.lock();
         committers.idle.insert(committer);

@@ -1,6 +1,7 @@
 //! Delivers the intents of a partition and fires its timers.
 //!
-//! These functions run in the partition's reconcilers. They decide nothing, and any of them may be cut off.
+//! These functions run in the partition's reconcilers. They change state only by submitting commands, so they can be
+//! cancelled at any point and run again.
 
 use super::router::Router;
 use crate::env::store_error::engine_error;
@@ -14,18 +15,18 @@ use leasehold_core::time::TimestampMs;
 use leasehold_protocol::decode_command;
 use std::sync::Arc;
 
-/// The most timers that fire together.
+/// The maximum number of timers that fire concurrently.
 const TIMERS: usize = 128;
 
-/// The length of the first page. Mostly one timer is due, and those behind it may be large.
+/// The size of the first page. It is small, because usually only one timer is due and the others may be large.
 const FIRST_TIMERS: usize = 8;
 
 /// The time after which a due timer that did not fire is tried again.
 pub(crate) const RETRY_MS: u64 = 1000;
 
-/// Returns once the target has stored the effects. Posts keep their order, and so do all others.
+/// Sends the effects of `intents` to the partition `home`, and returns once it has stored them.
 ///
-/// Posts go last, because a full store holds them up.
+/// Posts go last, because a full store blocks them. The order among the posts, and among the other effects, is kept.
 pub(crate) async fn deliver(
     router: &Router,
     sender: Partition,
@@ -36,7 +37,9 @@ pub(crate) async fn deliver(
         tracing::warn!(partition = %home, "an intent is dropped, because its partition does not exist");
         return Ok(());
     }
-    let (mut effects, mut posts) = (Vec::new(), Vec::new());
+
+    let mut effects = Vec::new();
+    let mut posts = Vec::new();
     for intent in intents {
         for (index, effect) in (0..).zip(&intent.effects) {
             match effect.clone() {
@@ -47,6 +50,8 @@ pub(crate) async fn deliver(
             }
         }
     }
+
+    // Consecutive effects on budgets and quotas share one command.
     let is_on_limit = |effect: &Effect| !matches!(effect, Effect::Stop(_) | Effect::Command(_));
     for effects in effects.chunk_by(|one, next| is_on_limit(one) && is_on_limit(next)) {
         match effects {
@@ -55,6 +60,7 @@ pub(crate) async fn deliver(
             _ => router.submit(ApplyEffects { home, effects: effects.to_vec() }).await?,
         }
     }
+
     while !posts.is_empty() {
         let count = router.submit(ReceivePosts { home, sender, posts: posts.clone() }).await?;
         posts.drain(..count);
@@ -72,6 +78,7 @@ async fn run(router: &Router, command: Command, timer: Option<Arc<Timer>>) -> En
     Ok(ran.is_some())
 }
 
+/// Runs a timer's command. A command for another partition is stored as an intent instead.
 async fn fire(router: &Router, home: Partition, timer: Arc<Timer>) -> EngineResult<bool> {
     let command = if timer.command.subject().partition(&router.env().options.partitions) == home {
         decode_command(timer.command.bytes())?
@@ -81,36 +88,46 @@ async fn fire(router: &Router, home: Partition, timer: Arc<Timer>) -> EngineResu
     run(router, command, Some(timer)).await
 }
 
-/// Fires the timers up to a time. Returns the time of the next turn, and a failure if there was any.
+/// Fires the timers that are due by `until`. Returns the time at which to run again, and the last error if any.
 ///
-/// A timer that fails stays and holds up no other.
+/// A timer that fails stays stored for a retry, and does not block the others.
 pub(crate) async fn fire_due(
     router: &Router,
     home: Partition,
     until: TimestampMs,
 ) -> (Option<TimestampMs>, Option<EngineError>) {
     let env = router.env();
-    let (mut after, mut again, mut failure) = (None, false, None);
-    let mut asked = FIRST_TIMERS;
-    let first_later = loop {
-        let page = match env.backend.scan_kept(home, KeptKind::Timer.into(), after.as_ref(), asked).await {
+    let mut after = None;
+    let mut needs_retry = false;
+    let mut failure = None;
+    let mut page_size = FIRST_TIMERS;
+
+    let next_timer_at = loop {
+        let page = match env.backend.scan_kept(home, KeptKind::Timer.into(), after.as_ref(), page_size).await {
             Ok(page) => page,
             Err(error) => {
-                (again, failure) = (true, Some(engine_error("load", env.backend.tag(), error)));
+                needs_retry = true;
+                failure = Some(engine_error("load", env.backend.tag(), error));
                 break None;
             }
         };
+
         let (due, later): (Vec<_>, Vec<_>) =
             page.iter().filter_map(Record::named::<Timer>).partition(|timer| timer.at <= until);
-        after = due.get(asked - 1).map(|last| last.key());
-        asked = TIMERS;
+        // Another page is needed only if this one is full of due timers.
+        after = due.get(page_size - 1).map(|last| last.key());
+        page_size = TIMERS;
+
         for fired in join_all(due.into_iter().map(|timer| fire(router, home, timer))).await {
-            again |= fired != Ok(true);
+            needs_retry |= fired != Ok(true);
             failure = fired.err().or(failure);
         }
+
         if after.is_none() {
             break later.first().map(|timer| timer.at);
         }
     };
-    (first_later.into_iter().chain(again.then(|| env.time.now().plus(RETRY_MS))).min(), failure)
+
+    let retry_at = needs_retry.then(|| env.time.now().plus(RETRY_MS));
+    (next_timer_at.into_iter().chain(retry_at).min(), failure)
 }

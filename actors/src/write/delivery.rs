@@ -1,8 +1,8 @@
 //! Delivers claimed tasks from a partition to the caller.
 //!
-//! The caller may be dropped after the partition has sent a task. A dropped inbox therefore returns its tasks
-//! to the queue, as if they had not been claimed. A repeat of the caller may find the same leases meanwhile.
-//! Their partition decides between the two, so a task is either given back or handed out.
+//! The caller may disconnect after the partition has sent a task. A dropped inbox therefore returns its tasks to the
+//! queue, as if they had not been claimed. Meanwhile the caller may retry its request and find the same leases. The
+//! partition decides that race, so a task is either requeued or delivered, never both.
 
 use crate::env::Env;
 use crate::supervision::Role;
@@ -19,10 +19,10 @@ use leasehold_core::partition::Partition;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// Bytes of payloads, tags, suspensions and steps in the answer to one poll.
+/// The size limit of one poll response, counting payloads, tags, suspensions, steps and actor data.
 const POLL_BYTES_MAX: usize = 16 << 20;
 
-/// The least that one node of a cluster may add to an answer. It holds the largest payload.
+/// The nodes of a cluster divide [`POLL_BYTES_MAX`]. Each gets at least this much, which fits the largest payload.
 const NODE_BYTES_MIN: usize = 2 << 20;
 
 /// The time that a poll waits for its claims in flight, on a fast store.
@@ -31,7 +31,8 @@ pub(crate) const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 /// The same for a poll that does not wait for work. All of its claims are still in flight at that point.
 pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
 
-/// The commits that a claim may take: its quota's and its own, each behind one that is under way, and two for loads.
+/// The sequential store calls that a claim may need: two loads, and the commits of its quota and of the claim itself,
+/// each of which may queue behind another commit.
 const CLAIM_COMMITS: u32 = 6;
 
 /// The longest wait on a slow store. A poll may wait twice, and released workers allow it 30 s beyond `max_wait`.
@@ -39,12 +40,13 @@ pub(crate) const CLAIMS_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Returns the time to wait for claims in flight: at least `least`, and on a slow store up to a third of their lease.
 ///
-/// A claim that comes later is given back. That costs another commit, so a slow store would get ever more to do.
+/// A claim that finishes later is requeued. That costs another commit, so a fixed wait would overload a slow store.
 pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Duration {
-    // Claims then also wait for their turn, behind any number of calls.
+    // While batch sizes are reduced, a claim can queue behind any number of store calls.
     let has_queues = env.commit_allowance.is_reduced() || env.loads.allowance.is_reduced();
     let running = env.stalls.oldest().map_or(Duration::ZERO, |sent| env.clock.monotonic().saturating_sub(sent));
     let slowest = env.pace.call_time().max(env.loads.pace.call_time()).max(running);
+
     let expected = if has_queues { Duration::MAX } else { slowest * CLAIM_COMMITS };
     expected.min(longest_wait(lease_ttl_ms)).max(least)
 }
@@ -53,7 +55,7 @@ fn longest_wait(lease_ttl_ms: u64) -> Duration {
     Duration::from_millis(lease_ttl_ms / 3).min(CLAIMS_WAIT_MAX)
 }
 
-/// Counts the leading tasks that fit into the answer to one poll.
+/// Counts the leading tasks that fit into one poll response.
 pub(crate) fn count_fitting(tasks: &[Assignment]) -> usize {
     let mut bytes = 0;
     let fits = |task: &&Assignment| {
@@ -71,7 +73,7 @@ pub(crate) struct PollInbox {
     router: Router,
     dispatcher: DispatcherHandle,
     worker: WorkerKey,
-    /// The credits that it has put on the board.
+    /// The number of tasks that this poll requested from the dispatcher.
     credits: u32,
     tasks: mpsc::Receiver<Vec<Assignment>>,
     /// Tasks received so far. Any that are not taken return to the queue.
@@ -80,14 +82,14 @@ pub(crate) struct PollInbox {
 }
 
 impl PollInbox {
-    /// An inbox for what the dispatcher finds for a worker.
+    /// Creates an inbox that receives from `tasks`, without registering a worker with the dispatcher.
     pub(crate) fn new(router: Router, dispatcher: DispatcherHandle, tasks: mpsc::Receiver<Vec<Assignment>>) -> Self {
         let nodes = 1 + router.env().cluster.iter().flat_map(|cluster| cluster.peers()).count();
         let room = PollRoom::new((POLL_BYTES_MAX / nodes).max(NODE_BYTES_MIN));
         Self { router, dispatcher, worker: WorkerKey::NONE, credits: 0, tasks, held: Vec::new(), room }
     }
 
-    /// Puts a worker's credits on the board. It has no slot for `prefetch` of them.
+    /// Asks the dispatcher for up to `credits` tasks. `prefetch` of them are beyond the worker's free slots.
     pub(crate) fn open(
         router: Router,
         dispatcher: DispatcherHandle,
@@ -107,8 +109,7 @@ impl PollInbox {
         self.held.extend(self.tasks.recv().await.unwrap_or_default());
     }
 
-    /// Asks for no more and waits for the claims that are under way: each of
-    /// them would else be claimed for nothing and given back.
+    /// Stops requesting tasks, and waits for the claims in flight so that their tasks need not be requeued.
     pub(crate) async fn claimed(&mut self) {
         self.dispatcher.close(self.worker);
         while let Some(more) = self.tasks.recv().await {
@@ -116,35 +117,41 @@ impl PollInbox {
         }
     }
 
-    /// Acts as [`Self::claimed`] for a time that follows the store. Without a task it first waits longer for one.
-    pub(crate) async fn collect(&mut self, mut least: Duration, lease_ttl_ms: u64) {
+    /// Like [`Self::claimed`], with a timeout that adapts to the store's latency (see [`claims_wait`]).
+    pub(crate) async fn collect(&mut self, mut min_wait: Duration, lease_ttl_ms: u64) {
         let spent = self.dispatcher.withdraw(self.worker).map_or(0, |left| self.credits.saturating_sub(left));
         let router = self.router.clone();
         let clock = &router.env().clock;
-        let most = longest_wait(lease_ttl_ms);
+        let max_wait = longest_wait(lease_ttl_ms);
+
+        // Wait for the first task, and allow the others twice as long as it took.
         if self.held.is_empty() {
             let began = clock.monotonic();
             tokio::select! {
                 biased;
-                () = self.first() => least = least.max(most.min(2 * clock.monotonic().saturating_sub(began))),
-                () = clock.sleep(most) => self.room.close(),
+                () = self.first() => min_wait = min_wait.max(max_wait.min(2 * clock.monotonic().saturating_sub(began))),
+                () = clock.sleep(max_wait) => self.room.close(),
             }
         }
+
         let began = clock.monotonic();
-        // A claim that is decided in the last two thirds would come too late.
-        let deciding = (most / 3).max(IMMEDIATE_CLAIMS_WAIT);
+        // A claim that is decided after this cutoff would commit too late. Closing `room` drops it without a write.
+        let cutoff = (max_wait / 3).max(IMMEDIATE_CLAIMS_WAIT);
         loop {
-            // The few that have come do not show how long a large claim takes, least of all at another node.
-            let are_few = 2 * self.held.len() < spent as usize;
-            let wait = claims_wait(router.env(), if are_few { least.max(most) } else { least }, lease_ttl_ms);
+            // Allow the maximum until half of the tasks have arrived. The first few do not show how long a large claim
+            // takes, especially on another node.
+            let most_are_missing = 2 * self.held.len() < spent as usize;
+            let at_least = if most_are_missing { min_wait.max(max_wait) } else { min_wait };
+            let wait = claims_wait(router.env(), at_least, lease_ttl_ms);
             let waited = clock.monotonic().saturating_sub(began);
-            if waited >= wait.min(deciding) {
+            if waited >= wait.min(cutoff) {
                 self.room.close();
             }
             if waited >= wait {
                 return;
             }
-            let next = if waited < deciding { wait.min(deciding) } else { wait };
+
+            let next = if waited < cutoff { wait.min(cutoff) } else { wait };
             tokio::select! {
                 biased;
                 more = self.tasks.recv() => match more {
@@ -156,15 +163,15 @@ impl PollInbox {
         }
     }
 
-    /// Takes the tasks that have come and fit into one answer. All others are given back.
+    /// Returns the received tasks that fit into one response, highest priority first. `Drop` requeues the rest.
     pub(crate) fn take(mut self) -> Vec<Assignment> {
-        let mut tasks = self.empty();
+        let mut tasks = self.close_and_drain();
         tasks.sort_by_key(|task| std::cmp::Reverse(task.priority));
         self.held = tasks.split_off(count_fitting(&tasks));
         tasks
     }
 
-    fn empty(&mut self) -> Vec<Assignment> {
+    fn close_and_drain(&mut self) -> Vec<Assignment> {
         self.dispatcher.close(self.worker);
         self.room.close();
         self.tasks.close();
@@ -177,7 +184,7 @@ impl PollInbox {
 
 impl Drop for PollInbox {
     fn drop(&mut self) {
-        let left = self.empty();
+        let left = self.close_and_drain();
         give_back(&self.router, left);
     }
 }
@@ -189,7 +196,7 @@ pub(crate) struct ClaimInbox {
 }
 
 impl ClaimInbox {
-    /// An inbox, and the sink that a partition delivers to.
+    /// Creates an inbox and the sink for the partition. The sink returns the tasks if the inbox has been dropped.
     pub(crate) fn new(router: Router) -> (Self, ClaimSink) {
         let (port, reply) = oneshot::channel();
         let sink: ClaimSink = Box::new(move |result| match port.send(result) {
@@ -233,7 +240,7 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// The last error, when no partition had work and one could not answer.
+    /// The last error, if no partition had work and at least one failed.
     pub async fn claim_one(&self, start: u16, request: ClaimRequest) -> EngineResult<Option<Assignment>> {
         let count = self.flow_count().max(1);
         let mut failed = None;
@@ -242,6 +249,7 @@ impl Router {
             if self.env().cluster.is_some() && self.routes().get(Partition::flow(partition)).is_none() {
                 continue;
             }
+
             let request = ClaimRequest { max: 1, ..request.clone() };
             match self.claim_from(Partition::flow(partition), request).await {
                 Ok(mut tasks) => {
@@ -256,14 +264,18 @@ impl Router {
     }
 }
 
-/// Counts a task that nobody took, and returns the command that gives it back.
+/// Counts an undelivered task in the metrics, and returns the command that requeues it.
 pub(crate) fn undelivered(router: &Router, claimed: &ClaimedExecution) -> Command {
     router.env().meters.totals().undelivered += 1;
-    let (execution_id, fence) = (claimed.execution_id, claimed.fence());
+    let execution_id = claimed.execution_id;
+    let fence = claimed.fence();
     if router.env().format.in_force() >= Format::FOUR {
         return SettleDelivery { execution_id, fence, is_delivered: false }.into_command();
     }
-    let (source, delay_until) = (CommandSource::LeaseHolder, router.partition_time());
+
+    // Older formats do not have that command. A delay that ends immediately also requeues the task.
+    let source = CommandSource::LeaseHolder;
+    let delay_until = router.partition_time();
     Delay { execution_id, fence: fence.into(), source, delay_until }.into_command()
 }
 
@@ -272,13 +284,15 @@ pub(crate) fn give_back(router: &Router, tasks: Vec<Assignment>) {
     if tasks.is_empty() {
         return;
     }
-    // Without a runtime the engine has gone, and the leases lapse.
+    // Without a runtime the engine has shut down, so the leases are left to expire.
     if tokio::runtime::Handle::try_current().is_err() {
         return;
     }
+
     let scope = &router.env().tasks;
     for task in tasks {
-        let (router, command) = (router.clone(), undelivered(router, &task.claimed));
+        let router = router.clone();
+        let command = undelivered(&router, &task.claimed);
         let execution_id = task.claimed.execution_id;
         scope.spawn(Role::Request, async move {
             if let Err(error) = router.submit_command(command, false).await {
@@ -288,13 +302,16 @@ pub(crate) fn give_back(router: &Router, tasks: Vec<Assignment>) {
     }
 }
 
-/// Returns those of an earlier call's tasks that its repeat may hand out. The engine never gives them back after this.
+/// Marks an earlier request's tasks as delivered to its retry, so that they can no longer be requeued as undelivered.
+///
+/// Returns the tasks whose lease is still held.
 pub(crate) async fn redeliver(router: &Router, tasks: Vec<Assignment>) -> EngineResult<Vec<Assignment>> {
     let settle = |task: Assignment| async move {
-        let (execution_id, fence) = (task.claimed.execution_id, task.claimed.fence());
+        let execution_id = task.claimed.execution_id;
+        let fence = task.claimed.fence();
         match router.submit(SettleDelivery { execution_id, fence, is_delivered: true }).await {
             Ok(is_held) => Ok(is_held.then_some(task)),
-            // Under format 3 a record cannot hold the mark.
+            // Store format 3 cannot record the delivery.
             Err(error) if matches!(error.root(), EngineError::Unavailable { op: SettleDelivery::NAME }) => {
                 Ok(Some(task))
             }

@@ -1,53 +1,59 @@
-//! Lets the claims for a small worker's freed slots join the commit that frees them.
+//! Delays a commit briefly, so that a worker's completed task and its next claim are written together.
 //!
-//! A worker offers its credit just before it reports an outcome. The claim for that credit passes the dispatcher and
-//! mostly goes to another partition, so it is staged a few turns after the outcome. The committer waits for these
-//! turns. Neither the dispatcher nor a partition awaits the store, so no time is involved.
+//! A worker requests its next task just before it reports an outcome. That claim passes through the dispatcher and
+//! usually goes to another partition, so it is staged slightly later than the outcome. The committer waits for it. This
+//! needs no timer, because neither the dispatcher nor a partition waits for the store in between.
 //!
-//! The committer does not wait for a large worker. The engine then decides for one half of its slots while the store
-//! commits for the other, which gains more than the saved commit.
+//! This applies only to *small* workers, those with few slots. For a large worker, pipelining gains more than the saved
+//! commit: the engine decides for one half of its slots while the store commits for the other.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// A share in one matching of the dispatcher. The matching is over when its last share is dropped.
+/// A guard that each claim of one dispatch round holds. The round is over when the last clone is dropped.
 pub(crate) type Round = Arc<DropGuard>;
 
-/// Knows the latest matching for a small worker. Clones share it. By default no worker is small.
+/// Tracks the latest dispatch round for a small worker. Clones share the state. By default no worker is small.
 #[derive(Clone, Default)]
 pub(crate) struct Gather {
-    /// The most credits of a small worker.
-    few: u32,
+    /// The maximum number of credits (requested tasks) of a small worker.
+    max_credits: u32,
     latest: Arc<Mutex<Option<CancellationToken>>>,
 }
 
 impl Gather {
-    /// Gathers for a store. With cheap commits, an outcome and a claim mostly do better side by side.
+    /// Chooses the threshold for a store. If commits are cheap, waiting pays off only for the smallest workers.
     pub fn new(commits_are_cheap: bool) -> Self {
-        Self { few: if commits_are_cheap { 2 } else { 32 }, latest: Arc::default() }
+        Self { max_credits: if commits_are_cheap { 2 } else { 32 }, latest: Arc::default() }
     }
 
     fn latest(&self) -> MutexGuard<'_, Option<CancellationToken>> {
         self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a matching, if a worker with at most so many credits is small.
+    /// Starts a round for a worker with up to `credits` credits. Returns `None` if that worker is not small.
     pub fn begin(&self, credits: u32) -> Option<Round> {
-        let begin = || Arc::new(self.latest().insert(CancellationToken::new()).clone().drop_guard());
-        (credits <= self.few).then(begin)
+        if credits > self.max_credits {
+            return None;
+        }
+
+        let finished = CancellationToken::new();
+        *self.latest() = Some(finished.clone());
+        Some(Arc::new(finished.drop_guard()))
     }
 
-    /// Waits until each claim of the latest matching is staged, parked or dropped. A later one does not prolong that.
+    /// Waits until each claim of the latest round is staged, parked or dropped. Later rounds do not extend the wait.
     pub async fn wait(&self) {
         if self.latest().is_none() {
             return;
         }
-        // The handlers of the last commit may end at once. Without this turn their slots would stay a commit apart.
+
+        // Handlers that the last commit started may finish immediately. Yield so that they join this commit too.
         tokio::task::yield_now().await;
         let latest = self.latest().clone();
         if let Some(latest) = latest {
             latest.cancelled().await;
-            // Until now another committer had to wait for it too.
+            // Clear the round only now, because other committers must also wait for it.
             self.latest().take_if(|latest| latest.is_cancelled());
         }
     }

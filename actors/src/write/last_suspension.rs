@@ -16,15 +16,19 @@ const SIGNAL_BYTES: usize = 512;
 
 /// Builds the view for a task from cached records.
 ///
-/// Returns `None` if one is missing, if the view is too large, or if the execution alone does not prove that it applies.
+/// Returns `None` if a record is not cached, if the view is too large, or if the execution record alone does not show
+/// that the suspension applies to the current attempt.
 pub(crate) fn cached(cache: &impl Source, execution: &Execution) -> Option<SuspensionView> {
     let find = |key: WaitKey| if let Record::Wait(record) = cache.find(&key.into())?? { Some(record) } else { None };
-    let (id, attempt) = (execution.id.uuid(), execution.attempt.as_ref()?);
+    let id = execution.id.uuid();
+    let attempt = execution.attempt.as_ref()?;
     let WaitRecord::Waits(waits) = find(WaitKey::Waits(id))? else { return None };
+
     let inherits =
         |from: AttemptIndex| from.next() == attempt.index && attempt.lineage.attempt_type().inherits_suspension();
     let suspension =
         waits.current.as_ref().filter(|last| last.attempt_index == attempt.index || inherits(last.attempt_index))?;
+
     let keys = suspension.observed();
     let mut room = BYTES_MAX.checked_sub(suspension.note().pointer.map_or(0, str::len))?;
     let signals = keys.iter().map(|key| {
@@ -51,7 +55,7 @@ fn signal_bytes(signal: &ResumeSignal) -> usize {
     SIGNAL_BYTES + signal.payload.as_ref().map_or(0, Bytes::len)
 }
 
-/// Joins a suspension with the signals of `keys`.
+/// Builds the view of a suspension. `signals` has one entry for each of `keys`, in the same order.
 pub(crate) fn view(suspension: &Suspension, keys: &[SignalKey], signals: Vec<ResumeSignal>) -> SuspensionView {
     let signals = keys.iter().zip(signals).filter_map(|(key, signal)| {
         let bound = suspension.waitpoints.iter().find(|bound| bound.waitpoint_id == key.waitpoint_id)?;

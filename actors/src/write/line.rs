@@ -1,12 +1,13 @@
-//! Keeps the claims of a node in order on their way to quota policies.
+//! Orders a node's requests to quota policies, so that scarce slots go to the most urgent executions.
 //!
-//! Partitions claim side by side, so their requests would race for a quota's last room. Each claim that may meet a
-//! quota therefore gets a [`Place`] when it is matched. Its request waits for an earlier claim in two cases:
+//! Partitions claim concurrently, so their requests would race for a quota's last slots. Each claim that may need a
+//! quota therefore gets a [`Place`] in a line when it is dispatched. An execution's *rank* is its sort key in the queue
+//! (lower is better), and a *band* is all ranks of one priority. A request waits for an earlier claim in two cases:
 //!
-//! * That claim ranks better and has not yet named its quotas.
-//! * That claim has a higher priority, and the same policy has not yet answered it.
+//! * That claim has a better rank, and it is not yet known which quotas it needs.
+//! * That claim has a higher priority, and is still waiting for a response from the same policy.
 //!
-//! Requests that become free together leave as one command. No claim waits for a later one, so there is no cycle.
+//! Requests that are released together are sent as one command. No claim waits for a later one, so none can deadlock.
 
 use super::line_order::{Entry, Key, Order};
 use leasehold_backend::Clock;
@@ -19,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
 /// The longest wait for earlier claims. A partition that hangs must not stop the others.
-const PATIENCE: Duration = Duration::from_secs(1);
+const WAIT_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) type Rulings = Vec<(ExecutionId, EngineResult<Ruling>)>;
 
@@ -29,11 +30,11 @@ pub(crate) struct Request {
     pub port: oneshot::Sender<Word>,
 }
 
-/// The end of a request's wait.
+/// The message that ends a request's wait.
 pub(crate) enum Word {
-    /// It is to be sent, together with these others.
+    /// The receiver must now send its request, in one batch with these others.
     Send(Vec<Request>),
-    /// Another request has taken it along.
+    /// The request was sent in another claim's batch, with these results.
     Ruled(Rulings),
 }
 
@@ -41,6 +42,7 @@ pub(crate) enum Word {
 #[derive(Default)]
 pub(crate) struct Line {
     entries: Mutex<Order<Request>>,
+    /// Notified whenever entries are removed.
     shortened: Notify,
 }
 
@@ -58,16 +60,16 @@ impl Line {
         Place { line: self.clone(), key }
     }
 
-    /// Returns the entries before a claim that wait for something outside the line.
+    /// Returns the entries ahead of a claim that wait for their partition or a policy, and not for the line itself.
     fn under_way_before(&self, claim: u64) -> Vec<Key> {
         self.lock().before((claim, None)).filter(|(_, entry)| entry.unsent.is_none()).map(|(key, _)| *key).collect()
     }
 
-    /// Removes entries, and lets the requests go that waited for them.
+    /// Removes entries, and releases the requests that waited for them.
     fn shorten(&self, keys: &[Key]) {
         let free = self.lock().remove(keys);
         for mut requests in free {
-            // A request whose partition has ended cannot take the others along.
+            // Choose one request to send the batch. If its partition has stopped, try the next.
             while let Some(Request { port, .. }) = requests.pop()
                 && let Err(Word::Send(others)) = port.send(Word::Send(std::mem::take(&mut requests)))
             {
@@ -95,20 +97,21 @@ impl Place {
         self.line.lock().entered == self.key.0
     }
 
-    /// Adds a request of this claim. It leaves once this place is dropped, at the earliest.
+    /// Queues a quota request of this claim and returns its place. It is not released before `self` is dropped.
     pub(crate) fn request(&self, quota: QuotaPolicyId, request: Request) -> Self {
         let ranks = || request.executions.iter().map(|execution| execution.rank());
-        let (best, worst) = (ranks().min().unwrap_or(i64::MAX), ranks().max().unwrap_or(i64::MIN));
+        let best = ranks().min().unwrap_or(i64::MAX);
+        let worst = ranks().max().unwrap_or(i64::MIN);
         let key = (self.key.0, Some(quota));
         self.line.lock().insert(key, Entry { best, unsent: Some((worst, request)) });
         Self { line: self.line.clone(), key }
     }
 
-    /// Awaits something that depends on earlier claims. After [`PATIENCE`] those that hang lose their places.
+    /// Awaits `outcome`, which depends on earlier claims. Every [`WAIT_MAX`], those in progress lose their places.
     pub(crate) async fn wait<T>(&self, clock: &dyn Clock, outcome: impl Future<Output = T>) -> T {
         let give_up = async {
             loop {
-                clock.sleep(PATIENCE).await;
+                clock.sleep(WAIT_MAX).await;
                 self.line.shorten(&self.line.under_way_before(self.key.0));
             }
         };

@@ -1,17 +1,19 @@
-//! Decides which requests of the [line](super::line) may leave.
+//! The data structure behind the [line](super::line): decides which quota requests may be sent.
 //!
-//! A request that must wait is noted at one entry that holds it up, and is looked at again only when that one moves.
+//! Earlier claims of a better (lower) rank can block a request. A blocked request is registered with one entry that
+//! blocks it, and is checked again only when that entry is sent or removed. This avoids rescanning the whole line.
 
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::band;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of a claim, and a quota policy that it has named.
+/// A claim's sequence number, with the policy of one of its requests. `None` is the entry of the claim itself.
 pub(super) type Key = (u64, Option<QuotaPolicyId>);
 
 pub(super) struct Entry<R> {
+    /// The best (lowest) rank among the entry's executions.
     pub best: i64,
-    /// A request that has not left, with its worst rank.
+    /// The request while it has not been sent, with the worst rank among its executions.
     pub unsent: Option<(i64, R)>,
 }
 
@@ -21,26 +23,31 @@ pub(super) struct Order<R> {
     by_key: BTreeMap<Key, Entry<R>>,
     /// The best ranks of the entries that have sent nothing, by policy and claim.
     open: BTreeMap<(Option<QuotaPolicyId>, u64), i64>,
-    /// The requests without an answer, by policy, band and claim.
+    /// The requests in flight, by policy, priority band and claim.
     sent: BTreeSet<(Option<QuotaPolicyId>, i64, u64)>,
-    /// The requests that each entry holds up.
+    /// The requests that each entry blocks.
     behind: BTreeMap<Key, Vec<Key>>,
 }
 
 impl<R> Default for Order<R> {
     fn default() -> Self {
-        let (by_key, open, sent, behind) = Default::default();
-        Self { entered: 0, by_key, open, sent, behind }
+        Self {
+            entered: 0,
+            by_key: BTreeMap::new(),
+            open: BTreeMap::new(),
+            sent: BTreeSet::new(),
+            behind: BTreeMap::new(),
+        }
     }
 }
 
 impl<R> Order<R> {
-    /// Iterates over the entries before one.
+    /// Iterates over the entries ahead of `key`.
     pub fn before(&self, key: Key) -> impl Iterator<Item = (&Key, &Entry<R>)> {
         self.by_key.range(..key)
     }
 
-    /// Adds a claim, or a request. That waits at least until its claim is removed.
+    /// Adds a claim or a request. A request waits at least until the entry of its own claim is removed.
     pub fn insert(&mut self, key: Key, entry: Entry<R>) {
         if entry.unsent.is_some() {
             self.behind.entry((key.0, None)).or_default().push(key);
@@ -49,7 +56,7 @@ impl<R> Order<R> {
         self.by_key.insert(key, entry);
     }
 
-    /// Returns an entry that a request must wait for. It prefers late ones, which mostly move last.
+    /// Returns an entry that blocks a request. It prefers late entries, which usually finish last, to save checks.
     fn obstacle(&self, (claim, policy): Key, worst: i64) -> Option<Key> {
         let open = |policy| {
             let mut earlier = self.open.range((policy, 0)..(policy, claim));
@@ -64,7 +71,7 @@ impl<R> Order<R> {
         open(None).or_else(sent).or_else(|| open(policy))
     }
 
-    /// Removes entries. Returns the requests that need wait no longer, in one list for each policy.
+    /// Removes entries. Returns the requests that are now unblocked, in one list for each policy.
     pub fn remove(&mut self, keys: &[Key]) -> Vec<Vec<R>> {
         let mut woken = BTreeSet::new();
         for key in keys {
@@ -74,20 +81,24 @@ impl<R> Order<R> {
             }
             woken.extend(self.behind.remove(key).into_iter().flatten());
         }
-        let (mut free, mut sent) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+
+        let mut free = BTreeMap::<_, Vec<_>>::new();
+        let mut sent = Vec::new();
         while let Some(key) = woken.pop_first() {
             let Some(&Entry { best, unsent: Some((worst, _)) }) = self.by_key.get(&key) else { continue };
             if let Some(obstacle) = self.obstacle(key, worst) {
                 self.behind.entry(obstacle).or_default().push(key);
                 continue;
             }
+
             let request = self.by_key.get_mut(&key).and_then(|entry| entry.unsent.take());
             free.entry(key.1).or_default().extend(request.map(|(_, request)| request));
             self.open.remove(&(key.1, key.0));
             sent.push((key.1, band(best), key.0));
             woken.extend(self.behind.remove(&key).into_iter().flatten());
         }
-        // Requests that leave together are ranked within their command, so none waits for another.
+
+        // Mark them as in flight only now, so that they do not block each other. Their shared command sorts by rank.
         self.sent.extend(sent);
         free.into_values().collect()
     }
@@ -105,7 +116,7 @@ mod tests {
 
     const POLICY: Option<QuotaPolicyId> = Some(QuotaPolicyId::from_uuid(uuid::Uuid::nil()));
 
-    /// Lets a claim name the policy. Returns the claims whose requests leave.
+    /// Adds a claim's request for the policy. Returns the claims whose requests are released.
     fn ask(order: &mut Order<u64>, claim: u64, rank: i64) -> Vec<u64> {
         order.insert((claim, POLICY), Entry { best: rank, unsent: Some((rank, claim)) });
         order.remove(&[(claim, None)]).concat()
@@ -113,7 +124,8 @@ mod tests {
 
     #[test]
     fn a_line_behind_a_slow_claim_leaves_together_after_two_looks_at_each_request() {
-        let (mut order, claims) = (Order::default(), 0..1000_u32);
+        let mut order = Order::default();
+        let claims = 0..1000_u32;
         for claim in claims.clone() {
             order.insert((claim.into(), None), Entry { best: claim.into(), unsent: None });
         }

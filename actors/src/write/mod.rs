@@ -1,4 +1,4 @@
-//! Carries each command from its caller to the store, and its answer back.
+//! The write path: carries each command from its caller to the store, and its response back.
 //!
 //! ```text
 //! router ─▶ permits ─▶ routes ─▶ partition ─▶ slot ─▶ committer ─▶ Backend

@@ -1,4 +1,5 @@
-//! Reads what only the actor of a partition knows: promised leases, claims of a request, and ends.
+//! Queries that go to a partition's actor instead of the store: a lease's current expiry, the executions that a request
+//! has claimed, and waiting for an execution to finish.
 
 use crate::cluster::Peer;
 use crate::cluster::protocol::{LeaseExpiry, Watch};
@@ -24,7 +25,7 @@ impl Router {
         reply.await.map_err(|_| handle.unavailable())
     }
 
-    /// Until when the owner promises a live lease; none when there is none.
+    /// Returns the expiry of a live lease, including renewals that are not stored yet, or `None` without a lease.
     ///
     /// # Errors
     ///
@@ -50,13 +51,13 @@ impl Router {
         Ok(ids.into_iter().map(|id| ExecutionId::from_parts(partition.index, id)).collect())
     }
 
-    /// Waits until a partition of this node is loaded or has gone. It is read ahead of those without a caller.
+    /// Waits until a local partition has loaded or stopped. Partitions with a waiting caller are loaded first.
     pub(crate) async fn loaded(&self, partition: Partition) {
-        // This question is answered only after the load.
+        // The result is irrelevant: the actor responds to this query only after the load.
         drop(self.claimed_before(partition, RequestId::from_uuid(uuid::Uuid::nil())).await);
     }
 
-    /// Waits until an execution has ended; the execution as it ended.
+    /// Waits until an execution has finished, and returns its final state.
     ///
     /// # Errors
     ///
@@ -65,7 +66,7 @@ impl Router {
         if self.env().cluster.is_none() {
             return self.watch_here(id).await;
         }
-        // Each owner reads the record first, so an end during a move is not missed.
+        // Each new owner reads the record first, so an execution that finishes during a move is not missed.
         let watch = |peer: Option<Arc<Peer>>| async move {
             match peer {
                 Some(peer) => Ok(peer.open(&Watch { execution_id: id }).await?.next().await?.execution),

@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A command's share of the bounds; given back when dropped.
+/// The permits that a command holds. They are released when this is dropped.
 #[derive(Debug)]
 pub struct Permit(Vec<OwnedSemaphorePermit>);
 
 impl Permit {
-    /// Both shares in one.
+    /// Combines two permits into one.
     #[must_use]
     pub fn and(mut self, other: Self) -> Self {
         self.0.extend(other.0);
@@ -34,7 +34,7 @@ pub fn class(command: &Command) -> Class {
     command.class()
 }
 
-/// A bound, and what is left of it.
+/// A semaphore, with the name and the size that its overload error reports.
 #[derive(Debug)]
 struct Pool {
     name: &'static str,
@@ -48,7 +48,7 @@ impl Pool {
     }
 
     async fn take(&self, count: usize, wait: Duration, clock: &dyn Clock) -> Result<OwnedSemaphorePermit, EngineError> {
-        // More than there will ever be would wait for ever.
+        // A request for more than the pool's size could never succeed.
         let count = u32::try_from(count.min(self.max)).unwrap_or(u32::MAX);
         if let Ok(permit) = self.left.clone().try_acquire_many_owned(count) {
             return Ok(permit);
@@ -76,38 +76,40 @@ impl Pool {
     }
 }
 
-/// The bound of a whole node, shared by its partitions.
+/// The limit of a whole node, shared by its partitions.
 #[derive(Clone, Debug)]
 pub struct NodePermits(Arc<Pool>);
 
 impl NodePermits {
-    /// So many.
+    /// Creates a pool of `max` permits.
     pub fn new(max: usize) -> Self {
         Self(Arc::new(Pool::new("node", max)))
     }
 }
 
-/// The bounds of one partition, with the node's behind them.
+/// The limits of one partition.
 #[derive(Debug)]
 pub struct Permits {
+    /// For ordinary commands, which also need a permit of the node.
     outside: Pool,
+    /// Reserved for lease holders and signals, which bypass the node's limit.
     holders: Pool,
     node: NodePermits,
     wait: Duration,
 }
 
 impl Permits {
-    /// Bounds of a partition; a caller waits at most so long for each.
+    /// Creates the pools of a partition. A caller waits up to `wait` for each pool.
     pub fn new(outside: usize, holders: usize, node: NodePermits, wait: Duration) -> Self {
         let outside = Pool::new("partition", outside);
         Self { outside, holders: Pool::new("partition_holders", holders), node, wait }
     }
 
-    /// Waits for `count` permits of a class, a little.
+    /// Acquires `count` permits of a class. Returns `None` if the class needs no permit.
     ///
     /// # Errors
     ///
-    /// `resource_exhausted` naming the bound, with a hint when to come back.
+    /// `resource_exhausted` if the wait times out, with the pool's name and a retry delay.
     pub async fn acquire(&self, class: Class, count: usize, clock: &dyn Clock) -> Result<Option<Permit>, EngineError> {
         match class {
             Class::Free => Ok(None),
@@ -130,12 +132,12 @@ pub struct NamespacePermits {
 }
 
 impl NamespacePermits {
-    /// So many for each; a caller waits at most so long.
+    /// Allows `max` concurrent creates in each namespace. A caller waits up to `wait` for a permit.
     pub fn new(max: usize, wait: Duration) -> Self {
         Self { pools: DashMap::new(), max, wait }
     }
 
-    /// Waits for the permits of all creates among the commands, a little.
+    /// Acquires a permit for each `CreateExecution` and `SendMessages` among the commands.
     ///
     /// # Errors
     ///
@@ -157,6 +159,7 @@ impl NamespacePermits {
         if counts.is_empty() {
             return Ok(None);
         }
+
         let mut taken = Vec::with_capacity(counts.len());
         for (namespace, count) in counts {
             taken.push(self.pool(namespace).take(count, self.wait, clock).await?);
@@ -168,16 +171,18 @@ impl NamespacePermits {
         if let Some(pool) = self.pools.get(namespace) {
             return Arc::clone(&pool);
         }
+
         if self.pools.len() >= POOLS_KEPT {
-            // One that nobody uses is as good as a new one.
+            // Evict idle pools. They are identical to new ones, so nothing is lost.
             self.pools.retain(|_, pool| Arc::strong_count(pool) > 1 || pool.left.available_permits() < pool.max);
         }
+
         let fresh = || Arc::new(Pool::new("namespace", self.max));
         Arc::clone(&self.pools.entry(namespace.clone()).or_insert_with(fresh))
     }
 }
 
-/// Namespaces remembered while none of their permits is out.
+/// The number of namespace pools at which idle ones are evicted.
 const POOLS_KEPT: usize = 1024;
 
 #[cfg(test)]

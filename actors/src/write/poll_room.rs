@@ -1,11 +1,11 @@
-//! Shares between the claims of one poll how much more its answer takes.
+//! The byte budget of one poll response, shared by the claims that different partitions make for it.
 //!
-//! A claim that finds no room is dropped before it is decided, which costs no write.
+//! A claim that does not fit is dropped before it is decided, which costs no write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicIsize, Ordering};
 
-/// The bytes of payloads that may still be claimed.
+/// The payload bytes that may still be claimed. A negative value means that the budget is closed.
 #[derive(Clone, Debug)]
 pub(crate) struct PollRoom(Arc<AtomicIsize>);
 
@@ -14,7 +14,7 @@ impl PollRoom {
         Self(Arc::new(bytes.cast_signed().into()))
     }
 
-    /// Takes room for a payload, and returns false if it does not fit. The room is then closed.
+    /// Reserves bytes for a payload. If it does not fit, returns false and closes the budget.
     pub fn take(&self, bytes: usize) -> bool {
         self.0.fetch_sub(bytes.cast_signed(), Ordering::Relaxed) >= bytes.cast_signed()
     }

@@ -8,7 +8,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 pub struct Routes {
     /// Sorted, so flow partitions come first.
     partitions: Vec<Partition>,
-    /// One place for each of `partitions`.
+    /// One entry for each of `partitions`, in the same order.
     table: RwLock<Vec<Option<PartitionHandle>>>,
 }
 
@@ -20,7 +20,8 @@ impl Routes {
         Self { table: RwLock::new(vec![None; partitions.len()]), partitions }
     }
 
-    fn place(&self, partition: Partition) -> Option<usize> {
+    fn position(&self, partition: Partition) -> Option<usize> {
+        // Flow partitions come first, so their index is normally their position and no search is needed.
         let at = usize::from(partition.index);
         if self.partitions.get(at) == Some(&partition) {
             Some(at)
@@ -35,12 +36,12 @@ impl Routes {
 
     /// Returns the handle of a partition.
     pub fn get(&self, partition: Partition) -> Option<PartitionHandle> {
-        self.table()[self.place(partition)?].clone()
+        self.table()[self.position(partition)?].clone()
     }
 
     /// Sets or removes a route.
     pub fn set(&self, partition: Partition, handle: Option<PartitionHandle>) {
-        if let Some(at) = self.place(partition) {
+        if let Some(at) = self.position(partition) {
             self.table.write().unwrap_or_else(PoisonError::into_inner)[at] = handle;
         }
     }

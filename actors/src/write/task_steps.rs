@@ -1,4 +1,4 @@
-//! Adds its journal to a claimed task.
+//! Attaches the step journal to a claimed task, so that the worker can replay the steps that have already run.
 
 use crate::env::Env;
 use leasehold_contract::{STEPS_CAPABILITY, StepEntry, TaskSteps};
@@ -8,10 +8,10 @@ use leasehold_core::record::{Blob, BlobKey, Execution, Record, RecordKey};
 use leasehold_core::steps::{STEPS_2_CAPABILITY, task_steps};
 use leasehold_core::view::Source;
 
-/// The memory of a node that does not own the partition.
-struct Nothing;
+/// Stands in for the record cache on a node that does not own the partition.
+struct EmptyCache;
 
-impl Source for Nothing {
+impl Source for EmptyCache {
     fn find(&self, _: &RecordKey) -> Option<Option<Record>> {
         None
     }
@@ -21,7 +21,7 @@ impl Source for Nothing {
     }
 }
 
-/// Returns the steps of a task, if its worker offers to run steps. The entries come from `memory` alone.
+/// Returns the steps of a task, if its worker supports steps. Entries come only from the record cache, `memory`.
 pub(crate) fn of_task(
     env: &Env,
     offered: &CapabilitySet,
@@ -31,17 +31,19 @@ pub(crate) fn of_task(
     if !offered.contains(STEPS_CAPABILITY) || env.format.in_force() < Format::FOUR {
         return None;
     }
-    // A worker gives back a task without steps, so no effect is repeated.
-    let mut steps = task_steps(execution, memory.unwrap_or(&Nothing))
+
+    // Returning `None` on an error is safe: the worker gives such a task back instead of running its steps again.
+    let mut steps = task_steps(execution, memory.unwrap_or(&EmptyCache))
         .inspect_err(|error| tracing::error!(execution = %execution.id, %error, "a journal cannot be read"))
         .ok()?;
+
     let format = env.format.in_force();
     let version = if format >= Format::SIX { 3 } else { 2 };
     steps.version = (offered.contains(STEPS_2_CAPABILITY) && format >= Format::FIVE).then_some(version);
     Some(steps)
 }
 
-/// Returns about the bytes of a task's steps.
+/// Estimates the size of a task's steps.
 pub(crate) fn bytes(steps: &TaskSteps) -> usize {
     steps.items.iter().flatten().map(StepEntry::size).sum()
 }

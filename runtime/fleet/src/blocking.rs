@@ -1,10 +1,10 @@
 //! Keeps handlers that block their thread from queueing in front of other work.
 //!
 //! Tokio runs ready tasks in order. Behind 64 handlers that each block for a second, a keyed actor or a web request
-//! would wait for all of them. So after each long poll, the handlers of the kinds that have blocked step out of the
-//! queue until the runtime has had a turn. Other work then waits for one blocking call, and not for the backlog.
+//! would wait for all of them. So after each slow `Future::poll`, the handlers of the task kinds that have blocked are
+//! paused until the runtime has run its other ready tasks. Those then wait for one blocking call, not for the backlog.
 //!
-//! This limits no concurrency, so a handler that uses `block_in_place` only loses a few milliseconds.
+//! This does not limit concurrency, so a handler that uses `block_in_place` only loses a few milliseconds.
 
 use crate::lease::Lease;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ const LOGGED: Duration = Duration::from_millis(500);
 /// The time between two warnings about one kind.
 const LOG_EVERY: Duration = Duration::from_mins(1);
 
-/// The handlers of blocking kinds that have to wait.
+/// Which handlers of the blocking task kinds must wait. A pause goes from `All` to `Unstarted` to `None`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Paused {
     #[default]
@@ -30,10 +30,10 @@ pub(crate) enum Paused {
     All,
 }
 
-/// The blocking that one fleet has seen.
+/// The task kinds of one fleet that have blocked, and the current pause.
 #[derive(Default)]
 pub(crate) struct Blocking {
-    /// Spares the polls of a healthy fleet the lock.
+    /// Lets polls skip the lock while nothing is paused.
     is_paused: AtomicBool,
     state: Mutex<State>,
 }
@@ -43,7 +43,7 @@ struct State {
     paused: Paused,
     /// The kinds that have blocked, with the monotonic time from which each may be logged again.
     kinds: BTreeMap<Arc<str>, Duration>,
-    /// Each handler that waits, with the least pause that holds it.
+    /// Each waiting handler, with the lowest pause level that blocks it.
     waiting: Vec<(Paused, Waker)>,
 }
 
@@ -57,6 +57,7 @@ impl Blocking {
         poll_fn(|context| self.poll_turn(kind, Paused::Unstarted, context)).await;
     }
 
+    /// Returns `Pending` if this kind has blocked before and the pause level is at least `held_by`.
     pub fn poll_turn(&self, kind: &str, held_by: Paused, context: &Context<'_>) -> Poll<()> {
         if self.is_paused.load(Ordering::Acquire) {
             let mut state = self.state();

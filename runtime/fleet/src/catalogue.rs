@@ -1,4 +1,5 @@
-//! Declares a fleet's tasks at its start and each hour, and declines a task that it has no handler for.
+//! Publishes a fleet's task declarations to the engine's catalogue, at startup and then every hour. Also declines
+//! claimed tasks for which the fleet has no handler.
 
 use crate::context::HandlerContext;
 use crate::pool::Pool;
@@ -15,9 +16,11 @@ const EVERY: Duration = Duration::from_hours(1);
 
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
 
-/// Runs until it is ended with its fleet. No claim depends on it.
+/// Runs until the fleet stops. Failures are only logged, because claims do not depend on the catalogue.
 pub(crate) async fn run(pool: Arc<Pool>) {
-    let (worker, mut logged) = (&pool.options.worker_instance_id, HashSet::new());
+    let worker = &pool.options.worker_instance_id;
+    let mut logged = HashSet::new();
+
     while !pool.profile.tasks.is_empty() {
         let mut pause = EVERY;
         for tasks in pool.profile.tasks.chunks(DECLARE_TASKS_MAX) {
@@ -36,6 +39,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
                 tracing::warn!(%worker, warning, "the worker's tasks are not fully declared; it works all the same");
             }
         }
+
         pool.sleep(pause).await;
     }
 }
@@ -44,7 +48,7 @@ async fn declare(pool: &Pool, tasks: &[TaskDeclaration]) -> EngineResult<TasksDe
     let mut args = DeclareTasks::new(tasks.to_vec());
     args.actors.clone_from(&pool.profile.actors);
     match pool.host.engine().declare_tasks(args).await {
-        // A server of 0.3.0 refuses the member `actors`.
+        // A 0.3.0 server rejects the field `actors`, so retry without it.
         Err(error) if !pool.profile.actors.is_empty() && pool.host.fault(&error) == Fault::Content => {
             pool.host.engine().declare_tasks(DeclareTasks::new(tasks.to_vec())).await
         }
@@ -53,7 +57,7 @@ async fn declare(pool: &Pool, tasks: &[TaskDeclaration]) -> EngineResult<TasksDe
 }
 
 impl<H: Host + ?Sized> HandlerContext<H> {
-    /// Returns a task whose kind this fleet lacks. The engine delays it, or fails it after `patience`.
+    /// Gives back a task for which this fleet has no handler. The engine delays it, or fails it after `patience`.
     ///
     /// Success ends the run without a report, as a park does. The call is retried during an outage or an overload.
     ///

@@ -29,7 +29,7 @@ pub trait RunsHandlers: Host + Sized {
     fn run(handler: &Self::Handler, task: Task, context: HandlerContext<Self>) -> BoxFuture<'static, HandlerOutcome>;
 }
 
-/// A handler's lease, and its way to the engine.
+/// Gives a running handler access to its lease and to the engine.
 pub struct HandlerContext<H: ?Sized = dyn Host> {
     pub(crate) host: Arc<H>,
     pub(crate) pool: Arc<Pool>,
@@ -48,8 +48,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         HandlerContext { host: self.pool.host.clone(), pool: self.pool.clone(), lease: self.lease.clone() }
     }
 
-    /// Repeats a call to the engine during an outage, until the lease has lapsed.
-    /// If the handler fails after that, its execution is given back and uses no retry.
+    /// Retries a call to the engine during an outage, until the lease has expired. If the handler fails after that, its
+    /// execution is requeued without using a retry.
     pub async fn repeat<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> EngineResult<T> {
         self.repeat_until(Until::Lapsed, call).await
     }
@@ -78,30 +78,31 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         response.unwrap_or(Err(EngineError::OutcomeUnknown { op: "fleet" }))
     }
 
-    /// Returns true if the user's code may have returned early for a stop or an outage. Its result must not count.
+    /// Returns true if user code may have returned early because of a shutdown or an outage. Discard its result then.
     #[doc(hidden)]
     pub fn may_have_stopped_early(&self) -> bool {
         self.lease.may_have_stopped_early()
     }
 
-    /// Notes that the user's code has returned. The time that its outcome then takes to be stored does not count.
+    /// Records that user code has returned. Storing its outcome does not count toward the attempt's timeout.
     #[doc(hidden)]
     pub fn note_return(&self) {
         self.lease.note_return(&*self.pool.host);
     }
 
-    /// Returns true if the lease has run out, but the engine may still accept its finished work.
+    /// Returns true if the lease has expired on this worker's clock, but the engine may still accept finished work.
     #[doc(hidden)]
     pub fn is_lease_presumed_lost(&self) -> bool {
         self.lease.is_presumed_lost()
     }
 
-    /// Returns true while a call of this context is in flight. A park would cut its caller off.
+    /// Returns true while an engine call of this context is in flight. Parking now would cancel the code that awaits
+    /// it.
     pub fn is_calling(&self) -> bool {
         self.lease.timing().is_calling()
     }
 
-    /// Returns the limits of the execution. A server before 0.3.0 names none.
+    /// Returns the limits of the execution. A server before 0.3.0 does not send them.
     pub fn terms(&self) -> Option<&TaskTerms> {
         self.lease.terms.as_ref()
     }
@@ -111,8 +112,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.lease.has_ended()
     }
 
-    /// Returns true if the engine may wait for this handler: after [the end](Self::has_ended), or before the retry of
-    /// a message or of a task with a quota that has timed out.
+    /// Returns true if the engine may be waiting for this handler to return. It does so after the execution [has
+    /// ended](Self::has_ended), and before it retries a timed-out actor message or task with a quota.
     #[doc(hidden)]
     pub fn is_lingering(&self) -> bool {
         self.lease.is_lingering()
@@ -131,7 +132,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         &self.lease.token
     }
 
-    /// Returns the token for the SDK's own use. Unlike [`Self::token`], it casts no doubt on the handler's result.
+    /// Returns the token for the SDK's own use. Unlike [`Self::token`], it does not record that user code can see the
+    /// cancellation and may return early.
     #[doc(hidden)]
     pub fn internal_token(&self) -> &CancellationToken {
         &self.lease.token
@@ -152,7 +154,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.lease.claimed.fence()
     }
 
-    /// The lease as the opaque handle of the engine's handle forms.
+    /// Returns the lease as an opaque [`Handle`], for the engine operations that take one.
     pub fn handle(&self) -> Handle {
         self.host.handle(&self.lease.claimed)
     }
@@ -162,7 +164,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         &self.host
     }
 
-    /// Returns the time at which the lease lapses, as last promised.
+    /// Returns the lease's expiry, as of the last renewal.
     pub fn lease_expires_at(&self) -> TimestampMs {
         self.lease.expires_at()
     }
@@ -172,7 +174,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.reveal_loss(self.lease.is_lost())
     }
 
-    /// Records bad news that the handler gets, because it may then return early as if its token were cancelled.
+    /// Records that the handler was told of a lost lease. It may then return early, as if its token were cancelled.
     fn reveal_loss(&self, is_lost: bool) -> bool {
         if is_lost {
             self.lease.is_token_shared.store(true, Ordering::Release);
@@ -185,31 +187,31 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         !self.reveal_loss(!self.lease.is_healthy())
     }
 
-    /// Renewals that failed in a row.
+    /// Returns the number of renewals that have failed in a row.
     pub fn consecutive_renewal_failures(&self) -> u32 {
         self.lease.renewal_failures()
     }
 
-    /// Partition time, by which delays and deadlines are measured.
+    /// Returns the engine's time, by which delays and deadlines are measured.
     pub fn now(&self) -> TimestampMs {
         self.host.now()
     }
 
-    /// Notes how far the handler is, durably; none leaves a part as it was. Repeats the call during an outage.
+    /// Stores the handler's progress. `None` leaves that value unchanged. Retries during an outage.
     ///
     /// # Errors
     ///
-    /// `invalid_input` for a percentage over 100, and what the fence refuses. A full store refuses at once.
+    /// `invalid_input` for a percentage over 100. It also fails if the lease is lost or the store is full.
     pub async fn progress(&self, percent: Option<u8>, message: Option<String>) -> EngineResult<ProgressUpdated> {
         let handle = self.handle();
         self.repeat(|| self.host.engine().progress(&handle, percent, message.clone()).map(unless_full)).await?
     }
 
-    /// Appends frames to the attempt's stream, durably and once. Repeats the call during an outage.
+    /// Appends frames to the attempt's stream, durably and exactly once. Retries during an outage.
     ///
     /// # Errors
     ///
-    /// The refusals of [`AppendFrame`]. A full store refuses at once, so that the handler can still end.
+    /// The errors of [`AppendFrame`]. A full store is not retried, so that the handler can still finish.
     pub async fn append_frames(&self, frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
         let mut sequence = self.lease.appends.lock().await;
         *sequence += 1;
@@ -218,23 +220,20 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.repeat(|| self.host.engine().append_frame(args.clone()).map(unless_full)).await?
     }
 
-    /// Suspends the execution, and says it again while the engine cannot tell
-    /// whether it heard. After [`SuspendOutcome::Suspended`] the lease is
-    /// gone and the token cancelled: there is nothing left but
-    /// [`Self::leave`], and what the handler returns otherwise is dropped.
-    /// With [`SuspendOutcome::AlreadySatisfied`] the lease is kept and the
-    /// handler goes on.
+    /// Suspends the execution. Retries during an outage.
+    ///
+    /// After [`SuspendOutcome::Suspended`], the lease is released and the token is cancelled. Call [`Self::leave`]
+    /// next: anything that the handler returns is ignored. After [`SuspendOutcome::AlreadySatisfied`], the handler
+    /// keeps its lease and continues.
     ///
     /// # Errors
     ///
-    /// [`SuspendError`]; nothing is suspended then, unless the engine could
-    /// not say so before the fleet stopped.
+    /// [`SuspendError`]. The execution is then not suspended, unless the fleet stopped while the outcome was unknown.
     pub async fn suspend(&self, args: SuspendArgs) -> Result<SuspendOutcome, SuspendError> {
         self.suspend_as(args, false).await
     }
 
-    /// As [`Self::suspend`], where the idempotency key and the ids of fresh
-    /// waitpoints were minted for this call.
+    /// Like [`Self::suspend`], for an idempotency key and new waitpoint ids that were generated for this call.
     ///
     /// # Errors
     ///
@@ -243,13 +242,15 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.suspend_as(args, true).await
     }
 
-    async fn suspend_as(&self, args: SuspendArgs, mut minted: bool) -> Result<SuspendOutcome, SuspendError> {
+    async fn suspend_as(&self, args: SuspendArgs, mut has_new_ids: bool) -> Result<SuspendOutcome, SuspendError> {
         let asking = self.lease.pausing.begin(&args)?;
+
         let send = || {
-            // An earlier try may have stored the ids.
-            let (minted, args) = (std::mem::take(&mut minted), args.clone());
+            // The ids are new only on the first try, which may store them even if it returns an error.
+            let has_new_ids = std::mem::take(&mut has_new_ids);
+            let args = args.clone();
             async move {
-                if minted {
+                if has_new_ids {
                     self.host.suspend_anew(&self.lease.claimed, args).await
                 } else {
                     self.host.engine().suspend(&self.handle(), args).await
@@ -257,6 +258,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
             }
         };
         let outcome = self.repeat_until(Until::Refused, send).await;
+
         if matches!(outcome, Ok(SuspendOutcome::Suspended { .. })) {
             asking.suspended();
             self.lease.lose();
@@ -266,9 +268,9 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         outcome.map_err(SuspendError::Refused)
     }
 
-    /// Ends the run where it stands: the handler's future is dropped, and
-    /// with it this one, which never returns. The lease of an execution that
-    /// is not suspended is given back, and its next run starts over at once.
+    /// Ends the run immediately. The handler's future is dropped, so this call never returns.
+    ///
+    /// Unless the execution is suspended, it is requeued and its handler runs again from the beginning.
     pub async fn leave(&self) -> Infallible {
         self.lease.pausing.leave().await
     }
@@ -293,7 +295,7 @@ impl Drop for Calling<'_> {
     }
 }
 
-/// Turns the refusal of a full store into an answer, so that the call is not repeated.
+/// Moves a "store full" error into the inner result, so that the retry loop returns it instead of retrying.
 pub(crate) fn unless_full<T>(answer: EngineResult<T>) -> EngineResult<EngineResult<T>> {
     match answer {
         Err(full @ EngineError::ResourceExhausted { pool: "store", .. }) => Ok(Err(full)),

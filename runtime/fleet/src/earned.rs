@@ -1,40 +1,40 @@
-//! Sizes the prefetch of a fleet that was given none, by the tasks that it has finished.
+//! Adaptive prefetch: sizes the prefetch from recently finished tasks, if the user has not configured one.
 //!
-//! Short handlers would otherwise take turns with the store. The engine fills these credits only with tasks that may
-//! wait, and those go back as soon as the handlers turn out to be slow.
+//! Without a prefetch, the slots of short handlers would be idle during each claim. The engine prefetches only tasks
+//! that are allowed to wait, and the fleet requeues them as soon as its handlers turn out to be slow.
 
 use std::time::Duration;
 
-/// The longest that a task waits for a slot. The whole queue then goes back.
+/// The longest that a prefetched task waits for a slot. All waiting tasks are then requeued.
 pub(crate) const WAIT_MAX_MS: u64 = 250;
 
-/// The work that the prefetch holds.
+/// The prefetch aims to keep every slot busy for this long.
 const AHEAD: Duration = Duration::from_millis(50);
 
-/// Longer handlers gain too little, beside the time of a claim.
+/// There is no prefetch above this mean handler time, because the latency of a claim then matters little.
 const MEAN_MAX: Duration = Duration::from_millis(10);
 
 const TASKS_MAX: u32 = 512;
 
-/// The most bytes of payloads in an earned prefetch.
+/// The maximum total payload size of an adaptive prefetch.
 #[doc(hidden)]
 pub const PREFETCH_BYTES_MAX: usize = 4 << 20;
 
-/// The number of recent tasks over which the means move.
+/// The number of recent tasks that the moving averages cover.
 const MEAN_OVER: u32 = 256;
 
-/// The credits of a fleet for which it has no slot. They are the last that its intake spends.
+/// The prefetch credits of a fleet: requests for tasks beyond its free slots. The intake uses these credits last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 #[doc(hidden)]
 pub struct Ahead {
     /// Their number, which may exceed the credits that are left.
     pub count: u32,
-    /// False while they must rest. Credits cannot be taken back.
+    /// False while the intake must not use them. This flag is needed because granted credits cannot be revoked.
     pub is_wanted: bool,
 }
 
-/// The recent tasks of a fleet.
+/// The moving averages of a fleet's finished tasks.
 #[derive(Default)]
 pub(crate) struct Earned {
     finished: u32,
@@ -51,11 +51,12 @@ impl Earned {
         self.mean_bytes = (self.mean_bytes * (over as usize - 1) + bytes) / over as usize;
     }
 
-    /// Returns the prefetch for so many slots. A single slot gets none, because it promises the order of the lane.
+    /// Returns the number of tasks to prefetch. A fleet with one slot gets none, because it must keep the lane's order.
     pub fn prefetch(&self, slots: u32) -> u32 {
         if slots == 1 || self.mean_time > MEAN_MAX {
             return 0;
         }
+
         let by_time = (AHEAD * slots).as_nanos() / self.mean_time.as_nanos().max(1);
         let by_size = PREFETCH_BYTES_MAX / self.mean_bytes.max(1);
         let fitting = u32::try_from(by_time.min(by_size as u128)).unwrap_or(u32::MAX);

@@ -31,12 +31,11 @@ const ANSWER_GRACE: Duration = Duration::from_secs(5);
 pub struct DrainReport {
     /// Leases given back, of handlers that did not end in time and of tasks that had not started.
     pub given_back: u64,
-    /// Handlers that could not be ended: they block their thread. Their
-    /// leases lapse when they are not renewed any more.
+    /// Handlers that could not be stopped because they block their thread. Their leases are left to expire.
     pub stuck: u32,
 }
 
-/// Stops the fleet when dropped, also by a runtime that shuts down.
+/// Stops the fleet when dropped, which includes the shutdown of the runtime that holds it.
 struct Running(Arc<Pool>);
 
 impl Drop for Running {
@@ -59,6 +58,8 @@ async fn supervise(running: Running) {
         loops.spawn(restarting(pool.clone(), "prefetch", run::bound_waits, |_| {}));
     }
     loops.spawn(catalogue::run(pool.clone()));
+
+    // This task is outside `loops`, because it must outlive the fleet to deregister it.
     tokio::spawn(presence::run(pool.clone()));
     pool.over.run_until_cancelled(pool.host.stopped()).await;
 }
@@ -85,18 +86,18 @@ async fn restarting<F: Future<Output = ()>>(
 
 /// Waits `grace` for the handlers, then cancels their tokens, then drops their futures.
 async fn end_handlers(pool: &Arc<Pool>, grace: Duration) {
-    if grace.is_zero() || !within(pool, grace).await {
+    if grace.is_zero() || !wait_for_idle(pool, grace).await {
         pool.cancel_all();
         run::give_back(pool, starts::withdraw_late(pool));
-        if !within(pool, pool.options.cancel_grace).await {
-            // A future that is dropped has ended; only then may its lease go to somebody else.
+        if !wait_for_idle(pool, pool.options.cancel_grace).await {
+            // A task may be requeued only once its handler's future is dropped, or it could run twice at once.
             pool.abandon.cancel();
         }
     }
 }
 
 /// Waits up to `time` and returns true if all handlers, or the fleet, have ended.
-async fn within(pool: &Pool, time: Duration) -> bool {
+async fn wait_for_idle(pool: &Pool, time: Duration) -> bool {
     tokio::select! {
         biased;
         () = pool.until_idle() => true,
@@ -112,7 +113,7 @@ pub struct FleetHandle {
 }
 
 impl FleetHandle {
-    /// Starts a fleet. It claims at once, and ends with its host at the latest.
+    /// Starts a fleet. It begins to claim immediately, and stops at the latest when its host does.
     ///
     /// # Errors
     ///
@@ -135,11 +136,13 @@ impl FleetHandle {
     ) -> EngineResult<Self> {
         options.validate()?;
         profile.validate()?;
+
         let host = Arc::new(host);
         let erased = host.clone();
         let start = move |task, pool, lease| H::run(&handler, task, HandlerContext { host: host.clone(), pool, lease });
         let fleet = Self { pool: Arc::new(Pool::new(erased, options, profile, Box::new(start))) };
         fleet.pool.host.attach(&fleet).await?;
+
         fleet.pool.spawn(supervise(Running(fleet.pool.clone())));
         if fleet.pool.background.handle().is_some() {
             // The fleet must not go on claiming when the runtime of its handlers has shut down.
@@ -149,8 +152,7 @@ impl FleetHandle {
         Ok(fleet)
     }
 
-    /// Changes how many executions run at once. With fewer, those that run
-    /// go on to their end.
+    /// Changes how many executions run at once. Reducing the number does not interrupt running handlers.
     ///
     /// # Errors
     ///
@@ -163,7 +165,7 @@ impl FleetHandle {
         Ok(())
     }
 
-    /// Claims nothing until [`Self::resume`]. Running handlers go on, and prefetched tasks go back.
+    /// Stops claiming until [`Self::resume`]. Running handlers continue, and prefetched tasks are requeued.
     pub fn pause(&self) {
         self.pool.halt(|halts| halts.is_paused = true);
     }
@@ -173,7 +175,7 @@ impl FleetHandle {
         self.pool.halts().is_paused
     }
 
-    /// Stops or allows the claims of a single fleet, apart from any pause. Its host calls this.
+    /// Stops or allows the claims of a fleet that runs on one node at a time. Independent of [`Self::pause`].
     pub fn set_standby(&self, is_on_standby: bool) {
         self.pool.halt(|halts| halts.is_on_standby = is_on_standby);
     }
@@ -200,39 +202,41 @@ impl FleetHandle {
         self.pool.resume();
     }
 
-    /// Ends the fleet: claims nothing more, waits `grace` for the handlers,
-    /// then cancels their tokens, gives back the leases of those that still do
-    /// not end, and stops.
+    /// Shuts the fleet down gracefully. It stops claiming, waits up to `grace` for the handlers, and then cancels their
+    /// tokens. Handlers that still do not return are dropped, and their tasks are requeued.
     pub async fn drain(&self, grace: Duration) -> DrainReport {
         self.pool.begin_drain();
         let running = Running(self.pool.clone());
-        // The drain goes on if its caller is dropped.
+
+        // Use a separate task, so that the drain continues if its caller is dropped.
         self.pool.spawn(async move {
             let pool = &running.0;
             end_handlers(pool, grace).await;
-            if !within(pool, ANSWER_GRACE).await
+            if !wait_for_idle(pool, ANSWER_GRACE).await
                 && let stuck @ 1.. = pool.status().running
             {
                 tracing::error!(worker = %pool.options.worker_instance_id, stuck, "handlers block their threads");
             }
             presence::leave(pool).await;
         });
+
         self.pool.over.cancelled().await;
         DrainReport { given_back: self.pool.given_back(), stuck: self.pool.status().running }
     }
 
-    /// Drains without a grace period, but waits until each outcome is reported or its lease has lapsed.
+    /// Drains without a grace period, but waits until each outcome is reported or its lease has expired.
     pub async fn stop(&self) {
         self.stop_after(Duration::ZERO).await;
     }
 
-    /// Acts as [`Self::stop`], but gives the handlers a grace period before it cancels their tokens.
-    /// No step begins in that time, since its end could cut the step off.
+    /// Like [`Self::stop`], but gives the handlers a grace period before it cancels their tokens. No new step starts
+    /// during that period, because it might not finish in time.
     #[doc(hidden)]
     pub async fn stop_after(&self, grace: Duration) {
         let running = Running(self.pool.clone());
         running.0.is_handing_over.store(true, Ordering::Release);
         running.0.begin_drain();
+
         let stopping = async move {
             end_handlers(&running.0, grace).await;
             running.0.over.run_until_cancelled(running.0.until_idle()).await;

@@ -1,7 +1,8 @@
-//! Opens the host's intake and passes its tasks to the pool.
+//! The loop that receives claimed tasks and passes them to the pool.
 //!
-//! The loop opens another intake when this one is replaced. Tasks that the fleet no longer accepts return to
-//! the queue.
+//! An *intake* is the host's stream of claimed tasks. It delivers one task for each credit that the fleet grants. The
+//! loop reopens it when the host replaces it or the pool needs to revoke credits. Tasks that the fleet no longer
+//! accepts are requeued.
 
 use crate::options::SLOTS_MAX;
 use crate::pool::{Pool, Wanted};
@@ -10,13 +11,13 @@ use leasehold_contract::Assignment;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Runs until the fleet is to stop.
+/// Runs until the fleet drains or stops.
 pub(crate) async fn run(pool: Arc<Pool>) {
     pool.host.ready(&pool.options).await;
     let mut wanted = pool.wanted();
     loop {
-        let now = *wanted.borrow_and_update();
-        match now {
+        let mode = *wanted.borrow_and_update();
+        match mode {
             Wanted::Stop => return,
             Wanted::Rest => {
                 if wanted.changed().await.is_err() {
@@ -26,8 +27,8 @@ pub(crate) async fn run(pool: Arc<Pool>) {
             }
             Wanted::Claim(_) => {}
         }
-        // As many batches as there can be credits: a task that was claimed is
-        // never turned away for want of room.
+
+        // The channel fits one batch for every possible credit (slots plus prefetch), so it is never full.
         let (sink, mut tasks) = mpsc::channel(2 * SLOTS_MAX as usize);
         let intake = pool.open(sink);
         let mut replaced = intake.replaced();
@@ -39,6 +40,8 @@ pub(crate) async fn run(pool: Arc<Pool>) {
                 Some(batch) = tasks.recv() => start(&pool, batch, usize::MAX),
             }
         }
+
+        // Claims may still be in flight after the close. Wait for them, so that each task is started or requeued.
         pool.close();
         run::advance(&pool);
         intake.flushed().await;
@@ -50,7 +53,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
     }
 }
 
-/// Starts the first `wanted` tasks as slots become free. The others go back at once.
+/// Starts the first `wanted` tasks as slots become free, and requeues the others immediately.
 fn start(pool: &Arc<Pool>, batch: Vec<Assignment>, wanted: usize) {
     run::give_back(pool, pool.admit(batch, wanted));
     run::advance(pool);

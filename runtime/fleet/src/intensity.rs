@@ -6,30 +6,30 @@ use std::time::Duration;
 /// Counts failures in a sliding window.
 #[derive(Debug)]
 pub(crate) struct Intensity {
-    most: usize,
+    max_failures: usize,
     window: Duration,
     failures: VecDeque<Duration>,
 }
 
 impl Intensity {
-    /// Bears `most` failures within `window`.
-    pub(crate) fn new(most: usize, window: Duration) -> Self {
-        Self { most, window, failures: VecDeque::new() }
+    /// Tolerates `max_failures` within `window`.
+    pub(crate) fn new(max_failures: usize, window: Duration) -> Self {
+        Self { max_failures, window, failures: VecDeque::new() }
     }
 
-    /// Notes a failure at a monotonic time; whether it is still borne.
+    /// Records a failure at a monotonic time. Returns false, without recording it, if it exceeds the limit.
     pub(crate) fn bears(&mut self, now: Duration) -> bool {
         while self.failures.front().is_some_and(|at| now.saturating_sub(*at) > self.window) {
             self.failures.pop_front();
         }
-        if self.failures.len() >= self.most {
+        if self.failures.len() >= self.max_failures {
             return false;
         }
         self.failures.push_back(now);
         true
     }
 
-    /// Forgets everything.
+    /// Clears the recorded failures.
     pub(crate) fn reset(&mut self) {
         self.failures.clear();
     }

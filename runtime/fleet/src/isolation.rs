@@ -1,4 +1,6 @@
-//! Stops and resumes a fleet's claims around a task that [may crash its process](crate::suspects).
+//! Pauses and resumes a fleet's claims around a [suspect](crate::suspects): a task that may be crashing its workers.
+//!
+//! A crash counts against every task that the process holds, so the fleet claims no more while a suspect starts.
 
 use crate::pool::Pool;
 use crate::suspects::Pause;
@@ -24,12 +26,15 @@ impl Pool {
         if !state.isolates {
             return;
         }
+
         match self.suspects.pause(self.host.steady_now()) {
             Some(Pause::UntilStart) => {}
             Some(Pause::Until(end)) => self.check_limits_at(&mut state, Some(end)),
             None => {
                 state.isolates = false;
                 let returned = std::mem::take(&mut state.returned_suspects);
+                // Requeued suspects will be claimed again first. Extra credits let the fleet reach the tasks behind
+                // them.
                 state.offer_beyond(if self.suspects.has_one() { returned } else { 0 });
             }
         }

@@ -1,4 +1,7 @@
-//! Bounds the time that a claimed task may wait for its start.
+//! Limits how long a claimed task may wait before its handler starts.
+//!
+//! A task's time limits count from the claim, so a late task is requeued instead (see [`crate::starts`]). A task is
+//! `Waiting` until it gets a slot, and then `Scheduled` until the runtime polls it.
 
 use crate::lease::Lease;
 use crate::timing::Stage;
@@ -7,15 +10,15 @@ use leasehold_core::time::TimestampMs;
 /// The longest wait of a task with a time limit, unless a tenth of that limit is less.
 const WAIT_MS_MAX: u64 = 1000;
 
-/// The wait that the first task in line may always have, however short its limit is.
+/// The first scheduled task may always wait this long, however short its time limit is.
 const FIRST_WAIT_MS_MIN: u64 = 100;
 
-/// Returns the steady time at which an unstarted task has waited too long.
+/// Returns the time, on the host's steady clock, from which a task is late. `None` if it cannot become late.
 pub(crate) fn late_at(lease: &Lease) -> Option<TimestampMs> {
     let stage = lease.timing().stage;
     let last = match (stage, lease.limits.shortest_ms()) {
         (Stage::Started | Stage::Withdrawn, _) | (Stage::Waiting, None) => return None,
-        // Renewals would otherwise keep it in a frozen process for ever.
+        // Even without a time limit, renewals must not keep a task on a blocked runtime for ever.
         (Stage::Scheduled { at, .. }, None) => at.plus(lease.claimed.lease_ttl_ms.max(WAIT_MS_MAX)),
         // The first task waits longer, or a runtime that is always busy would never start any.
         (Stage::Scheduled { is_first: true, was_returned, .. }, Some(limit_ms)) => {

@@ -1,13 +1,13 @@
 //! Keeps a mailbox or the slot of a quota while the handler of a cancelled or timed-out attempt still runs.
 //!
-//! The engine lets such a lease *linger*: no retry and no next message starts until the lease is given back or lapses.
+//! The engine lets such a lease *linger*: no retry and no next message starts until the lease is released or expires.
 
 use crate::lease::Lease;
 use crate::pool::Pool;
 use leasehold_contract::{EngineResult, NewEntry, WriteSteps};
 use leasehold_core::steps::LINGER_MS_MAX;
 
-/// Returns a write that lets a lease linger for its whole duration again.
+/// Builds a journal write that also extends a lingering lease by [`duration_ms`].
 pub(crate) fn write(lease: &Lease, sequence: u64, seen: u64, entries: Vec<NewEntry>) -> WriteSteps {
     let mut args = WriteSteps::new(lease.claimed.execution_id, lease.claimed.fence(), sequence, seen);
     args.entries = entries;
@@ -19,13 +19,14 @@ pub(crate) fn duration_ms(lease: &Lease) -> u64 {
     lease.claimed.lease_ttl_ms.min(LINGER_MS_MAX)
 }
 
-/// Prolongs a lingering lease once. The last prolongation covers the worker's grace, and the lease then lapses.
+/// Extends a lingering lease and schedules the next extension. Once `cancel_grace` is covered, it is left to expire.
 pub(crate) async fn prolong(pool: &Pool, lease: &Lease) -> EngineResult<()> {
     let mut sequence = lease.writes.lock().await;
     *sequence += 1;
     let sent = pool.host.steady_now();
     let seen = lease.steps.as_ref().map_or(0, |steps| steps.length);
     pool.host.engine().write_steps(write(lease, *sequence, seen, Vec::new())).await?;
+
     let until = sent.plus(duration_ms(lease));
     let grace_ms = u64::try_from(pool.options.cancel_grace.as_millis()).unwrap_or(u64::MAX);
     lease.lingers(until);

@@ -1,4 +1,4 @@
-//! Measures the polls of handlers, and runs a [pause](crate::blocking) after each long one.
+//! Detects handlers that block their thread by timing each `Future::poll`, and then starts a [pause](crate::blocking).
 
 use crate::blocking::Paused;
 use crate::lease::Lease;
@@ -18,7 +18,7 @@ const TURN: Duration = Duration::from_millis(1);
 /// Awaits a handler, measures its polls, and holds it back during a pause.
 pub(crate) async fn watch<F: Future>(pool: &Arc<Pool>, lease: &Lease, mut handler: Pin<&mut F>) -> F::Output {
     let clock = pool.host.clock();
-    // A jump of a test's clock says nothing about the handler, and a pause would never end on a clock that stands.
+    // A test clock can jump, which would look like blocking, or stand still, so that a pause would never end.
     if !clock.is_real() {
         return handler.await;
     }

@@ -1,4 +1,4 @@
-//! Lets a handler read the state of its actor, and end messages together with their changes.
+//! The handler context for durable actors: reads the actor's state, and completes messages with their state changes.
 
 use crate::context::HandlerContext;
 use crate::lease::Returned;
@@ -12,7 +12,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.lease.actor.as_deref()
     }
 
-    /// Ends the message and its followers. Repeats the call during an outage.
+    /// Completes the message and its followers. Retries during an outage.
     ///
     /// It frees the handler's slot first, so that the same commit can claim the next task.
     /// [`FinishOutcome::Finished`] ends the run without a report, as a park does.
@@ -41,7 +41,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         Ok(answer)
     }
 
-    /// Takes a slot again after a stale finish. Returns false if all run other handlers, or the lease has run out.
+    /// Takes a slot again to rerun a message whose completion was stale. Returns false if no slot is free or the lease
+    /// has expired.
     pub fn retake_slot(&self) -> bool {
         self.lease.run_again() && self.pool.lock().retake(&self.lease)
     }

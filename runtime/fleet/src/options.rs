@@ -10,7 +10,7 @@ use leasehold_core::steps::STEPS_2_CAPABILITY;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The most slots a fleet may have.
+/// The maximum number of slots of a fleet.
 pub const SLOTS_MAX: u32 = 65_536;
 
 /// The identity, lanes and limits of a fleet.
@@ -20,7 +20,7 @@ pub struct FleetOptions {
     pub worker_id: WorkerId,
     /// This instance of it.
     pub worker_instance_id: WorkerInstanceId,
-    /// From which lanes; 1 to 64.
+    /// The lanes to claim from: at least 1 and at most 64.
     pub lanes: Vec<LaneId>,
     /// The fleet's capabilities.
     pub capabilities: CapabilitySet,
@@ -40,9 +40,8 @@ pub struct FleetOptions {
 }
 
 impl FleetOptions {
-    /// Options with the defaults: 64 slots, leases of 30 seconds, no
-    /// capabilities, 1000 panics a minute, a second between cancelling and
-    /// dropping.
+    /// Creates options with the defaults: 64 slots, 30-second leases, no capabilities, up to 1000 panics a minute, and
+    /// a `cancel_grace` of one second.
     pub fn new(worker_id: WorkerId, worker_instance_id: WorkerInstanceId, lanes: Vec<LaneId>) -> Self {
         Self {
             worker_id,
@@ -67,7 +66,7 @@ impl FleetOptions {
         self.poll(self.slots, Duration::ZERO).validate()
     }
 
-    /// Adds the capabilities `leasehold.steps` and `leasehold.steps.2`. The fleet's tasks then come with their journals.
+    /// Adds the capabilities `leasehold.steps` and `leasehold.steps.2`. Tasks then come with their journals.
     ///
     /// # Errors
     ///
@@ -78,8 +77,8 @@ impl FleetOptions {
         Ok(())
     }
 
-    /// Returns these options with the promise to renew each task at its time limit, or `None` if the set of
-    /// capabilities is full. The engine then keeps its own timer.
+    /// Adds the capability which tells the engine that this fleet [enforces timeouts](crate::timeouts). Returns `None`
+    /// if the set of capabilities is full. The engine then uses its own timer.
     pub(crate) fn enforcing_timeouts(&self) -> Option<Self> {
         let capabilities = CapabilitySet::parse_offered(self.capabilities.iter().chain([TIMEOUTS_CAPABILITY])).ok()?;
         Some(Self { capabilities, ..self.clone() })
@@ -99,15 +98,15 @@ impl FleetOptions {
         }
     }
 
-    /// The lease in ms.
+    /// Returns the lease duration in milliseconds.
     pub(crate) fn lease_ttl_ms(&self) -> u64 {
         u64::try_from(self.lease_ttl.as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-/// The facts about a fleet beside its options.
+/// Further settings of a fleet, which the builders of local and remote workers fill in.
 ///
-/// [`FleetOptions`] gains no field. A new option stands here, and the builders of local and remote workers set it.
+/// New options go here, because adding a field to [`FleetOptions`] would break existing programs.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct FleetProfile {
@@ -115,11 +114,11 @@ pub struct FleetProfile {
     pub kinds: Vec<String>,
     /// The version of its program.
     pub version: Option<String>,
-    /// True if it claims on one node only. It starts on standby, and its host ends that.
+    /// True if it claims on only one node at a time. It starts on standby until its host activates it.
     pub is_single: bool,
     /// The number of tasks that it claims beyond its slots, at most [`SLOTS_MAX`].
     pub prefetch: u32,
-    /// True if its finished tasks set that number instead. Its host must implement `Intake::grant_ahead`.
+    /// True if the prefetch adapts to the handlers' speed instead. The host must implement `Intake::grant_ahead`.
     #[doc(hidden)]
     pub earns_prefetch: bool,
     /// Its entries in the catalogue of tasks.
@@ -131,7 +130,7 @@ pub struct FleetProfile {
 }
 
 impl FleetProfile {
-    /// Collects a profile.
+    /// Creates a profile with the given task kinds and program version.
     pub fn new(kinds: impl IntoIterator<Item = impl AsRef<str>>, version: Option<&str>) -> Self {
         let mut kinds: Vec<_> = kinds.into_iter().map(|kind| kind.as_ref().to_owned()).collect();
         kinds.sort_unstable();
@@ -146,7 +145,7 @@ impl FleetProfile {
     }
 }
 
-/// Refuses a number of slots nobody can have.
+/// Rejects a number of slots outside 1 to [`SLOTS_MAX`].
 pub(crate) fn check_slots(slots: u32) -> EngineResult<()> {
     if slots == 0 || slots > SLOTS_MAX {
         return Err(EngineError::invalid_input(format!("slots: {slots}, 1 to {SLOTS_MAX}")));

@@ -18,28 +18,25 @@ pub const CATEGORY_SUSPEND: &str = "handler_suspend";
 /// The outcome of a handler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandlerOutcome {
-    /// Well, with a result; empty is present and empty, other than none. At
-    /// most 1 MiB, or the attempt fails instead.
+    /// Success, with an optional result. An empty result differs from `None`. A result over 1 MiB fails the attempt.
     Complete(Option<Bytes>),
-    /// In failure; the retry policy decides what follows.
+    /// Failure. The retry policy decides whether there is another attempt.
     Fail {
-        /// For people; shortened to 4096 bytes.
+        /// A human-readable reason, shortened to 4096 bytes.
         reason: String,
         /// The category that the retry policy matches, shortened to 256 bytes.
         category: String,
         /// The class of the failure.
         class: FailureClass,
     },
-    /// Not yet: the lease goes back and the same attempt goes on at this
-    /// time. Does not count as a failure or a reclaim.
+    /// Releases the lease and continues the same attempt at this time. It does not count as a failure or a reclaim.
     Delay(TimestampMs),
-    /// Not before something comes: the lease goes back until the condition is
-    /// met, and then the handler is run anew on the same attempt; at once, if
-    /// signals that came before meet it. Refused, it fails the attempt.
+    /// Releases the lease until the condition is met, then runs the handler again on the same attempt. If earlier
+    /// signals already meet the condition, it runs again immediately. A rejected suspension fails the attempt.
     Suspend(Box<SuspendArgs>),
-    /// The execution is to end as cancelled.
+    /// Cancels the execution.
     Cancel(
-        /// Why, for people; shortened to 4096 bytes.
+        /// A human-readable reason, shortened to 4096 bytes.
         String,
     ),
 }
@@ -53,7 +50,8 @@ impl HandlerOutcome {
     pub(crate) fn storable(self) -> Self {
         match self {
             Self::Complete(Some(result)) if result.len() > PAYLOAD_BYTES_MAX => {
-                let (size, remedy) = (result.len(), "store it elsewhere and return a reference");
+                let size = result.len();
+                let remedy = "store it elsewhere and return a reference";
                 let reason =
                     format!("payload_too_large: result of {size} bytes, at most {PAYLOAD_BYTES_MAX}; {remedy}");
                 Self::permanent(reason, CATEGORY_RESULT)

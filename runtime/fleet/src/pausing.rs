@@ -1,10 +1,10 @@
 //! Tracks a suspension that a handler requests in the middle of its run.
 //!
-//! The handler sends the command and awaits the answer. Once the execution is suspended, another worker may
-//! claim it. [`crate::run`] therefore drops the handler's future, and the code after the call never runs.
+//! The handler sends the command and awaits the response. Once the execution is suspended, another worker may claim it.
+//! [`crate::run`] therefore drops the handler's future, and the code after the call never runs.
 //!
-//! Dropping the call before its answer, for example in a timeout, also ends the run. The settlement then
-//! sends the same suspension again.
+//! Dropping the call before its response, for example in a timeout, also ends the run, because the suspension may have
+//! been stored. The fleet then reports the same suspension as the run's outcome.
 
 use futures::FutureExt;
 use leasehold_contract::{EngineError, SuspendArgs};
@@ -13,15 +13,14 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use tokio::sync::Notify;
 use tokio::task::Id;
 
-/// Why a handler's suspend came to nothing.
+/// The reason why a handler could not suspend its execution.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SuspendError {
-    /// The call came from another task than the handler's own, whose run
-    /// could not be ended by it.
+    /// The call came from a tokio task other than the handler's own, which the fleet could not stop.
     OutsideHandler,
     /// The run has suspended its execution already, or is about to.
     Twice,
-    /// The engine refuses it.
+    /// The engine rejected the suspension.
     Refused(EngineError),
 }
 
@@ -44,45 +43,46 @@ impl std::error::Error for SuspendError {
 /// The suspension state of a run.
 #[derive(Debug, Default)]
 pub enum Pause {
-    /// It has not asked.
+    /// No suspension is requested.
     #[default]
     None,
-    /// It has asked, and was not answered.
+    /// A suspension was requested, and the response has not arrived.
     Asked(Box<SuspendArgs>),
     /// The execution is suspended or parked; the lease is gone.
     Done,
 }
 
-/// A lease's part in suspending: for whoever runs handlers.
+/// The suspension state that a handler shares with the code that runs it.
 #[derive(Debug, Default)]
 pub struct Pausing {
     pause: Mutex<Pause>,
+    /// Notified when the handler's future must be dropped.
     left: Notify,
     task: OnceLock<Id>,
 }
 
 impl Pausing {
-    /// The handler runs in the task that calls this.
+    /// Records the calling tokio task as the one that runs the handler.
     pub fn enter(&self) {
         if let Some(task) = tokio::task::try_id() {
-            // Set by the same task before, when the handler is run again.
+            // If the handler runs again, the same task has already set this.
             self.task.get_or_init(|| task);
         }
     }
 
     /// Returns the suspension state and resets it for the next run.
     pub fn take(&self) -> Pause {
-        // A wish to leave that came too late is not for the next run.
+        // Discard a pending notification, which would otherwise end the next run.
         self.left.notified().now_or_never().unwrap_or_default();
         std::mem::take(&mut *self.pause.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Ends when the run is to end where it stands.
+    /// Waits until the handler's future must be dropped.
     pub async fn left(&self) {
         self.left.notified().await;
     }
 
-    /// Ends the run where it stands, and with it this future.
+    /// Asks for the handler's future to be dropped. Never returns.
     pub async fn leave(&self) -> Infallible {
         self.left.notify_one();
         std::future::pending().await
@@ -94,7 +94,7 @@ impl Pausing {
         self.left.notify_one();
     }
 
-    /// The run asks to suspend its execution.
+    /// Records a suspension request. Call this before sending it to the engine.
     ///
     /// # Errors
     ///
@@ -103,6 +103,7 @@ impl Pausing {
         if self.task.get().copied() != tokio::task::try_id() {
             return Err(SuspendError::OutsideHandler);
         }
+
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
         if !matches!(*pause, Pause::None) {
             return Err(SuspendError::Twice);
@@ -112,18 +113,18 @@ impl Pausing {
     }
 }
 
-/// A run that asks to suspend. Dropped before it is answered, it ends the run.
+/// A guard for a suspension request in flight. Dropping it without recording the response ends the run.
 #[derive(Debug)]
 #[must_use = "dropping it ends the run"]
 pub struct Asking<'a>(Option<&'a Pausing>);
 
 impl Asking<'_> {
-    /// The execution is suspended.
+    /// Records that the execution is suspended.
     pub fn suspended(self) {
         self.answered(Pause::Done);
     }
 
-    /// The lease is kept, satisfied or refused.
+    /// Records that the handler keeps its lease, because the condition was already met or the request failed.
     pub fn kept(self) {
         self.answered(Pause::None);
     }

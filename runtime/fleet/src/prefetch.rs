@@ -17,8 +17,9 @@ pub(crate) struct Held {
 #[derive(Default)]
 pub(crate) struct Prefetched {
     tasks: BTreeMap<(Reverse<i32>, u64), Box<Held>>,
+    /// The sequence number of the last arrival.
     arrived: u64,
-    /// The sum of their payloads.
+    /// The total size of their payloads.
     bytes: usize,
 }
 
@@ -35,13 +36,13 @@ impl Prefetched {
         Some(*held)
     }
 
-    /// Removes the tasks whose lease meets a condition. It sees them in their order.
+    /// Removes the tasks whose lease meets a condition, which is called in queue order.
     pub fn remove(&mut self, mut meets: impl FnMut(&Lease) -> bool) -> Vec<Arc<Lease>> {
         let removed = self.tasks.extract_if(.., |_, held| meets(&held.lease)).map(|(_, held)| held.lease);
         removed.inspect(|lease| self.bytes -= lease.bytes).collect()
     }
 
-    /// Returns the steady time at which the longest wait began.
+    /// Returns the arrival time of the oldest task, on the host's steady clock.
     pub fn since(&self) -> Option<TimestampMs> {
         self.tasks.values().map(|held| held.lease.arrived_at).min()
     }

@@ -1,6 +1,6 @@
-//! Keeps a fleet listed in the registry of workers. No claim depends on it.
+//! Keeps a fleet listed in the engine's registry of workers. Claims work even if this fails.
 //!
-//! The fleet repeats its whole registration, so it is listed again after an outage or an upgrade of its server.
+//! Each heartbeat sends the whole registration, so the fleet is listed again after an outage or a server upgrade.
 
 use crate::Fault;
 use crate::pool::Pool;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const EVERY_MS: u64 = WORKER_TTL_MS / 3;
 
-/// The time that a fleet's end waits for the registry.
+/// The time that a shutdown waits for the fleet to be deregistered.
 const LEAVE_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs until the fleet has left the registry or its host has stopped.
@@ -19,13 +19,16 @@ pub(crate) async fn run(pool: Arc<Pool>) {
     tokio::select! {
         biased;
         () = pool.host.stopped() => {}
-        () = stay(&pool) => {}
+        () = keep_registered(&pool) => {}
     }
 }
 
-async fn stay(pool: &Pool) {
+/// Registers the fleet periodically and after each change. Deregisters it when it shuts down.
+async fn keep_registered(pool: &Pool) {
     let worker = &pool.options.worker_instance_id;
-    let (mut is_listed, mut has_warned) = (false, false);
+    let mut is_listed = false;
+    let mut has_warned = false;
+
     while !pool.leaving.is_cancelled() {
         let next = pool.host.clock().monotonic() + Duration::from_millis(EVERY_MS);
         let answer = tokio::select! {
@@ -35,15 +38,17 @@ async fn stay(pool: &Pool) {
                 Err(EngineError::Timeout { op: "register_worker", elapsed_ms: EVERY_MS })
             }
         };
+
         match answer {
             Ok(()) => is_listed = true,
             Err(error) if !has_warned && pool.host.fault(&error) == Fault::Content => {
                 has_warned = true;
                 tracing::warn!(%worker, %error, "the worker is not listed; it works all the same");
             }
-            // An older server has no registry, and the polls report an outage.
+            // No warning is needed: an older server has no registry, and the polls already log an outage.
             Err(error) => tracing::debug!(%worker, %error, "the worker was not registered"),
         }
+
         tokio::select! {
             biased;
             () = pool.leaving.cancelled() => {}
@@ -51,6 +56,8 @@ async fn stay(pool: &Pool) {
             () = pool.host.clock().sleep_until(next) => {}
         }
     }
+
+    // `left` lets the shutdown continue. It waits for one try at most, and for none if the fleet was never listed.
     if !is_listed {
         pool.left.cancel();
     }
@@ -62,7 +69,7 @@ async fn stay(pool: &Pool) {
         if pool.host.fault(&error) != Fault::Outage {
             return;
         }
-        // The entry of a fleet in a node's process does not expire. A remote fleet's host stops with it.
+        // Retry, because an embedded fleet's entry never expires. For a remote fleet, stopping its host ends this loop.
         pool.sleep(Duration::from_millis(EVERY_MS)).await;
     }
 }

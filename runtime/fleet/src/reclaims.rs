@@ -1,12 +1,13 @@
-//! Judges from the reclaims that a task has used whether it may be crashing its workers.
-//! See `docs/design/workers.md#poison-tasks`.
+//! Identifies *suspects*: tasks whose lease has expired so often that they may be crashing their workers.
+//!
+//! Each expiry uses one of a task's `max_reclaim_count` reclaims. See `docs/design/workers.md#poison-tasks`.
 
 use leasehold_contract::Assignment;
 
-/// The most reclaims of a task whose server names none.
+/// The reclaim limit to assume if the server does not send one.
 const RECLAIMS_DEFAULT: u32 = 10;
 
-/// The least time for which a suspect with at most one reclaim left runs without another.
+/// The minimum `apart_ms` of a suspect that has at most one reclaim left.
 const LAST_APART_MIN_MS: u64 = 60_000;
 
 /// Returns true if a task has used half its reclaims. The fleet closes the intake that delivers such a task.
@@ -14,11 +15,12 @@ pub fn is_suspect(assignment: &Assignment) -> bool {
     Suspect::of(assignment).is_some()
 }
 
-/// The terms on which a task is kept apart.
+/// The parameters for isolating a suspect from other suspects.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Suspect {
     /// The time between its start and that of another suspect. It grows with each crash.
     pub apart_ms: u64,
+    /// True if it has at most one reclaim left.
     pub is_near_limit: bool,
 }
 

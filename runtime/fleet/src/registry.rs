@@ -4,7 +4,7 @@ use crate::handle::FleetHandle;
 use crate::pool::Pool;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-/// Fleets of one engine. They hold their engine, so it holds them weakly.
+/// The fleets of one engine. The references are weak to avoid a cycle, because each fleet holds its engine.
 #[derive(Default)]
 pub struct Fleets {
     known: Mutex<Vec<Weak<Pool>>>,
@@ -18,7 +18,7 @@ impl Fleets {
         known.push(Arc::downgrade(&fleet.pool));
     }
 
-    /// Fleets that have not ended.
+    /// Returns the fleets that have not stopped.
     pub fn living(&self) -> Vec<FleetHandle> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().filter_map(living).collect()

@@ -1,4 +1,4 @@
-//! Renews or prolongs one lease, and records the answer in it.
+//! Sends one lease renewal, or extends a [lingering](crate::linger) lease, and records the result in the lease.
 
 use crate::lease::Lease;
 use crate::pool::Pool;
@@ -7,7 +7,7 @@ use leasehold_contract::{EngineError, RenewLease};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The least time that a renewal waits for its answer, in ms.
+/// The minimum timeout of a renewal.
 const DEADLINE_MS_MIN: u64 = 2000;
 
 pub(crate) fn renewal(lease: &Lease, ttl_ms: u64) -> RenewLease {
@@ -34,7 +34,8 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
         lease.renewed(renewed.expires_at, sent, &*pool.host);
         Ok(())
     };
-    // A connection that has gone silent must leave time for another try.
+
+    // Time out early enough to retry before the lease expires, in case the connection hangs.
     let elapsed_ms = (ttl_ms / 3).max(DEADLINE_MS_MIN);
     let answer = tokio::select! {
         biased;
@@ -44,11 +45,13 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
         }
     };
     let Err(error) = answer else { return pool.host.note_renewal(None) };
+
     if is_lingering {
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "an ended lease was not prolonged");
-        let may_pass = pool.host.fault(&error) == Fault::Outage && sent < lease.lapses_at();
-        return lease.prolong_at(may_pass.then_some(sent));
+        let should_retry = pool.host.fault(&error) == Fault::Outage && sent < lease.lapses_at();
+        return lease.prolong_at(should_retry.then_some(sent));
     }
+
     lease.renewal_failed();
     lease.learn(&error);
     if pool.host.fault(&error) == Fault::Outage {

@@ -1,7 +1,7 @@
 //! Renews all leases of a fleet in one loop.
 //!
-//! An execution that ends within a third of its lease needs no renewal. An unanswered renewal does not delay
-//! the others.
+//! An execution that finishes within a third of its lease needs no renewal. Renewals run concurrently, so a slow one
+//! does not delay the others. Each round also requeues late tasks and warns about blocked handlers.
 
 use crate::pool::Pool;
 use crate::renew::renew;
@@ -11,28 +11,32 @@ use futures::stream::FuturesUnordered;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Runs until it is ended with its fleet.
+/// Runs until the fleet stops.
 pub(crate) async fn run(pool: Arc<Pool>) {
     let ttl_ms = pool.options.lease_ttl_ms();
     let round_ms = (ttl_ms / pool.host.renewal_rounds()).max(1);
-    let mut answers = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
+
     loop {
-        if answers.is_empty() && pool.is_idle() {
+        if in_flight.is_empty() && pool.is_idle() {
             pool.busy.notified().await;
         }
+
         let mut round = pool.host.clock().sleep(Duration::from_millis(round_ms));
         loop {
             tokio::select! {
                 biased;
                 () = &mut round => break,
-                Some(()) = answers.next(), if !answers.is_empty() => {}
+                Some(()) = in_flight.next(), if !in_flight.is_empty() => {}
             }
         }
+
         let now = pool.host.steady_now();
-        // What would fall due before the next round is renewed in this one.
+        // Include the leases that would become due before the next round.
         for lease in pool.to_renew(now, now.plus(round_ms)) {
-            answers.push(renew(&pool, lease, ttl_ms));
+            in_flight.push(renew(&pool, lease, ttl_ms));
         }
+
         run::give_back(&pool, starts::withdraw_late(&pool));
         long_polls::warn_of_blocked(&pool);
     }

@@ -1,4 +1,6 @@
-//! Repeats calls under a lease during an outage. The engine recognises a duplicate, and its fence refuses a stale call.
+//! Retries a lease holder's calls during an outage, with exponential backoff.
+//!
+//! That is safe, because the engine recognises duplicates and the fence rejects calls under an old lease.
 
 use crate::Fault;
 use crate::lease::Lease;
@@ -7,26 +9,27 @@ use leasehold_contract::EngineResult;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
-/// The pause before the first repeat. It doubles each time.
+/// The delay before the first retry. It doubles each time.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 
-/// The longest pause that the fleet chooses.
+/// The maximum backoff.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The longest pause on the engine's advice. A report must arrive within the grace that follows an outage.
-const ADVICE_MAX: Duration = Duration::from_secs(2);
+/// The cap on the engine's `retry_after`. A report must arrive within the grace period that follows an outage.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(2);
 
-/// The end of the repeats of an unanswered call.
+/// When to stop retrying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Until {
-    /// The lease has run out on this worker's clock. A running handler must learn that.
+    /// When the lease has expired on this worker's clock. For calls of a running handler, which must learn of that.
     Lapsed,
-    /// The engine has refused the lease. Finished work waits for that, unless the fleet stops.
+    /// When the engine rejects the lease. For finished work, which the engine may still accept after an outage. Once a
+    /// shutdown drops the handlers, this acts like `Lapsed`.
     Refused,
 }
 
 impl Until {
-    fn has_come(self, pool: &Pool, lease: &Lease) -> bool {
+    fn is_reached(self, pool: &Pool, lease: &Lease) -> bool {
         let is_gone = lease.is_lost() && !lease.is_lingering();
         if self == Self::Refused && !pool.abandon.is_cancelled() {
             return is_gone && !lease.is_presumed_lost();
@@ -35,7 +38,7 @@ impl Until {
     }
 }
 
-/// Counts time as lost to retries until it is dropped.
+/// A guard that records in the lease how long its calls spend on retries.
 struct Retrying<'a> {
     pool: &'a Pool,
     lease: &'a Lease,
@@ -54,7 +57,7 @@ impl Drop for Retrying<'_> {
     }
 }
 
-/// Repeats a call until the engine has answered it.
+/// Retries a call until it succeeds, fails for a reason other than an outage, or `until` is reached.
 pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
     pool: &Pool,
     lease: &Lease,
@@ -64,7 +67,8 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
     let sent = lease.limits.timeout.map(|_| pool.host.steady_now());
     let mut retrying = None;
     let mut pause = PAUSE_MIN;
-    let mut is_last = lease.is_lost() && !lease.is_lingering() && until.has_come(pool, lease);
+    let mut is_last = lease.is_lost() && !lease.is_lingering() && until.is_reached(pool, lease);
+
     loop {
         let error = match call().await {
             Ok(answer) => return Ok(answer),
@@ -79,12 +83,14 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
             retrying.get_or_insert_with(|| Retrying::begin(pool, lease, sent));
         }
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "a call under a lease is repeated");
-        let advice = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
-        let spread = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
-        let advice_max = ADVICE_MAX.min(pool.options.lease_ttl / 6);
-        pool.sleep(spread.max(advice.min(advice_max))).await;
+        let retry_after = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
+        let jittered = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
+        let retry_after_max = RETRY_AFTER_MAX.min(pool.options.lease_ttl / 6);
+        pool.sleep(jittered.max(retry_after.min(retry_after_max))).await;
         pause = (pause * 2).min(PAUSE_MAX);
-        // One try follows the end. If an earlier try has ended the lease, the engine recognises this one.
-        is_last = until.has_come(pool, lease);
+
+        // Try once more after the lease is gone. An earlier try may have succeeded and ended the lease itself, and the
+        // engine then recognises the duplicate.
+        is_last = until.is_reached(pool, lease);
     }
 }

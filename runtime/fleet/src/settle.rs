@@ -21,7 +21,7 @@ const OVERDUE_PAUSE: Duration = Duration::from_millis(500);
 /// The result of reporting an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Settled {
-    /// The lease has ended, or is left to lapse.
+    /// The lease has ended, or is left to expire.
     Ended,
     /// The lease is kept, because the suspension was already satisfied.
     Satisfied,
@@ -47,9 +47,14 @@ pub(crate) async fn check_in_time(pool: &Pool, lease: &Lease) -> EngineResult<()
 
 /// Sends an outcome once.
 async fn send(pool: &Pool, lease: &Lease, outcome: HandlerOutcome) -> EngineResult<Settled> {
-    let (host, claimed) = (&pool.host, &lease.claimed);
-    let (engine, execution_id, fence) = (host.engine(), claimed.execution_id, claimed.fence().into());
-    let (attempt_index, source) = (Some(claimed.attempt_index), CommandSource::LeaseHolder);
+    let host = &pool.host;
+    let claimed = &lease.claimed;
+    let engine = host.engine();
+    let execution_id = claimed.execution_id;
+    let fence = claimed.fence().into();
+    let attempt_index = Some(claimed.attempt_index);
+    let source = CommandSource::LeaseHolder;
+
     match outcome {
         HandlerOutcome::Complete(result_payload) => {
             let args =
@@ -91,16 +96,19 @@ pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutco
     if matches!(outcome, HandlerOutcome::Complete(_))
         && let Err(error) = check_in_time(pool, lease).await
     {
-        return lost(lease, &error);
+        return log_unreported(lease, &error);
     }
+
     loop {
         outcome = outcome.storable();
         let error = match repeat(pool, lease, Until::Refused, || send(pool, lease, outcome.clone())).await {
             Ok(settled) => return settled,
             Err(error) => error,
         };
+
+        // Replace a rejected outcome with a permanent failure. A rejected failure ends the loop.
         outcome = match (outcome, pool.host.fault(&error)) {
-            _ if means_lost(&error) => return lost(lease, &error),
+            _ if means_lost(&error) => return log_unreported(lease, &error),
             (HandlerOutcome::Suspend(_), Fault::Content | Fault::State) => {
                 HandlerOutcome::permanent(error.to_string(), CATEGORY_SUSPEND)
             }
@@ -109,7 +117,7 @@ pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutco
                 HandlerOutcome::permanent(reason, CATEGORY_RESULT)
             }
             (HandlerOutcome::Fail { .. }, _) | (_, Fault::Outage | Fault::Caller | Fault::State) => {
-                return lost(lease, &error);
+                return log_unreported(lease, &error);
             }
             (_, Fault::Content) => HandlerOutcome::permanent(error.to_string(), CATEGORY_RESULT),
         };
@@ -118,39 +126,43 @@ pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutco
 
 /// Returns an execution to its queue. `started` is true if its handler has begun.
 pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
+    // A task that allows no reclaims must not run again because of an outage, so its lease is left to expire.
     let runs_once = lease.terms.as_ref().is_some_and(|terms| terms.max_reclaim_count == 0);
     let is_cut_off = lease.is_presumed_lost() || lease.is_cut_off.load(Ordering::Acquire);
     if started && runs_once && is_cut_off && !lease.is_lingering() {
         return;
     }
-    let (engine, claimed) = (pool.host.engine(), &lease.claimed);
+
+    let engine = pool.host.engine();
+    let claimed = &lease.claimed;
     let mut args = GiveBack::new(claimed.execution_id, claimed.fence());
     args.started = started;
     let send = || async {
         match engine.give_back(args.clone()).await {
-            // An older server, its proxy and a store of format 3 refuse the operation, each in its own way.
-            Err(error) if !lease.is_lingering() && !means_lost(&error) && !is_passing(&error) => {
-                // The time of the claim is past on the engine's clock, whatever this one says.
+            // An older server, its proxy and store format 3 each reject `give_back` with a different error.
+            Err(error) if !lease.is_lingering() && !means_lost(&error) && !is_transient(&error) => {
+                // Fall back to a delay until the claim's time, which is in the engine's past despite any clock skew.
                 let claimed_at = claimed.lease_expires_at.minus(claimed.lease_ttl_ms);
                 engine.delay(&pool.host.handle(claimed), claimed_at).await.map(drop)
             }
             other => other.map(drop),
         }
     };
-    // An ended lease lapses without harm, and an older server never answers this call.
+
+    // A lingering lease can safely expire, and against an older server the retries would never end.
     let until = if lease.is_lingering() { Until::Lapsed } else { Until::Refused };
     match repeat(pool, lease, until, send).await {
-        // An engine that does not wait for an ended lease refuses it.
+        // Ignore the result: an engine that is not waiting for this lease rejects the call.
         _ if lease.is_lingering() => {}
         Ok(()) => pool.gave_back(),
         Err(error) => {
-            lost(lease, &error);
+            log_unreported(lease, &error);
         }
     }
 }
 
-/// Returns true for a failure that says nothing about the operation itself.
-fn is_passing(error: &EngineError) -> bool {
+/// Returns true for a temporary failure, which does not suggest that the server lacks the operation.
+fn is_transient(error: &EngineError) -> bool {
     match error.root() {
         EngineError::Timeout { .. } => true,
         EngineError::Transport { backend: "http", .. } => false,
@@ -159,7 +171,7 @@ fn is_passing(error: &EngineError) -> bool {
 }
 
 /// Logs an outcome that did not reach the engine.
-fn lost(lease: &Lease, error: &EngineError) -> Settled {
+fn log_unreported(lease: &Lease, error: &EngineError) -> Settled {
     let execution = lease.claimed.execution_id;
     if means_lost(error) {
         tracing::debug!(%execution, %error, "a handler ended after its lease had");

@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// The wait after which a prefetched task is renewed before it starts.
 const FRESH_MS: u64 = 1000;
 
-/// The most returned tasks that a fleet remembers.
+/// The maximum number of requeued tasks that a fleet remembers.
 const RETURNED_MAX: usize = 4096;
 
 /// The next step of a scheduled task.
@@ -27,7 +27,7 @@ pub(crate) enum Turn {
     Withdrawn,
 }
 
-/// Waits for the turn of a scheduled task.
+/// Waits until a task that has a slot may start, then checks that it still should.
 pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> Turn {
     if lease.suspect.is_some() {
         // An open poll may still claim another suspect, which must go back before this one can crash the process.
@@ -37,7 +37,7 @@ pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> Turn {
         pool.end_isolation();
     }
 
-    // It may have been cancelled or replaced while it waited.
+    // A renewal reveals whether the task was cancelled or replaced while it waited.
     if pool.profile.prefetch > 0 && lease.may_wait() && pool.host.steady_now() > lease.arrived_at.plus(FRESH_MS) {
         let renewing = pool.clone();
         let renewed = lease.clone();
@@ -62,7 +62,7 @@ fn try_start(pool: &Pool, lease: &Lease) -> Turn {
     };
 
     let is_late = is_late(lease, now);
-    // A timeout that is shorter than every claim would send its task back for ever.
+    // Requeue for this reason only once. A timeout shorter than a claim's latency would otherwise loop for ever.
     let has_no_time = lease.limits.has_reached_timeout(now) && !was_returned;
     if is_late || has_no_time || lease.limits.forbids_start(now) || lease.token.is_cancelled() {
         lease.timing().stage = Stage::Withdrawn;
@@ -85,7 +85,7 @@ fn try_start(pool: &Pool, lease: &Lease) -> Turn {
 }
 
 fn remember_return(state: &mut State, lease: &Lease) {
-    // Other workers have long since run most of them.
+    // Clearing the set loses little, because other workers have already run most of these tasks.
     if state.returned.len() >= RETURNED_MAX {
         state.returned.clear();
     }

@@ -12,18 +12,18 @@ use std::sync::atomic::Ordering;
 impl<H: Host + ?Sized> HandlerContext<H> {
     /// Returns the journal as it was at the claim.
     ///
-    /// It is `None` if the fleet does not [offer steps](crate::FleetOptions::offer_steps), or the engine serves none.
+    /// It is `None` if the fleet does not [offer steps](crate::FleetOptions::offer_steps), or the engine sent none.
     pub fn steps(&self) -> Option<&TaskSteps> {
         self.lease.steps.as_ref()
     }
 
-    /// Returns false once the token is cancelled, or the worker leaves further steps to others.
+    /// Returns false once the token is cancelled, or the worker is shutting down and leaves further steps to others.
     #[doc(hidden)]
     pub fn may_begin_step(&self) -> bool {
         !self.lease.token.is_cancelled() && !self.pool.is_handing_over.load(Ordering::Acquire)
     }
 
-    /// Appends entries to the journal, durably and once. Repeats the call during an outage.
+    /// Appends entries to the journal, durably and exactly once. Retries during an outage.
     ///
     /// `seen` is the `seq` up to which the caller knows the journal. A call that is dropped may still take effect.
     ///
@@ -32,7 +32,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     ///
     /// # Errors
     ///
-    /// The refusals of [`WriteSteps`]. A full store refuses at once, so that the handler can still end.
+    /// The errors of [`WriteSteps`]. A full store is not retried, so that the handler can still finish.
     pub async fn write_steps(
         &self,
         seen: u64,
@@ -42,13 +42,17 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         let mut sequence = self.lease.writes.lock().await;
         *sequence += 1;
         let mut args = WriteSteps::new(self.execution_id(), self.fence(), *sequence, seen);
-        (args.entries, args.park) = (entries, park);
+        args.entries = entries;
+        args.park = park;
+
         let write = |this: HandlerContext| async move {
             this.repeat_until(Until::Refused, || this.host.engine().write_steps(args.clone()).map(unless_full)).await
         };
         let written = self.in_background(write).await?;
-        // An earlier try may have landed unheard. With the same number the caller's next try is known as a repeat.
+        // The inner error is a full store. An earlier try may still have been stored, so reuse the sequence number: the
+        // engine then recognises the caller's retry as a duplicate.
         let written = written.inspect_err(|_| *sequence -= 1)?;
+
         if written.outcome == WriteOutcome::Parked {
             self.lease.pausing.parked();
             self.lease.lose();
@@ -56,8 +60,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         Ok(written)
     }
 
-    /// Appends the results of bodies after [the end](Self::has_ended) or a timeout. The undos or the retry then wait
-    /// for one more lease.
+    /// Appends the results of steps that finished after the execution [ended](Self::has_ended) or timed out. Its undos
+    /// or its retry then wait for up to one more lease duration.
     ///
     /// # Errors
     ///
@@ -67,6 +71,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         *sequence += 1;
         let sent = self.host.steady_now();
         let args = linger::write(&self.lease, *sequence, seen, entries);
+
         let write = |this: HandlerContext| async move {
             this.repeat_until(Until::Refused, || this.host.engine().write_steps(args.clone())).await
         };
@@ -75,7 +80,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         Ok(())
     }
 
-    /// Reads a page of the journal after a `seq`. Repeats the call during an outage.
+    /// Reads a page of the journal after a `seq`. Retries during an outage.
     ///
     /// # Errors
     ///

@@ -1,8 +1,8 @@
-//! Keeps tasks apart that have used half their reclaims. One may be crashing its workers.
+//! Isolates *suspects* from each other: tasks that have used half their reclaims, and may be crashing their workers.
 //!
-//! A crash counts against every lease that the process holds. So the others wait at the engine, not in the fleet.
-//! They go back unstarted, because a delay would reset their count.
-//! `docs/design/workers.md#poison-tasks` explains the times.
+//! A crash counts against every lease that the process holds, so innocent tasks become suspects too. To separate them,
+//! a fleet admits one suspect at a time and requeues the others. They are given back unstarted, because a delay would
+//! reset their reclaim count. `docs/design/workers.md#poison-tasks` explains the durations.
 
 use crate::lease::Lease;
 use crate::reclaims::Suspect;
@@ -11,10 +11,10 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeSet;
 use tokio::sync::watch;
 
-/// The longest time without a claim after the start of such a suspect.
+/// The longest pause of claims after starting a suspect that has at most one reclaim left.
 const LAST_PAUSE_MAX_MS: u64 = 15_000;
 
-/// The pause varies, so that the next claim does not meet the crash each time.
+/// Returns a pause with jitter, so that the next claim does not coincide with the crash every time.
 fn random_pause_ms(lease: &Lease) -> u64 {
     500 + lease.claimed.lease_id.as_uuid().as_u64_pair().1 % 500
 }
@@ -25,11 +25,11 @@ pub(crate) struct Suspects(watch::Sender<Held>);
 #[derive(Default)]
 struct Held {
     current: Option<Current>,
-    /// Those that are on their way back.
+    /// The suspects that are being requeued.
     aside: BTreeSet<LeaseId>,
 }
 
-/// The suspect that may run. Its times are steady times.
+/// The suspect that may run. Its times are on the host's steady clock.
 #[derive(Clone, Copy)]
 struct Current {
     lease_id: LeaseId,
@@ -38,14 +38,14 @@ struct Current {
     paused_until: TimestampMs,
 }
 
-/// Why the fleet claims nothing.
+/// A pause of claims: until the admitted suspect starts, or until a time.
 pub(crate) enum Pause {
     UntilStart,
     Until(TimestampMs),
 }
 
 impl Suspects {
-    /// Returns false if the task must go back.
+    /// Returns false if the task is a suspect that arrived too soon after another. The caller must requeue it.
     pub fn admit(&self, lease: &Lease) -> bool {
         let Some(suspect) = lease.suspect else { return true };
         let is_too_early = self.0.borrow().current.is_some_and(|current| {
@@ -63,7 +63,7 @@ impl Suspects {
         true
     }
 
-    /// Notes that a suspect is on its way back. Claims pause, because the next one would bring it again.
+    /// Records that a suspect is being requeued. Claims pause, because the next one would return it again.
     pub fn set_aside(&self, lease: &Lease) {
         self.0.send_modify(|held| {
             held.aside.insert(lease.claimed.lease_id);
@@ -93,7 +93,7 @@ impl Suspects {
         self.0.borrow().current.is_some()
     }
 
-    /// Returns nothing if the fleet may claim.
+    /// Returns the current pause, or `None` if the fleet may claim.
     pub fn pause(&self, now: TimestampMs) -> Option<Pause> {
         let current = self.0.borrow().current?;
         if current.started_at.is_none() {
@@ -102,7 +102,7 @@ impl Suspects {
         (now < current.paused_until).then_some(Pause::Until(current.paused_until))
     }
 
-    /// Waits until the other suspects are back at the engine.
+    /// Waits until the other suspects have been requeued.
     pub async fn alone(&self) {
         // The sender lives as long as this call, so the wait cannot fail.
         self.0.subscribe().wait_for(|held| held.aside.is_empty()).await.map(drop).unwrap_or_default();

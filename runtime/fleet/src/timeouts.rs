@@ -16,7 +16,7 @@ use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The least time between two checks, each of which looks at every lease.
+/// The minimum interval between checks, because each one scans every lease.
 const CHECK_PAUSE_MS: u64 = 20;
 
 impl Pool {
@@ -29,7 +29,7 @@ impl Pool {
     }
 }
 
-/// Runs until it is ended with its fleet.
+/// Runs until the fleet stops.
 pub(crate) async fn run(pool: Arc<Pool>) {
     let mut renewals = FuturesUnordered::new();
     loop {

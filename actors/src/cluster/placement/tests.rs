@@ -1,4 +1,4 @@
-//! The cases of the design, and properties over seeded tables.
+//! Tests placement on a simulated cluster, with fixed examples and with seeded random membership changes.
 
 use super::*;
 use leasehold_backend::{Entropy, SeededEntropy};
@@ -31,7 +31,7 @@ impl World {
         Table::new(&self.config, self.seats.clone(), |at| self.owners.get(&at).copied(), self.pins.clone())
     }
 
-    /// Lets the nodes act in random order until none wants anything. Returns the partitions that moved.
+    /// Lets the nodes act in random order until none has anything to take or give. Returns the partitions that moved.
     fn rest(&mut self, balances: bool) -> Vec<Partition> {
         let mut moved = Vec::new();
         loop {
@@ -45,6 +45,7 @@ impl World {
             if steps.is_empty() {
                 return moved;
             }
+
             let (to, partitions, is_move) = steps.swap_remove(self.below(steps.len()));
             assert!(!is_move || partitions.len() <= LEAVING_MAX);
             moved.extend(partitions.iter().filter(|_| is_move));
@@ -132,18 +133,21 @@ fn any_change_of_members_ends_in_balance_with_each_partition_moved_at_most_once(
             PartitionConfig { num_flow_partitions: flow, num_budget_partitions: budget, num_quota_partitions: quota };
         for _ in 0..12 {
             let node = world.seats.keys().nth(world.below(8)).copied().filter(|_| world.seats.len() > 1);
-            let (before, leaves) = (world.owners.clone(), world.below(2) == 0);
+            let before = world.owners.clone();
+            let leaves = world.below(2) == 0;
             match node {
                 Some(node) if leaves => drop(world.seats.insert(node, Seat::Leaving)),
                 Some(node) => drop(world.seats.remove(&node)),
                 None => drop(world.join(1 + 700 * world.below(4) as u32)),
             }
+
             let mut moved = world.rest(true);
             let count = moved.len();
             moved.sort_unstable();
             moved.dedup();
             assert_eq!(moved.len(), count, "seed {seed}");
             assert!(world.table().is_balanced() && world.table().free().next().is_none(), "seed {seed}");
+
             if let Some(gone) = node {
                 let stayed = |(at, owner): (&Partition, &NodeId)| *owner == gone || world.owners[at] == *owner;
                 assert!(before.iter().all(stayed), "seed {seed}: a partition of a staying node has moved");

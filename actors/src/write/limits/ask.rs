@@ -1,4 +1,4 @@
-//! Obtains the rulings of budgets and quota policies.
+//! Asks budgets and quota policies whether the candidates of a claim may start.
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
@@ -15,9 +15,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Returns a ruling for each execution, with one request to each limit. Budgets go first, because they hold nothing.
+/// Returns an admission result for each execution, with one request to each limit.
 ///
-/// A claim with a place reaches its quotas behind the more urgent claims of the node.
+/// Budgets are checked first, because that check reserves nothing that would have to be released. With a `place` in the
+/// [line](crate::write::line), the quota requests wait for this node's more urgent claims.
 pub(crate) async fn rulings(
     env: &Env,
     router: &Router,
@@ -27,7 +28,10 @@ pub(crate) async fn rulings(
     let ids: BTreeSet<_> = executions.iter().flat_map(|execution| execution.budget_ids()).copied().collect();
     let check = |id| async move { (id, check_budget(env, router, id, executions).await) };
     let budgets = BTreeMap::from_iter(join_all(ids.into_iter().map(check)).await);
-    let (mut rulings, mut quotas) = (Vec::new(), BTreeMap::<QuotaPolicyId, Vec<_>>::new());
+
+    // A result is `Err` if the check failed, `Ok(Err)` for a refusal, and `Ok(Ok)` with any ticket for an admission.
+    let mut rulings = Vec::new();
+    let mut quotas = BTreeMap::<QuotaPolicyId, Vec<_>>::new();
     for execution in executions {
         let refusal = execution.budget_ids().iter().find_map(|id| match &budgets[id] {
             Ok(closed) => closed.as_ref()?.refusal_of(execution).map(Ok),
@@ -39,6 +43,8 @@ pub(crate) async fn rulings(
             (None, None) => rulings.push((execution.id, Ok(Ok(None)))),
         }
     }
+
+    // Queue all quota requests before dropping the claim's own place, so that later claims cannot overtake them.
     let enter = |(id, executions): (QuotaPolicyId, Vec<_>)| {
         let (port, word) = oneshot::channel();
         let waiting =
@@ -47,6 +53,7 @@ pub(crate) async fn rulings(
     };
     let takes: Vec<_> = quotas.into_iter().map(enter).collect();
     drop(place);
+
     rulings.extend(join_all(takes).await.into_iter().flatten());
     rulings
 }
@@ -54,7 +61,7 @@ pub(crate) async fn rulings(
 /// A budget that is spent or stopped.
 struct Closed {
     refusal: Refusal,
-    /// Its record, if one of the executions is under way and may therefore pass.
+    /// The budget's record. It is loaded only if an execution has already started, and so may be allowed to finish.
     budget: Option<Arc<Budget>>,
 }
 
@@ -75,16 +82,20 @@ async fn check_budget(
     let limit = LimitId::Budget(id);
     let home = limit.home(&env.options.partitions);
     let Some(refusal) = router.submit(CheckBudget { home, id }).await? else { return Ok(None) };
+
     let may_pass = |execution: &Arc<Execution>| execution.is_under_way() && execution.budget_ids().contains(&id);
     if env.format.in_force() < Format::SIX || !executions.iter().any(may_pass) {
         return Ok(Some(Closed { refusal, budget: None }));
     }
+
     let loaded = env.backend.load(home, &[limit.key()], &[]).await;
     let loaded = loaded.map_err(|error| engine_error("load", env.backend.tag(), error))?;
     Ok(Some(Closed { refusal, budget: loaded.records.iter().flatten().find_map(Record::named) }))
 }
 
-/// Asks a quota policy once the line allows it, also for the requests that became free at the same time.
+/// Waits in the line, then requests slots from a quota policy.
+///
+/// When several requests are released together, one of them sends the whole batch and distributes the results.
 async fn take_slots(
     env: &Env,
     router: &Router,
@@ -98,7 +109,7 @@ async fn take_slots(
         match place.wait(&*env.clock, word).await {
             Ok(Word::Send(along)) => others = along,
             Ok(Word::Ruled(rulings)) => return rulings,
-            // The partition that took it along has ended.
+            // The partition that was sending the batch has stopped.
             Err(_) => {
                 let unknown =
                     |execution: &Arc<Execution>| (execution.id, Err(EngineError::OutcomeUnknown { op: "admission" }));
@@ -106,25 +117,28 @@ async fn take_slots(
             }
         }
     }
+
     let mut all: Vec<_> = own.iter().chain(others.iter().flat_map(|other| &other.executions)).collect();
     all.sort_by_key(|execution| execution.rank());
     let answers = BTreeMap::from_iter(send(env, router, id, &all).await);
-    let share = |executions: &[Arc<Execution>]| -> Rulings {
+
+    let results_for = |executions: &[Arc<Execution>]| -> Rulings {
         executions.iter().filter_map(|execution| Some((execution.id, answers.get(&execution.id)?.clone()))).collect()
     };
     for Request { executions, port } in others {
-        // An audit frees the slots of a claim that has ended meanwhile.
-        drop(port.send(Word::Ruled(share(&executions))));
+        // If that claim was cancelled meanwhile, an audit frees its slots.
+        drop(port.send(Word::Ruled(results_for(&executions))));
     }
-    share(&own)
+    results_for(&own)
 }
 
-/// Sends one command for a policy with all its keys. Before format 5 each key has its own.
+/// Sends one command for all keys of a policy. Before store format 5, each key needs its own command.
 async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&Arc<Execution>]) -> Rulings {
-    let (home, format) = (LimitId::Quota(policy).home(&env.options.partitions), env.format.in_force());
+    let home = LimitId::Quota(policy).home(&env.options.partitions);
+    let format = env.format.in_force();
     let mut takes = BTreeMap::new();
     for execution in executions {
-        // An unreadable key has got its error in `rulings`.
+        // An execution with an unreadable key was already given an error.
         let (Some(id), Ok(key)) = (execution.quota_id(), execution.quota_key()) else { continue };
         let ranks = (format >= Format::FOUR).then(Vec::new);
         let take = takes.entry(id).or_insert(TakeSlots { home, id, asks: Vec::new(), ranks, key });
@@ -133,16 +147,19 @@ async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&
             ranks.push(execution.rank());
         }
     }
+
     let takes: Vec<_> = takes.into_values().collect();
     if format >= Format::FIVE && takes.iter().any(|take| take.key.is_some()) {
         match router.submit(TakeKeySlots { home, takes: takes.clone() }).await {
-            // One damaged key must hold up no other, and the owner may not have seen the switch of format yet.
+            // Fall back to one command per key: a corrupt key must not block the others, and the policy's node may not
+            // have seen the format upgrade yet.
             Err(error) if !error.is_retryable() && !matches!(error.root(), EngineError::Timeout { .. }) => {
                 tracing::debug!(quota_policy = %policy, %error, "the keys of a policy are asked one by one");
             }
             taken => return assign(&takes, taken),
         }
     }
+
     let alone = |take: TakeSlots| async move {
         let taken = router.submit(take.clone()).await;
         assign(&[take], taken)
@@ -150,7 +167,7 @@ async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&
     join_all(takes.into_iter().map(alone)).await.into_iter().flatten().collect()
 }
 
-/// Gives each execution its part of an answer.
+/// Pairs each execution with its result. If the command failed, they all get the error.
 fn assign(takes: &[TakeSlots], taken: EngineResult<Vec<Ruling>>) -> Rulings {
     let ids = takes.iter().flat_map(|take| &take.asks).map(|(id, _)| *id);
     match taken {
@@ -159,7 +176,7 @@ fn assign(takes: &[TakeSlots], taken: EngineResult<Vec<Ruling>>) -> Rulings {
     }
 }
 
-/// Has a slot audited at once, because its claim came to nothing.
+/// Requests an immediate audit of a slot that its claim did not use, so that it is freed early.
 pub(crate) async fn doubt(env: &Env, router: &Router, quota: QuotaPolicyId, execution_id: ExecutionId) {
     let home = LimitId::Quota(quota).home(&env.options.partitions);
     if let Err(error) = router.submit(ApplyEffects { home, effects: vec![Effect::Doubt(quota, execution_id)] }).await {

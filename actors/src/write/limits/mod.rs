@@ -1,7 +1,8 @@
-//! Carries the requests between the partitions of budgets and quota policies and the others.
+//! The requests between the partitions of executions and those of their limits (budgets and quota policies).
 //!
-//! [`ask`] runs in tasks of a partition, and [`upkeep`] in its reconciler. They decide nothing, and any of them
-//! may be cut off.
+//! [`ask`] gets admission for a claim, in a task of the claiming partition. [`upkeep`] wakes waiting executions and
+//! frees leaked slots, in the reconciler of the limit's partition. Both change state only by submitting commands, so
+//! they can be cancelled at any point.
 
 pub(crate) mod ask;
 mod total;
@@ -16,11 +17,11 @@ use uuid::Uuid;
 /// The pause before a failed request is sent again.
 pub(crate) const PAUSE: Duration = Duration::from_millis(500);
 
-/// The result of a claim's request, for the actor that started it.
+/// A message from an admission task to the partition actor that started it.
 pub enum News {
-    /// The limits have answered the claim of this number.
+    /// The admission results for the claim with this number.
     Ruled(u64, Vec<(ExecutionId, EngineResult<Ruling>)>),
-    /// Candidates whose limits did not answer may be tried again.
+    /// The backoff of candidates whose admission request failed is over, so they may be tried again.
     Rested(Vec<Uuid>),
     /// An unused slot was reported.
     Doubted,

@@ -1,4 +1,7 @@
-//! Gives the keys in the queue of a total their turns, and counts the slots of all its keys.
+//! Maintains a quota policy's *total*, which is its limit across all keys.
+//!
+//! Executions wait at their key, and keys wait in the total's queue. When the total has capacity, the first keys in
+//! that queue each wake some executions. This file also counts the keys' slots, to initialise or verify the total.
 
 use super::upkeep::Upkeep;
 use futures::future::join_all;
@@ -9,63 +12,73 @@ use leasehold_core::record::limits::{KeyRange, LimitId, Quota, Total, WaitingKey
 use leasehold_core::record::{KeptKind, Named, RecordKey, band};
 use std::sync::Arc;
 
-/// The keys that one command counts.
+/// The number of keys that one command counts.
 const PAGE: usize = 256;
 
 impl Upkeep<'_> {
+    /// Returns an empty command, in which a maintenance pass collects its results.
     const fn total_step(&self, id: QuotaPolicyId) -> TendTotal {
         TendTotal { home: self.home, id, places: Vec::new(), keys: Vec::new(), absent: 0, emptied: None, counted: None }
     }
 
-    /// Does the upkeep of a policy's total. Returns false if none was due.
+    /// Runs one maintenance pass over a policy's total. Returns false if there was nothing to do.
     pub(super) async fn tend_total(&self, policy: &Quota) -> EngineResult<bool> {
         let total = Total::of(policy)?;
         let now = self.env.time.now();
         match total.load.calls(now) {
             _ if total.counting.is_some() => self.count_keys(policy).await?,
             0 => return Ok(false),
-            calls => self.give_turns(policy, calls, total.load.absent(now)).await?,
+            max_wakes => self.serve_keys(policy, max_wakes, total.load.absent(now)).await?,
         }
         Ok(true)
     }
 
-    /// Wakes at most `calls` waiters, in equal numbers from the first keys of the highest priority.
-    async fn give_turns(&self, policy: &Quota, calls: u64, absent: u64) -> EngineResult<()> {
+    /// Wakes up to `max_wakes` waiters, divided equally among the first queued keys of the highest priority.
+    ///
+    /// `absent` is the number of executions that were woken earlier but not claimed in time.
+    async fn serve_keys(&self, policy: &Quota, max_wakes: u64, absent: u64) -> EngineResult<()> {
         let mut step = TendTotal { absent, ..self.total_step(policy.id) };
-        let page =
-            self.scan::<WaitingKey>(KeptKind::WaitingKey.under(policy.id.as_uuid()), None, calls as usize).await?;
+        let queue = KeptKind::WaitingKey.under(policy.id.as_uuid());
+        let page = self.scan::<WaitingKey>(queue, None, max_wakes as usize).await?;
         step.emptied = page.is_empty().then_some(policy.head.version);
+
         let urgent = page.iter().take_while(|place| band(place.rank) == band(page[0].rank));
         step.places = urgent.map(|place| **place).collect();
-        let share = calls / step.places.len().max(1) as u64;
-        let aged = self.aged_key(&step.places, calls).await?;
+        let share = max_wakes / step.places.len().max(1) as u64;
+
+        // To prevent starvation, a long-waiting key of a lower priority sometimes replaces the last one.
+        let aged = self.aged_key(&step.places, max_wakes).await?;
         if let Some((last, aged)) = step.places.last_mut().zip(aged) {
             *last = aged;
         }
-        let turns = step.places.iter().map(|place| self.give_turn(policy, place.quota_id, share, aged == Some(*place)));
+
+        let turns = step.places.iter().map(|place| self.serve_key(policy, place.quota_id, share, aged == Some(*place)));
         let turns = join_all(turns.collect::<Vec<_>>()).await;
-        let mut reached = Ok(());
+
+        // Store the progress even if some keys failed, and report their error afterwards.
+        let mut result = Ok(());
         for (key, outcome) in turns {
             step.keys.extend(key);
-            reached = reached.and(outcome);
+            result = result.and(outcome);
         }
-        self.router.submit(step).await.and(reached)
+        self.router.submit(step).await.and(result)
     }
 
-    /// Returns an old key of a lower priority, if these keys have earned it a turn.
-    async fn aged_key(&self, urgent: &[WaitingKey], calls: u64) -> EngineResult<Option<WaitingKey>> {
+    /// Returns a long-waiting key of a lower priority than `urgent`, if such a key is due to be served.
+    async fn aged_key(&self, urgent: &[WaitingKey], max_wakes: u64) -> EngineResult<Option<WaitingKey>> {
         let Some(last) = urgent.last() else { return Ok(None) };
         let now = self.env.time.now();
-        // The id of the policy names the share among its own waiters.
+        // Track this under the id of the key range, because the policy's own id is used for its waiters without a key.
         let limit = LimitId::Quota(KeyRange::of(last.policy_id).uuid().into());
-        let Some(rank) = self.env.shares.earn(limit, last.rank, calls as usize, now) else { return Ok(None) };
+        let Some(rank) = self.env.shares.earn(limit, last.rank, max_wakes as usize, now) else { return Ok(None) };
+
         let range = KeptKind::WaitingKey.under(last.policy_id.as_uuid());
         let old = self.scan::<WaitingKey>(range, Some(WaitingKey { rank, ..*last }.key()), 1).await?.pop();
         Ok(old.map(|old| *old).filter(|old| self.env.shares.serve(limit, old.rank, now)))
     }
 
-    /// Wakes as many waiters of a key as it has room for, up to its share. A damaged key gets no step.
-    async fn give_turn(
+    /// Wakes as many waiters as a key has capacity for, up to `share`. Returns the key's update, unless it is corrupt.
+    async fn serve_key(
         &self,
         policy: &Quota,
         id: QuotaPolicyId,
@@ -77,14 +90,15 @@ impl Upkeep<'_> {
             Ok(key) => key,
             Err(error) => return ((error.code() != "corruption").then_some(step), Err(error)),
         };
+
         let now = self.env.time.now();
         step.absent = key.absent(now);
-        let calls = key.calls(now).min(if is_aged { 1 } else { share });
-        let reached = self.wake(&mut step, key.head.version, calls, is_aged).await;
-        (Some(step), reached.flatten())
+        let max_wakes = key.calls(now).min(if is_aged { 1 } else { share });
+        let result = self.wake(&mut step, key.head.version, max_wakes, is_aged).await;
+        (Some(step), result.flatten())
     }
 
-    /// Reads the quota of a key, under the present terms of its policy.
+    /// Loads the quota of a key, and applies the policy's current limits to it.
     async fn load_key(&self, policy: &Quota, id: QuotaPolicyId) -> EngineResult<Quota> {
         let (_, stored) = self.load(LimitId::Quota(id)).await?;
         let mut key = stored.map_or_else(|| Quota::unused(id), Arc::unwrap_or_clone);
@@ -94,7 +108,7 @@ impl Upkeep<'_> {
         Ok(key)
     }
 
-    /// Reads a page of the records of a policy's keys, and the name to go on from.
+    /// Reads a page of the quotas of a policy's keys. Also returns the cursor of the next page, if there may be one.
     async fn keys(&self, id: QuotaPolicyId, after: RecordKey) -> EngineResult<(Vec<Arc<Quota>>, Option<RecordKey>)> {
         let range = KeyRange::of(id);
         let mut page = self.scan::<Quota>(KeptKind::Quota.into(), Some(after), PAGE).await?;
@@ -103,7 +117,7 @@ impl Upkeep<'_> {
         Ok((page, next))
     }
 
-    /// Has a new total count the keys that were in use before it. A key that changes meanwhile counts itself.
+    /// Adds the keys that are already in use to a new total. A key that changes meanwhile is counted by that change.
     pub async fn count_keys(&self, policy: &Quota) -> EngineResult<()> {
         let counting = Total::of(policy)?.counting;
         let mut cursor = counting.map(|_| KeyRange::of(policy.id).start(KeptKind::Quota));
@@ -120,11 +134,14 @@ impl Upkeep<'_> {
         Ok(())
     }
 
-    /// Returns if a counter of a policy's total was wrong, or `None` if the policy changed meanwhile.
+    /// Like [`Self::recount`], for the counters of a policy's total.
     pub(super) async fn recount_total(&self, limit: LimitId, mends: bool) -> EngineResult<Option<bool>> {
         let (_, Some(policy)) = self.load(limit).await? else { return Ok(None) };
-        let (id, version, active) = (policy.id, policy.head.version, policy.total_part()?.active);
+        let id = policy.id;
+        let version = policy.head.version;
+        let active = policy.total_part()?.active;
         let mut step = RecountTotal { home: self.home, id, version, waiting: 0, active, mends };
+
         let mut cursor = Some(KeyRange::of(id).start(KeptKind::Quota));
         while let Some(after) = cursor {
             let (page, next) = self.keys(id, after).await?;
@@ -133,6 +150,7 @@ impl Upkeep<'_> {
             }
             cursor = next;
         }
+
         self.each(id.as_uuid(), |_: Arc<WaitingKey>| step.waiting += 1).await?;
         self.router.submit(step).await
     }

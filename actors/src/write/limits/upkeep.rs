@@ -1,4 +1,8 @@
-//! Acts on the due alarms of one partition of limits, and recounts a limit.
+//! Background maintenance of limits (budgets and quota policies): wakes waiters, frees leaked slots, checks counters.
+//!
+//! A *waiter* is an execution that a limit has refused. An *alarm* is a stored time at which a limit or one of its
+//! records needs attention. A pass reads the limit from the store, sends commands to the partitions of the executions,
+//! and then stores its results with one `TendLimit` command, called `step` here.
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
@@ -19,10 +23,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The most alarms of one turn.
+/// The maximum number of alarms in one pass.
 const ALARMS: usize = 128;
 
-/// Works for one partition of limits.
+/// Maintains the limits in the partition `home`.
 pub(crate) struct Upkeep<'a> {
     pub env: &'a Env,
     pub router: &'a Router,
@@ -54,9 +58,10 @@ impl Upkeep<'_> {
         }
     }
 
-    /// Returns the ids of all stored quotas, or more than `most` of them.
+    /// Returns the ids of the stored quotas. Stops early once it has more than `most`.
     pub async fn quota_ids(&self, most: usize) -> EngineResult<Vec<Uuid>> {
-        let (mut ids, mut after) = (Vec::new(), None);
+        let mut ids = Vec::new();
+        let mut after = None;
         loop {
             let page = self.scan::<Quota>(KeptKind::Quota.into(), after, PAGE_MAX).await?;
             ids.extend(page.iter().map(|quota| quota.id.as_uuid()));
@@ -75,14 +80,15 @@ impl Upkeep<'_> {
         Ok(pages)
     }
 
+    /// Loads a limit. At most one of the two results is `Some`.
     pub(super) async fn load(&self, limit: LimitId) -> EngineResult<(Option<Arc<Budget>>, Option<Arc<Quota>>)> {
         let loaded = self.env.backend.load(self.home, &[limit.key()], &[]).await;
-        let record =
-            loaded.map_err(|error| engine_error("load", self.env.backend.tag(), error))?.records.pop().flatten();
+        let mut loaded = loaded.map_err(|error| engine_error("load", self.env.backend.tag(), error))?;
+        let record = loaded.records.pop().flatten();
         Ok((record.as_ref().and_then(Record::named), record.as_ref().and_then(Record::named)))
     }
 
-    /// Acts on a page of the alarms up to a time. Returns the time of the next turn.
+    /// Handles one page of the alarms that are due by `until`. Returns the time at which to run again.
     pub async fn turn(&self, until: TimestampMs) -> EngineResult<Option<TimestampMs>> {
         let mut alarms = self.scan::<Alarm>(KeptKind::LimitAlarm.into(), None, ALARMS).await?;
         let first = alarms.first().map(|alarm| alarm.at);
@@ -90,6 +96,7 @@ impl Upkeep<'_> {
         if alarms.is_empty() {
             return Ok(first);
         }
+
         let limits: Vec<_> =
             alarms.iter().filter(|alarm| alarm.about == About::Limit).map(|alarm| alarm.limit).collect();
         let tended = join_all(limits.into_iter().map(|limit| self.tend(limit, until))).await;
@@ -98,59 +105,74 @@ impl Upkeep<'_> {
         Ok(Some(AT_ONCE))
     }
 
-    /// Wakes the waiters for which a limit has room, and audits its slots if that is due by `until`.
+    /// Wakes the waiters for which a limit has capacity, and audits its slots if that is due by `until`.
     pub async fn tend(&self, limit: LimitId, until: TimestampMs) -> EngineResult<()> {
         let (budget, quota) = self.load(limit).await?;
         let audited = quota.as_ref().filter(|quota| quota.audit_at.is_some_and(|at| at <= until));
-        let mut reached = Ok(());
+
+        // Errors in `result` are returned only after the rest of the pass has been stored.
+        let mut result = Ok(());
         if let Some(policy) = quota.as_ref().filter(|quota| quota.stores_total()) {
             match Box::pin(self.tend_total(policy)).await {
                 Ok(true) if audited.is_none() => return Ok(()),
-                tended => reached = tended.map(drop),
+                tended => result = tended.map(drop),
             }
         }
+
+        // `absent` counts the executions that were woken earlier but not claimed in time.
         let now = self.env.time.now();
-        let (head, calls, absent) = match (&budget, &quota) {
+        let (head, max_wakes, absent) = match (&budget, &quota) {
             (Some(budget), _) => (budget.head, budget.calls(now)?, 0),
+            // These waiters are woken through the total's queue.
             (_, Some(quota)) if quota.is_under_total() => (quota.head, 0, 0),
             (_, Some(quota)) => (quota.head, quota.calls(now), quota.absent(now)),
             _ => return Ok(()),
         };
+
         let mut step = TendLimit { absent, ..TendLimit::new(self.home, limit) };
-        reached = self.wake(&mut step, head.version, calls, false).await?.and(reached);
+        result = self.wake(&mut step, head.version, max_wakes, false).await?.and(result);
         if let Some(quota) = audited {
             step.audited = Some((quota.doubts, self.audit(quota, now, &mut step.effects).await?));
         }
-        self.router.submit(step).await.and(reached)
+        self.router.submit(step).await.and(result)
     }
 
-    /// Wakes the first waiters of a limit at `version`, and notes them in its step. `ages` lets the first pass all work.
+    /// Wakes the first `max_wakes` waiters of a limit that was read at `version`, and records them in `step`.
     ///
-    /// The inner error is that of a partition that was not reached. The others have woken their waiters then.
+    /// With `first_is_aged`, the first waiter may overtake work of a higher priority. The outer error is a failed read.
+    /// The inner error means that one partition failed: the others have woken their waiters, so `step` is still valid.
     pub(super) async fn wake(
         &self,
         step: &mut TendLimit,
         version: u64,
-        calls: u64,
-        ages: bool,
+        max_wakes: u64,
+        first_is_aged: bool,
     ) -> EngineResult<EngineResult<()>> {
-        let mut reached = Ok(());
-        if calls == 0 {
-            return Ok(reached);
+        let mut result = Ok(());
+        if max_wakes == 0 {
+            return Ok(result);
         }
-        let (limit, now) = (step.limit, self.env.time.now());
+
+        let limit = step.limit;
+        let now = self.env.time.now();
         let range = KeptKind::LimitWaiter.under(limit.uuid());
-        let mut waiters = self.scan::<Waiter>(range, None, calls as usize).await?;
-        step.emptied = (waiters.len() < calls as usize).then_some(version);
-        let mut aged = waiters.first().filter(|_| ages).map(|first| first.execution_id);
-        // A budget wakes all its waiters in the end, and a short page leaves nobody behind.
-        if let Some(last) = waiters.last_mut().filter(|_| matches!(limit, LimitId::Quota(_)) && step.emptied.is_none())
-            && let Some(rank) = self.env.shares.earn(limit, last.rank, calls as usize, now)
+        let mut waiters = self.scan::<Waiter>(range, None, max_wakes as usize).await?;
+        step.emptied = (waiters.len() < max_wakes as usize).then_some(version);
+
+        // To prevent starvation, a long-waiting execution of a lower priority sometimes replaces the last waiter. A
+        // budget does not need this, because it eventually wakes all waiters. Nor does a page that empties the queue.
+        let mut aged = waiters.first().filter(|_| first_is_aged).map(|first| first.execution_id);
+        let can_starve = matches!(limit, LimitId::Quota(_)) && step.emptied.is_none();
+        if can_starve
+            && let Some(last) = waiters.last_mut()
+            && let Some(rank) = self.env.shares.earn(limit, last.rank, max_wakes as usize, now)
             && let Some(old) = self.scan::<Waiter>(range, Some(Waiter { rank, ..**last }.key()), 1).await?.pop()
             && self.env.shares.serve(limit, old.rank, now)
         {
-            (aged, *last) = (Some(old.execution_id), old);
+            aged = Some(old.execution_id);
+            *last = old;
         }
+
         let mut homes = BTreeMap::<Partition, Vec<Waiter>>::new();
         for waiter in waiters {
             homes.entry(waiter.execution_id.home()).or_default().push(*waiter);
@@ -158,29 +180,39 @@ impl Upkeep<'_> {
         let wakes =
             homes.clone().into_iter().map(|(home, waiters)| self.router.submit(WakeWaiters { home, waiters, aged }));
         let answers = join_all(wakes).await;
+
         for (waiters, answer) in homes.into_values().zip(answers) {
             match answer {
                 Ok(woken) => {
                     step.woken += woken;
                     step.effects.extend(waiters.into_iter().map(Effect::Leave));
                 }
-                Err(error) => (reached, step.emptied) = (Err(error), None),
+                Err(error) => {
+                    result = Err(error);
+                    step.emptied = None;
+                }
             }
         }
-        Ok(reached)
+        Ok(result)
     }
 
-    /// Adds the effects that free the due slots of executions that do not run. Returns the time of the next slot.
+    /// Checks the slots that are due for an audit, and adds effects that free those whose execution is not running.
+    ///
+    /// Returns the time of the next audit.
     async fn audit(&self, quota: &Quota, now: TimestampMs, effects: &mut Vec<Effect>) -> EngineResult<TimestampMs> {
-        let (id, mut audits, mut next) = (quota.id, Vec::new(), TimestampMs(i64::MAX));
+        let id = quota.id;
+        let mut audits = Vec::new();
+        let mut next = TimestampMs(i64::MAX);
         let mut visit = |partition: u16, slots: Vec<(ExecutionId, Slot)>| {
             let (due, later): (Vec<_>, Vec<_>) = slots.into_iter().partition(|(_, slot)| slot.audit_at <= now);
             next = later.iter().map(|(_, slot)| slot.audit_at).fold(next, TimestampMs::min);
             let home = Partition::flow(partition);
             audits.extend(due.chunks(256).map(|slots| AuditSlots { home, id, slots: slots.to_vec() }));
         };
+
         let own = |page: Arc<Slots>| visit(page.partition, page.held.iter().map(|(id, slot)| (*id, *slot)).collect());
         self.each(id.as_uuid(), own).await?;
+
         let mut keys = BTreeMap::new();
         if !quota.pooled_partitions()?.is_empty() {
             for page in self.pooled(id).await? {
@@ -188,7 +220,8 @@ impl Upkeep<'_> {
                 keys.extend(page.held.iter().map(|held| ((held.execution_id, held.slot.at), held.quota_id)));
             }
         }
-        // One command audits the slots of many keys in the name of their policy. Each is freed in that of its key.
+
+        // Pooled slots are audited under the policy's id, but each must be freed under the id of its key.
         let for_key = |mut effect: Effect| {
             if let Effect::Revoke(owner, execution_id, slot, _) = &mut effect {
                 *owner = keys.get(&(*execution_id, slot.at)).copied().unwrap_or(id);
@@ -198,7 +231,7 @@ impl Upkeep<'_> {
         for answer in join_all(audits.into_iter().map(|audit| self.router.submit(audit))).await {
             match answer {
                 Ok(freed) => effects.extend(freed.into_iter().map(for_key)),
-                // One partition without an owner must not stop the upkeep for all others.
+                // One partition without an owner must not stop the maintenance of all others.
                 Err(error) if error.is_retryable() => next = now,
                 Err(error) => return Err(error),
             }
@@ -206,11 +239,17 @@ impl Upkeep<'_> {
         Ok(next)
     }
 
-    /// Returns if a counter of a limit was wrong, or `None` if the limit changed meanwhile.
+    /// Compares a limit's counters with its records, and repairs them if `mends` is true.
+    ///
+    /// Returns whether a counter was wrong, or `None` if the limit changed during the count.
     pub async fn recount(&self, limit: LimitId, mends: bool) -> EngineResult<Option<bool>> {
-        let (mut waiting, mut active, mut reserved) = (0, 0, Amounts::new());
-        let (mut is_mislisted, mut doubts) = (false, Vec::new());
+        let mut waiting = 0;
+        let mut active = 0;
+        let mut reserved = Amounts::new();
+        let mut is_mislisted = false;
+        let mut doubts = Vec::new();
         let mut has_total = false;
+
         let head = match self.load(limit).await? {
             (Some(budget), _) => {
                 let visit = |held: Arc<Reservation>| {
@@ -231,18 +270,24 @@ impl Upkeep<'_> {
             _ => return Ok(Some(false)),
         };
         self.each(limit.uuid(), |_: Arc<Waiter>| waiting += 1).await?;
-        let (home, version) = (self.home, head.version);
+
+        let home = self.home;
+        let version = head.version;
         let wrong = self.router.submit(RecountLimit { home, limit, version, waiting, active, reserved, mends }).await?;
         if mends && wrong.is_some() && !doubts.is_empty() {
             self.router.submit(ApplyEffects { home, effects: doubts }).await?;
         }
+
         let of_total = if has_total { self.recount_total(limit, mends).await? } else { Some(false) };
         Ok(wrong.zip(of_total).map(|(own, of_total)| own || of_total || is_mislisted))
     }
 
-    /// Returns true unless a policy lists exactly its pages of pooled slots. Adds the effects that list the others.
+    /// Returns true if a policy's list of pooled slot pages differs from the stored pages.
+    ///
+    /// For each unlisted page, adds an effect to `doubts` that puts it back on the list.
     async fn is_mislisted(&self, policy: &Quota, doubts: &mut Vec<Effect>) -> EngineResult<bool> {
-        let (listed, pages) = (policy.pooled_partitions()?, self.pooled(policy.id).await?);
+        let listed = policy.pooled_partitions()?;
+        let pages = self.pooled(policy.id).await?;
         let unlisted = pages.iter().filter(|page| !listed.contains(&page.partition));
         let slots = unlisted.filter_map(|page| page.held.first());
         doubts.extend(slots.map(|held| Effect::Doubt(held.quota_id, held.execution_id)));
