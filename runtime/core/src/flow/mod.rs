@@ -4,6 +4,7 @@
 mod counts;
 mod graph;
 mod group;
+#[cfg(feature = "test-checks")]
 mod interpreter;
 mod policy;
 mod replay;
@@ -14,6 +15,7 @@ mod shape;
 pub use counts::{PublicFlowState, StateCounts};
 pub use graph::{Graph, NAMES_SHOWN, name_list};
 pub use group::{Bucket, EdgeGroup, GroupState, Resolution, SlotState};
+#[cfg(feature = "test-checks")]
 pub use interpreter::{Interpreter, Standing};
 pub use policy::{EdgeGroupPolicy, OnSatisfied, PolicySpec, QUORUM_MAX};
 pub(crate) use replay::replay_first;

@@ -1,23 +1,35 @@
-//! Checks the invariants of every record and change, whichever command caused it.
+//! Checks the invariants of records and changes, whichever command caused them. Nothing here repairs a record.
 //!
-//! The commands keep these rules by construction; nothing here repairs. Tests
-//! ask after every step, and the checker of a store asks of what it finds
-//! there, so that a broken rule is named where it first shows.
+//! The server needs only the checks in `journal`, for the operation `check_journals`. The others require the feature
+//! `test-checks`. Tests run them after every step, so that a failure names the step that broke the invariant.
 
+#[cfg(feature = "test-checks")]
 mod change;
+#[cfg(feature = "test-checks")]
 mod flow;
+mod journal;
+#[cfg(feature = "test-checks")]
 mod record;
+#[cfg(feature = "test-checks")]
 mod steps;
+#[cfg(feature = "test-checks")]
 mod time_order;
+#[cfg(feature = "test-checks")]
 mod waits;
 
+#[cfg(feature = "test-checks")]
 pub use change::{check_change, check_changes};
+#[cfg(feature = "test-checks")]
 pub use flow::{FlowViolation, check_flow, check_flow_changes, check_member};
+pub use journal::{check_child, check_journal};
+#[cfg(feature = "test-checks")]
 pub use record::check_execution;
-pub use steps::{check_child, check_journal};
+#[cfg(feature = "test-checks")]
 pub use time_order::{check_execution_times, check_time_order, check_waits_times};
+#[cfg(feature = "test-checks")]
 pub use waits::{check_wait_changes, check_waitpoint, check_waits, check_waits_of};
 
+use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::Execution;
 
@@ -51,4 +63,13 @@ fn ensure(execution: &Execution, holds: bool, rule: &'static str) -> Result<(), 
         execution.total_attempt_count,
     );
     Err(Violation { execution_id: execution.id, rule, detail })
+}
+
+/// Reports a tag that cannot be decoded as a violation.
+fn readable<T>(execution: &Execution, tag: Result<T, EngineError>) -> Result<T, Violation> {
+    tag.map_err(|error| Violation {
+        execution_id: execution.id,
+        rule: "its tags can be read",
+        detail: error.to_string(),
+    })
 }

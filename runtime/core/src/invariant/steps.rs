@@ -1,20 +1,11 @@
-//! Checks the invariants of a journal: of its head, of its stored entries, and between a child and its parent.
+//! Checks the invariants of a journal's head, and of changes to it.
 
-use super::{Violation, ensure};
+use super::{Violation, ensure, readable};
 use crate::capability::CapabilitySet;
-use crate::error::EngineError;
 use crate::record::{Execution, ExecutionSpec};
 use crate::state::AttemptState;
 use crate::state::EligibilityState;
-use crate::steps::{Awaiting, ChildRole, Journal, Linger, NEVER, Predecessor, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
-
-fn readable<T>(execution: &Execution, tag: Result<T, EngineError>) -> Result<T, Violation> {
-    tag.map_err(|error| Violation {
-        execution_id: execution.id,
-        rule: "its tags can be read",
-        detail: error.to_string(),
-    })
-}
+use crate::steps::{Awaiting, Journal, Linger, NEVER, Predecessor, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 
 /// Checks the head of a journal and the link to a parent against the execution that holds them.
 pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
@@ -93,32 +84,4 @@ pub(super) fn change(old: &Execution, new: &Execution) -> Result<(), Violation> 
         |journal: Option<Journal>| journal.map_or([0; 3], |journal| [journal.length, journal.floor, journal.trimmed]);
     let (before, after) = (marks(readable(old, old.journal())?), marks(readable(new, new.journal())?));
     ensure(new, before.iter().zip(after).all(|(before, after)| *before <= after), "a journal is only appended to")
-}
-
-/// Checks an execution against the numbers of all its stored entries, in order, and the presence of its timer.
-///
-/// # Errors
-///
-/// The first rule that does not hold.
-pub fn check_journal(execution: &Execution, seqs: &[u64], has_timer: bool) -> Result<(), Violation> {
-    let journal = readable(execution, execution.journal())?.unwrap_or_default();
-    let is_whole = seqs.iter().copied().eq(journal.trimmed + 1..=journal.length);
-    ensure(execution, is_whole || execution.is_being_removed(), "a journal has each entry up to its length")?;
-    ensure(execution, has_timer == journal.has_timer, "a journal's timer is stored exactly while its head says so")
-}
-
-/// Checks a child against the execution that has its parent's id.
-///
-/// # Errors
-///
-/// The first rule that does not hold.
-pub fn check_child(child: &Execution, parent: Option<&Execution>) -> Result<(), Violation> {
-    let Some(link) = readable(child, child.parent())? else { return Ok(()) };
-    ensure(child, child.is_posted() || link.id.home() == child.id.home(), "a child lies in its parent's partition")?;
-    let Some(parent) = parent.filter(|parent| parent.spec.created_at == link.created_at) else { return Ok(()) };
-    let journal = readable(parent, parent.journal())?.unwrap_or_default();
-    ensure(child, link.seq <= journal.length, "a child's spawn is in its parent's journal")?;
-    let is_awaited = !link.is_reported && link.role != ChildRole::Detached && link.is_heard_by(parent, &journal);
-    // A posted child may not have heard yet that its parent has stopped waiting.
-    ensure(child, !is_awaited || child.is_posted() || journal.open_children > 0, "a parent counts its open children")
 }

@@ -1,0 +1,33 @@
+//! Checks a journal against its stored entries, and a child against its parent.
+
+use super::{Violation, ensure, readable};
+use crate::record::Execution;
+use crate::steps::ChildRole;
+
+/// Checks an execution against the numbers of all its stored entries, in order, and the presence of its timer.
+///
+/// # Errors
+///
+/// The first rule that does not hold.
+pub fn check_journal(execution: &Execution, seqs: &[u64], has_timer: bool) -> Result<(), Violation> {
+    let journal = readable(execution, execution.journal())?.unwrap_or_default();
+    let is_whole = seqs.iter().copied().eq(journal.trimmed + 1..=journal.length);
+    ensure(execution, is_whole || execution.is_being_removed(), "a journal has each entry up to its length")?;
+    ensure(execution, has_timer == journal.has_timer, "a journal's timer is stored exactly while its head says so")
+}
+
+/// Checks a child against the execution that has its parent's id.
+///
+/// # Errors
+///
+/// The first rule that does not hold.
+pub fn check_child(child: &Execution, parent: Option<&Execution>) -> Result<(), Violation> {
+    let Some(link) = readable(child, child.parent())? else { return Ok(()) };
+    ensure(child, child.is_posted() || link.id.home() == child.id.home(), "a child lies in its parent's partition")?;
+    let Some(parent) = parent.filter(|parent| parent.spec.created_at == link.created_at) else { return Ok(()) };
+    let journal = readable(parent, parent.journal())?.unwrap_or_default();
+    ensure(child, link.seq <= journal.length, "a child's spawn is in its parent's journal")?;
+    let is_awaited = !link.is_reported && link.role != ChildRole::Detached && link.is_heard_by(parent, &journal);
+    // A posted child may not have heard yet that its parent has stopped waiting.
+    ensure(child, !is_awaited || child.is_posted() || journal.open_children > 0, "a parent counts its open children")
+}
