@@ -8,19 +8,14 @@ use crate::proofs;
 use crate::workspace::{Workspace, execute, profile};
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 31] = [
+const NAMES: [&str; 24] = [
     "throughput",
     "embedded",
     "latency",
     "remote",
-    "policies",
     "idle",
-    "timers",
-    "history",
     "reads",
-    "inbox",
     "flow",
-    "cancel",
     "streams",
     "admission",
     "retention",
@@ -37,8 +32,6 @@ const NAMES: [&str; 31] = [
     "spread",
     "fair",
     "suspend",
-    "suspended",
-    "waiting",
     REQUESTS,
 ];
 
@@ -63,12 +56,8 @@ const STEADY: &str = "steady";
 /// It starts a Valkey Cluster of its own, and is no part of `bench all`.
 const SHARDS: &str = "shards";
 
-/// Those that measure what not every store has, with the stores that do.
-const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
-    [("inbox", &["sqlite", "postgres"]), ("suspended", &["sqlite"]), ("waiting", &["sqlite"])];
-
-/// Builds the benchmarks and runs the named one, or with `all` each in turn that the store
-/// has, with the arguments that follow the name. A bench on a server starts its own.
+/// Builds the benchmarks and runs the named one, or with `all` each in turn,
+/// with the arguments that follow the name. A bench on a server starts its own.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if args.first().is_some_and(|name| proofs::NAMES.contains(&name.as_str())) {
         return proofs::run(workspace, args);
@@ -102,10 +91,6 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         return run(name);
     }
     for name in NAMES {
-        let missing = |(other, stores): &(&str, &[&str])| *other == name && !stores.contains(&backend);
-        if NOT_EVERYWHERE.iter().any(missing) {
-            continue;
-        }
         run(name)?;
     }
     if server.is_some() {

@@ -134,11 +134,6 @@ impl Binds {
         self.bytes
     }
 
-    /// Returns the values bound so far.
-    pub(crate) fn arguments(&self) -> &PgArguments {
-        &self.args
-    }
-
     /// The arguments.
     ///
     /// # Errors

@@ -1,6 +1,5 @@
-//! Counters for benches, and the record of commits they replay.
+//! Counters for benches, and the recorded commits that tests inspect.
 
-use sqlx::postgres::PgArguments;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -59,10 +58,6 @@ impl Counters {
 pub struct RecordedCommit {
     /// The text.
     pub text: Arc<str>,
-    /// The values bound to it.
-    pub arguments: PgArguments,
-    /// Number of events that the commit appended.
-    pub events: usize,
 }
 
 pub(crate) type Recorder = leasehold_backend::sql::Recorder<RecordedCommit>;

@@ -1,6 +1,5 @@
 //! The values bound to a statement.
 
-use crate::stats::RecordedValue;
 use leasehold_core::partition::Partition;
 use sqlx::Arguments;
 use sqlx::sqlite::SqliteArguments;
@@ -92,17 +91,6 @@ impl Binds {
 
     pub(crate) fn bytes_bound(&self) -> u64 {
         self.bytes as u64
-    }
-
-    /// A copy of the values.
-    pub(crate) fn recorded(&self) -> Vec<RecordedValue> {
-        let copy = |value: &Value| match value {
-            Value::Null => RecordedValue::Null,
-            Value::Int(value) => RecordedValue::Int(*value),
-            Value::Text(value) => RecordedValue::Text(value.as_ref().to_owned()),
-            Value::Bytes(value) => RecordedValue::Blob(value.clone()),
-        };
-        self.values.iter().map(copy).collect()
     }
 
     /// The values as sqlx takes them.

@@ -103,10 +103,10 @@ async fn an_old_sqlite_copies_the_log_between_commits() {
     let folder = tempdir().unwrap();
     let mut options = options(&folder);
     options.checkpoint_pages = 100;
-    let mut opened = crate::open::open(&options, &Arc::default(), &Arc::default()).await.unwrap();
+    let mut opened = crate::open::open(&options, &Arc::default()).await.unwrap();
     assert!(opened.copying.take().is_some());
     let clock = Arc::new(ManualClock::new(leasehold_backend_suite::START));
-    let store = SqliteBackend::of(opened, &options, clock.clone(), Arc::default(), Arc::default());
+    let store = SqliteBackend::of(opened, &options, clock.clone(), Arc::default());
     store.quiet.stop();
     let mut engine = Engine::on(Arc::new(store), clock, 1, &[1]).await;
     engine.created([1; 50]).await;

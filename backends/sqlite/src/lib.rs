@@ -66,7 +66,7 @@ mod writer;
 pub use inspect::{FileKind, FileReport, inspect, is_backup};
 pub use options::{SqliteOptions, Synchronous};
 pub use place::{PlaceReport, inspect_place};
-pub use stats::{RecordedTransaction, RecordedValue, Stats};
+pub use stats::Stats;
 
 use backup::Backups;
 use binds::Binds;
@@ -83,7 +83,7 @@ use row::Row;
 use served::{Changed, Served};
 use sqlx::sqlite::SqlitePool;
 use sqlx::{AssertSqlSafe, Executor};
-use stats::{Counters, Recorder};
+use stats::Counters;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError};
@@ -106,7 +106,6 @@ pub struct SqliteBackend {
     displaced: AtomicBool,
     clock: Arc<dyn Clock>,
     counters: Arc<Counters>,
-    recorder: Arc<Recorder>,
     path: PathBuf,
     path_text: String,
     lock: std::sync::Mutex<Option<FileLock>>,
@@ -128,18 +127,11 @@ impl SqliteBackend {
     /// when it cannot be opened.
     pub async fn open(options: SqliteOptions, clock: Arc<dyn Clock>) -> StoreResult<Self> {
         let counters = Arc::<Counters>::default();
-        let recorder = Arc::<Recorder>::default();
-        let opened = open::open(&options, &counters, &recorder).await?;
-        Ok(Self::of(opened, &options, clock, counters, recorder))
+        let opened = open::open(&options, &counters).await?;
+        Ok(Self::of(opened, &options, clock, counters))
     }
 
-    fn of(
-        opened: open::Opened,
-        options: &SqliteOptions,
-        clock: Arc<dyn Clock>,
-        counters: Arc<Counters>,
-        recorder: Arc<Recorder>,
-    ) -> Self {
+    fn of(opened: open::Opened, options: &SqliteOptions, clock: Arc<dyn Clock>, counters: Arc<Counters>) -> Self {
         let wal = Arc::new(Wal::of(&opened.path, opened.lock.database(), &opened.served, opened.copying, options));
         let writer = Arc::new(Mutex::new(opened.writer));
         let patience = opened.readers.options().get_acquire_timeout();
@@ -154,7 +146,6 @@ impl SqliteBackend {
             displaced: AtomicBool::new(false),
             clock,
             counters,
-            recorder,
             path_text: opened.path.display().to_string(),
             path: opened.path,
             lock: std::sync::Mutex::new(Some(opened.lock)),
@@ -187,16 +178,6 @@ impl SqliteBackend {
     /// Returns the counters of the writing connection.
     pub fn stats(&self) -> Stats {
         self.counters.read()
-    }
-
-    /// Starts or stops keeping the statements of write transactions.
-    pub fn record_statements(&self, on: bool) {
-        self.recorder.switch(on);
-    }
-
-    /// Takes the write transactions recorded so far.
-    pub fn take_recorded(&self) -> Vec<RecordedTransaction> {
-        self.recorder.take()
     }
 
     /// The log's size on the disk.

@@ -7,7 +7,7 @@ use crate::options::{SqliteOptions, Synchronous};
 use crate::paths::{beside, connecting, resolved};
 use crate::schema::MIGRATIONS;
 use crate::served::Served;
-use crate::stats::{Counters, Recorder};
+use crate::stats::Counters;
 use crate::wal;
 use crate::writer::Writer;
 use crate::{errors, place, room};
@@ -40,11 +40,7 @@ pub(crate) struct Opened {
 }
 
 /// Opens the file, making it when it is missing.
-pub(crate) async fn open(
-    options: &SqliteOptions,
-    counters: &Arc<Counters>,
-    recorder: &Arc<Recorder>,
-) -> StoreResult<Opened> {
+pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> StoreResult<Opened> {
     let path = resolved(&options.path);
     if let Some(obstacle) = place::obstacle(path.as_ref().unwrap_or(&options.path)) {
         return Err(obstacle.into());
@@ -62,7 +58,7 @@ pub(crate) async fn open(
             _ => room::explain(&path, &error, StoreError::refused(text), true),
         }
     };
-    let writer = Writer::connect(&path, writing(options, &path), Arc::clone(counters), Arc::clone(recorder));
+    let writer = Writer::connect(&path, writing(options, &path), Arc::clone(counters));
     let mut writer = writer.await.map_err(cannot)?;
     // This makes the log, and keeps other programs from writing to it meanwhile.
     writer.run_plain("BEGIN IMMEDIATE").await?;

@@ -1,4 +1,4 @@
-//! Counters for benches, and the record of write transactions they replay.
+//! Counters for benches and tests.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -47,27 +47,3 @@ impl Counters {
         }
     }
 }
-
-/// A bound value, as it was sent.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RecordedValue {
-    /// Nothing.
-    Null,
-    /// A number.
-    Int(i64),
-    /// Text.
-    Text(String),
-    /// Bytes.
-    Blob(Vec<u8>),
-}
-
-/// The statements of one committed write transaction as they were sent, from
-/// `BEGIN` to `COMMIT`. An entry may hold several statements, whose values
-/// follow each other.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecordedTransaction {
-    /// Text and values.
-    pub statements: Vec<(String, Vec<RecordedValue>)>,
-}
-
-pub(crate) type Recorder = leasehold_backend::sql::Recorder<RecordedTransaction>;

@@ -16,7 +16,7 @@
 
 use crate::binds::Binds;
 use crate::row::Row;
-use crate::stats::{Counters, RecordedTransaction, Recorder};
+use crate::stats::Counters;
 use crate::texts::{Kind, ROWS_MAX, Shape, Texts, Wholes, size_for};
 use crate::{errors, room};
 use futures::TryStreamExt;
@@ -73,8 +73,6 @@ pub(crate) struct Writer {
     pub(crate) texts: Texts,
     pub(crate) wholes: Wholes,
     counters: Arc<Counters>,
-    recorder: Arc<Recorder>,
-    recorded: RecordedTransaction,
 }
 
 impl Writer {
@@ -83,7 +81,6 @@ impl Writer {
         path: &Path,
         options: SqliteConnectOptions,
         counters: Arc<Counters>,
-        recorder: Arc<Recorder>,
     ) -> Result<Self, sqlx::Error> {
         let connection = options.connect().await?;
         Ok(Self {
@@ -95,8 +92,6 @@ impl Writer {
             texts: Texts::default(),
             wholes: Wholes::default(),
             counters,
-            recorder,
-            recorded: RecordedTransaction::default(),
         })
     }
 
@@ -117,11 +112,6 @@ impl Writer {
             self.wholes = Wholes::default();
         }
         Ok(())
-    }
-
-    /// Returns true if transactions are being recorded.
-    pub(crate) fn is_recording(&self) -> bool {
-        self.recorder.is_on()
     }
 
     /// Runs one trip of a transaction, which it may open or commit. A failure
@@ -174,11 +164,10 @@ impl Writer {
 
     async fn try_trip(&mut self, step: Step, commits: bool) -> Result<Vec<Answer>, Failed> {
         self.open = true;
-        let (answers, failure) = self.send(step, true).await;
+        let (answers, failure) = self.send(step).await;
         let Some(error) = failure else {
             if commits {
                 self.open = false;
-                self.hand_over_recording();
             }
             return Ok(answers);
         };
@@ -201,7 +190,7 @@ impl Writer {
     /// Runs a statement that must stand outside a transaction and writes no
     /// record.
     pub(crate) async fn run_outside(&mut self, sql: impl Into<Arc<str>>) -> StoreResult<Vec<Answer>> {
-        let (answers, failure) = self.send(Step::new(sql, Binds::default()), false).await;
+        let (answers, failure) = self.send(Step::new(sql, Binds::default())).await;
         match failure {
             None => Ok(answers),
             Some(error) => Err(errors::of_read(error.source)),
@@ -221,15 +210,12 @@ impl Writer {
         self.closed
     }
 
-    async fn send(&mut self, step: Step, records: bool) -> (Vec<Answer>, Option<SentError>) {
+    async fn send(&mut self, step: Step) -> (Vec<Answer>, Option<SentError>) {
         let Some(connection) = self.connection.as_mut() else {
             return (Vec::new(), Some(SentError { sql: step.sql, source: sqlx::Error::WorkerCrashed }));
         };
         Counters::add(&self.counters.bytes_bound, step.binds.bytes_bound());
         Counters::add(&self.counters.round_trips, 1);
-        if records && self.recorder.is_on() {
-            self.recorded.statements.push((step.sql.as_ref().to_owned(), step.binds.recorded()));
-        }
         let args = match step.binds.finish() {
             Ok(args) => args,
             Err(source) => return (Vec::new(), Some(SentError { sql: step.sql, source })),
@@ -256,7 +242,6 @@ impl Writer {
     /// Ends an open transaction without effect. False when the connection did
     /// not take it and was replaced.
     pub(crate) async fn roll_back(&mut self) -> bool {
-        self.recorded.statements.clear();
         let Some(connection) = self.connection.as_mut() else {
             self.open = false;
             return false;
@@ -275,13 +260,6 @@ impl Writer {
             drop(connection.close().await);
         }
         clean
-    }
-
-    fn hand_over_recording(&mut self) {
-        let recorded = std::mem::take(&mut self.recorded);
-        if self.recorder.is_on() && !recorded.statements.is_empty() {
-            self.recorder.push(recorded);
-        }
     }
 
     /// Cuts rows into statements of a shape.

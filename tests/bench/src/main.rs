@@ -8,7 +8,6 @@
 
 mod actors;
 mod admission;
-mod cancel;
 mod children;
 mod cluster;
 mod crew;
@@ -16,9 +15,8 @@ mod embedded;
 mod fair;
 mod fill;
 mod flow;
-mod history;
 mod idle;
-mod inbox;
+mod idle_memory;
 mod journal;
 mod keys;
 mod lanes;
@@ -27,7 +25,6 @@ mod machine;
 mod migrate;
 mod options;
 mod peers;
-mod policies;
 mod reads;
 mod remote;
 mod requests;
@@ -45,11 +42,8 @@ mod streams;
 mod subscribe;
 mod summary;
 mod suspend;
-mod suspended;
 mod throughput;
-mod timers;
 mod verify;
-mod waiting;
 
 use clap::Parser;
 use leasehold_proofs::report;
@@ -97,26 +91,21 @@ async fn run(options: Options) -> BenchResult<()> {
         Command::Throughput(args) => throughput::run(args).await,
         Command::Embedded(args) => Box::pin(embedded::run(args)).await,
         Command::Remote(args) => remote::run(args).await,
-        Command::Policies(args) => policies::run(args).await,
         Command::Peers(args) => Box::pin(peers::run(args)).await,
         Command::Requests(args) => Box::pin(requests::run(args)).await,
         Command::Latency(args) => latency::run(args).await,
         Command::Lanes(args) => lanes::run(args).await,
         Command::Subscribe(args) => subscribe::run(args).await,
         Command::Idle(args) => idle::run(args).await,
-        Command::Timers(args) => timers::run(args).await,
-        Command::History(args) => history::run(args).await,
         Command::Migrate(args) => Box::pin(migrate::run(args)).await,
         Command::Retention(args) => retention::run(args).await,
         Command::Steady(args) => Box::pin(steady::run(args)).await,
         Command::Reads(args) => Box::pin(reads::run(args)).await,
         Command::Shards(args) => Box::pin(shards::run(args)).await,
         Command::Search(args) => search::run(args).await,
-        Command::Inbox(args) => inbox::run(args).await,
         Command::Flow(args) => flow::run(args).await,
         Command::Streams(args) => streams::run(args).await,
         Command::Admission(args) => admission::run(args).await,
-        Command::Cancel(args) => cancel::run(args).await,
         Command::Steps(args) => steps::run(args).await,
         Command::Journal(args) => journal::run(args).await,
         Command::Children(args) => children::run(args).await,
@@ -127,10 +116,7 @@ async fn run(options: Options) -> BenchResult<()> {
         Command::Spread(args) => Box::pin(spread::run(args)).await,
         Command::Fair(args) => Box::pin(fair::run(args)).await,
         Command::Suspend(args) => suspend::run(args).await,
-        Command::Suspended(args) => suspended::run(args),
-        Command::SuspendedNode(args) => suspended::node(args).await,
         Command::Cluster(command) => Box::pin(cluster::run(command)).await,
-        Command::Waiting(args) => waiting::run(args),
-        Command::WaitingNode(args) => waiting::node(args).await,
+        Command::IdleMemory(args) => idle_memory::run(args).await,
     }
 }

@@ -21,8 +21,6 @@ pub(super) enum Command {
     Embedded(super::embedded::Args),
     /// Drain with a worker over HTTP, beside a fleet in the node.
     Remote(Remote),
-    /// Bulk submit over HTTP with retries and a timeout, beside one without a policy.
-    Policies(Policies),
     /// Leasehold beside other queues and workflow engines, which it installs.
     Peers(super::peers::Args),
     /// The requests, commits and rows that the SDKs of Node, Python and Rust cause with their defaults.
@@ -35,10 +33,6 @@ pub(super) enum Command {
     Idle(Idle),
     /// The first claim of a second lane beside a flooded one.
     Lanes(Lanes),
-    /// Delays that fall due one after the other.
-    Timers(Timers),
-    /// A drain beside a million ended and many delayed executions.
-    History(History),
     /// Moves a small and a large store through SQLite, PostgreSQL and Valkey.
     Migrate(super::migrate::Args),
     /// Searches and a drain beside few and beside many ended executions.
@@ -51,12 +45,8 @@ pub(super) enum Command {
     Reads(super::reads::Args),
     /// A drain on three primaries of a Valkey Cluster beside one server, each limited to the same rate.
     Shards(super::shards::Args),
-    /// Commit of a transactional create to handler start.
-    Inbox(Inbox),
     /// Whole flows of one shape: how many per second, and how long one takes.
     Flow(Flow),
-    /// The cancellation of a flow whose members all run.
-    Cancel(Cancel),
     /// The memory of many tails, and the lag of one.
     Streams(Streams),
     /// Drains under limits that do not bind.
@@ -81,17 +71,9 @@ pub(super) enum Command {
     Fair(super::fair::Args),
     /// Suspend, signal, resume and complete.
     Suspend(Suspend),
-    /// Resident memory with suspended executions at rest, and one deadline that
-    /// wakes many of them.
-    Suspended(Suspended),
-    /// One process of `suspended`.
+    /// The child process in which `idle-actors` measures memory.
     #[command(hide = true)]
-    SuspendedNode(SuspendedNode),
-    /// Resident memory with delayed executions at rest.
-    Waiting(Waiting),
-    /// One process of `waiting`.
-    #[command(hide = true)]
-    WaitingNode(WaitingNode),
+    IdleMemory(super::idle_memory::Args),
     #[command(flatten)]
     Cluster(super::cluster::Command),
 }
@@ -153,7 +135,7 @@ pub(super) struct Throughput {
     /// Alternating rounds of raw writes and engine.
     #[arg(long, default_value_t = 5)]
     pub(super) rounds: usize,
-    /// Only submit and drain, for a profiler: no raw figures, no recording.
+    /// Only submit and drain, for a profiler: no raw figures.
     #[arg(long)]
     pub(super) drain_only: bool,
 }
@@ -177,18 +159,6 @@ pub(super) struct Remote {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Policies {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Executions of either side in a round, rounded up to whole calls.
-    #[arg(long, default_value = "20000")]
-    pub(super) executions: std::num::NonZeroUsize,
-    /// Alternating rounds of the two sides.
-    #[arg(long, default_value_t = 5)]
-    pub(super) rounds: usize,
-}
-
-#[derive(Debug, Args)]
 pub(super) struct Latency {
     #[command(flatten)]
     pub(super) common: Common,
@@ -202,57 +172,6 @@ pub(super) struct Idle {
     #[command(flatten)]
     pub(super) common: Common,
     /// Duration of the measurement, in seconds.
-    #[arg(long, default_value_t = 30)]
-    pub(super) seconds: u64,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Timers {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// For so long delays fall due.
-    #[arg(long, default_value_t = 10)]
-    pub(super) seconds: u64,
-    /// Slots.
-    #[arg(long, default_value_t = 256)]
-    pub(super) workers: u32,
-    /// Executions of the drain that the rate is taken from.
-    #[arg(long, default_value_t = 10_000)]
-    pub(super) executions: usize,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct History {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Ended executions in the full store.
-    #[arg(long, default_value_t = 1_000_000)]
-    pub(super) ended: usize,
-    /// Delayed executions in the full store.
-    #[arg(long, default_value_t = 200_000)]
-    pub(super) delayed: usize,
-    /// Executions of each drain.
-    #[arg(long, default_value_t = 20_000)]
-    pub(super) executions: usize,
-    /// Slots.
-    #[arg(long, default_value_t = 256)]
-    pub(super) workers: u32,
-    /// Alternating rounds of the empty and the full store.
-    #[arg(long, default_value_t = 5)]
-    pub(super) rounds: usize,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Inbox {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Announced creates, one after the other.
-    #[arg(long, default_value_t = 500)]
-    pub(super) executions: usize,
-    /// Creates without a word, evenly over the seconds.
-    #[arg(long, default_value_t = 300)]
-    pub(super) unannounced: usize,
-    /// For so long creates without a word come.
     #[arg(long, default_value_t = 30)]
     pub(super) seconds: u64,
 }
@@ -310,18 +229,6 @@ pub(super) struct Flow {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Cancel {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Number of members in the flow.
-    #[arg(long, default_value_t = 1000)]
-    pub(super) members: usize,
-    /// Number of flows, run one at a time.
-    #[arg(long, default_value_t = 5)]
-    pub(super) rounds: usize,
-}
-
-#[derive(Debug, Args)]
 pub(super) struct Suspend {
     #[command(flatten)]
     pub(super) common: Common,
@@ -331,54 +238,6 @@ pub(super) struct Suspend {
     /// Slots.
     #[arg(long, default_value_t = 64)]
     pub(super) at_once: u32,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Suspended {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Numbers of suspended executions; each is measured in separate processes.
-    #[arg(long, value_delimiter = ',', default_values_t = [0, 1_000_000])]
-    pub(super) counts: Vec<usize>,
-    /// Number of suspended executions that one deadline wakes.
-    #[arg(long, default_value_t = 100_000)]
-    pub(super) woken: usize,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct SuspendedNode {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Number of executions to suspend before measuring memory; 0 to wake those already in the file.
-    #[arg(long)]
-    pub(super) submit: usize,
-    /// Number of executions that the deadline wakes.
-    #[arg(long)]
-    pub(super) woken: usize,
-    /// The database.
-    #[arg(long)]
-    pub(super) file: PathBuf,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Waiting {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Numbers of delayed executions; each is measured in a separate process.
-    #[arg(long, value_delimiter = ',', default_values_t = [0, 100_000, 1_000_000])]
-    pub(super) counts: Vec<usize>,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct WaitingNode {
-    #[command(flatten)]
-    pub(super) common: Common,
-    /// Number of executions to submit before measuring memory.
-    #[arg(long)]
-    pub(super) submit: usize,
-    /// The database.
-    #[arg(long)]
-    pub(super) file: PathBuf,
 }
 
 #[derive(Debug, Args)]

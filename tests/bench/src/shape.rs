@@ -85,7 +85,7 @@ impl Declarer<'_> {
     }
 
     /// A flow of so many nodes without a dependency.
-    pub(super) fn nodes(&self, count: usize, kind: impl Fn(usize) -> &'static str) -> FlowSpec {
+    fn nodes(&self, count: usize, kind: impl Fn(usize) -> &'static str) -> FlowSpec {
         let flow_id = FlowId::from_uuid(self.env.new_flows.place(self.entropy.ordered_uuid(self.env.time.now().0)));
         let partition = self.env.options.partitions.of_flow(flow_id);
         let namespace = Namespace::new("bench");

@@ -1,16 +1,13 @@
 //! `bench throughput`: submit, then drain, beside raw writes.
 //!
-//! A round is: the raw limits of the disk or server, then on a new store
-//! submit half of the executions singly (256 callers) and half in bulk (4
-//! callers, 500 per call), drain them with W slots, check the store, and
-//! replay the drain without the engine. Rounds alternate so that a disk that
-//! changes its mind does so for both sides; every figure is the median of the
-//! rounds, a ratio the median of the rounds' ratios.
+//! A round is: the raw limits of the disk or server, then on a new store submit half of the executions singly (256
+//! callers) and half in bulk (4 callers, 500 per call), drain them with W slots, and check the store. Rounds
+//! alternate so that a disk that changes its mind does so for both sides; every figure is the median of the rounds, a
+//! ratio the median of the rounds' ratios.
 //!
-//! The drain runs from the start of the worker until the last completion is
-//! durable, while its statements are recorded. A task's time runs from the
-//! decision to claim it to the decision to complete it, as the events of the
-//! store tell it, in whole milliseconds of partition time.
+//! The drain runs from the start of the worker until the last completion is durable. A task's time runs from the
+//! decision to claim it to the decision to complete it, as the events of the store tell it, in whole milliseconds of
+//! partition time.
 
 use super::options::Throughput;
 use super::report::Report;
@@ -24,7 +21,6 @@ use serde_json::json;
 #[derive(Debug)]
 struct Round {
     raw: RawRates,
-    replay: Option<f64>,
     submit: f64,
     bulk: f64,
     drain: f64,
@@ -37,9 +33,8 @@ impl Round {
     fn told(&self) -> String {
         let of = |name, value: Option<f64>| value.map(|value| format!(", {name} {value:.0}/s")).unwrap_or_default();
         format!(
-            "drain {:.0}/s{}, single {:.0}/s{}, submit {:.0}/s, bulk {:.0}/s, load {}",
+            "drain {:.0}/s, single {:.0}/s{}, submit {:.0}/s, bulk {:.0}/s, load {}",
             self.drain,
-            of("replay", self.replay),
             self.raw.single,
             of("batch rows", self.raw.batch_rows),
             self.submit,
@@ -89,20 +84,16 @@ pub(super) async fn run(args: &Throughput) -> BenchResult<()> {
 
 async fn round(place: &dyn Place, executions: usize, workers: u32, prefetch: u32) -> BenchResult<Round> {
     let raw = place.raw_rates().await?;
-    let mut rig = Rig::fresh(place).await?;
+    let rig = Rig::fresh(place).await?;
     let submit = rig.submit_singly(executions / 2).await?;
     let bulk = rig.submit_in_bulk(executions / 2).await?;
-    rig.store.record().await?;
     let before = rig.store.counts().await?;
     let drain = rig.drain_with(executions, workers, prefetch).await?;
-    rig.store.stop_recording();
     let counts = rig.store.counts().await?.since(before);
     let took = verify::all_ended_once(&*rig.backend, rig.partitions(), executions, 0).await?;
-    let mut store = rig.close().await;
-    let replay = store.replay(executions).await?;
-    store.remove().await?;
+    rig.remove().await?;
     let (task_p50, task_p99) = (median(&took), percentile(&took, 0.99));
-    Ok(Round { raw, replay, submit, bulk, drain, task_p50, task_p99, counts })
+    Ok(Round { raw, submit, bulk, drain, task_p50, task_p99, counts })
 }
 
 /// Rows, and members of sorted sets, of a drain that is not timed.
@@ -171,8 +162,6 @@ fn add(report: &mut Report, rounds: &[Round], rows: (f64, Option<f64>), executio
         ("server_cpu_us_per_execution", maybe(&|round| Some(round.counts.server_cpu_us? / each)), "us"),
         ("raw_single_per_s", of(|round| round.raw.single), "1/s"),
         ("raw_batch_rows_per_s", maybe(&|round| round.raw.batch_rows), "1/s"),
-        ("raw_replay_per_s", maybe(&|round| round.replay), "1/s"),
-        ("drain_by_replay", maybe(&|round| Some(round.drain / round.replay?)), "ratio"),
         ("drain_by_single", of(|round| round.drain / round.raw.single), "ratio"),
         ("bulk_by_single", of(|round| round.bulk / round.raw.single), "ratio"),
         ("bulk_by_batch", maybe(&|round| Some(round.bulk / round.raw.batch_rows?)), "ratio"),

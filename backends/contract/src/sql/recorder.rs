@@ -1,4 +1,4 @@
-//! Records commits, which benches replay.
+//! Records commits, so that tests can inspect them.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};

@@ -5,7 +5,7 @@
 
 use super::rows::number;
 use crate::binds::Binds;
-use leasehold_backend::{Acknowledged, Batch, Part, StoreResult};
+use leasehold_backend::{Acknowledged, Batch, StoreResult};
 use leasehold_core::partition::Partition;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,12 +47,6 @@ pub(super) struct Advance<'b> {
 }
 
 impl Advance<'_> {
-    /// Counts the events that the batch appends, excluding refused parts.
-    pub(super) fn events(&self) -> usize {
-        let stays = |part: &&Part| !self.refused.contains(&part.expected.partition);
-        self.batch.parts.iter().filter(stays).map(|part| part.changes.events.len()).sum()
-    }
-
     /// Returns a name for the statement, and its opening.
     pub(super) const fn opening(&self) -> (&'static str, &'static str) {
         if self.reached.is_some() { ("commit", ADVANCE) } else { ("commit of a node", ADVANCE_NODE) }

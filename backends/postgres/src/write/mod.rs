@@ -174,11 +174,7 @@ async fn send(store: &PostgresBackend, advance: &Advance<'_>, rows: &Rows) -> St
     let text = store.texts().made_of(name, shape.number(), || shape.template(opening));
     let mut binds = Binds::for_commit();
     shape.bind(advance, rows, &mut binds)?;
-    let copy = store.recorder().is_on().then(|| RecordedCommit {
-        text: text.clone(),
-        arguments: binds.arguments().clone(),
-        events: advance.events(),
-    });
+    let copy = store.recorder().is_on().then(|| RecordedCommit { text: text.clone() });
     store.write_batch(text, binds).await?;
     if let Some(copy) = copy {
         store.recorder().push(copy);

@@ -28,8 +28,7 @@ const EXPECT_CHANGES: &str = concat!("; ", unexpected!(), " WHERE changes() <> ?
 /// when it has to go trip by trip: nothing of it has happened.
 pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option<Rows>) -> StoreResult<bool> {
     let Some(kind) = rows.as_ref().and_then(|rows| kind(batch, rows)) else { return Ok(false) };
-    // A recording is replayed on connections that expect nothing.
-    if writer.is_recording() || !writer.wholes.note(&kind) {
+    if !writer.wholes.note(&kind) {
         return Ok(false);
     }
     let Some(rows) = rows.take() else { return Ok(false) };

@@ -3,7 +3,7 @@
 mod commits;
 mod inbox;
 mod opening;
-mod recording;
 mod records;
 mod suite;
 mod support;
+mod wal_size;

@@ -7,7 +7,7 @@ use super::tally::{self, ADD, ADD_TOMORROW_TOO, Tally};
 use crate::options::Common;
 use crate::report::Report;
 use crate::rig::Rig;
-use crate::{BenchResult, idle, machine, stores, waiting};
+use crate::{BenchResult, idle, idle_memory, stores};
 use futures::future::try_join_all;
 use leasehold_core::record::KeptKind;
 use leasehold_sdk::DurableActor;
@@ -62,9 +62,11 @@ pub(crate) async fn run(args: &Args) -> BenchResult<()> {
     tally::verify(&rig, "0", 1).await?;
 
     let cache_mib = rig.node.engine().env().options.cache_bytes >> 20;
-    let (full, empty, dir) = (rig.close().await, empty.close().await, machine::durable_folder(&args.common)?);
+    let full = rig.close().await;
+    let empty = empty.close().await;
     if let Some((full, empty)) = full.file().zip(empty.file()) {
-        let (with, without) = (waiting::child(&dir, &full, 0)?, waiting::child(&dir, &empty, 0)?);
+        let with = idle_memory::measure(&full)?;
+        let without = idle_memory::measure(&empty)?;
         report.add("rss_mib", with, "MiB", &[("actors", json!(count))]);
         report.add("rss_over_empty_mib", with - without, "MiB", &[("aim", json!(cache_mib))]);
     }

@@ -17,7 +17,6 @@ use super::options::{BackendName, Common};
 use super::{BenchResult, machine};
 use async_trait::async_trait;
 use leasehold_backend::{Backend, Clock};
-use leasehold_core::command::CreateExecution;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -110,17 +109,6 @@ pub(super) trait Store: Send + Sync {
     /// server.
     fn server_cpu_us(&self) -> BenchResult<Option<f64>>;
 
-    /// Copies the data and records from now on what commits write, for
-    /// [`Store::replay`]. The node must be idle.
-    async fn record(&mut self) -> BenchResult<()>;
-
-    /// Stops recording.
-    fn stop_recording(&mut self);
-
-    /// Writes what was recorded to the copy, without the engine; executions
-    /// per second. None where the store has no replay.
-    async fn replay(&mut self, executions: usize) -> BenchResult<Option<f64>>;
-
     /// Makes the store count rows, where it does so only on demand.
     async fn count_rows(&mut self) -> BenchResult<()>;
 
@@ -134,22 +122,8 @@ pub(super) trait Store: Send + Sync {
     /// Returns the size of the tables with their indexes, of the file after a checkpoint, or of the memory in use.
     async fn live_bytes(&self) -> BenchResult<f64>;
 
-    /// Someone who writes to the inbox; none where there is no inbox.
-    async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>>;
-
     /// Removes it. What was opened must be closed.
     async fn remove(self: Box<Self>) -> BenchResult<()>;
-}
-
-/// An application with a connection of its own.
-#[async_trait]
-pub(super) trait Outsider: Send {
-    /// Creates an execution in a transaction of its own. Returns, when that has
-    /// committed, the moment of the clock when the commit was asked for.
-    async fn create(&mut self, create: &CreateExecution, clock: &dyn Clock) -> BenchResult<Duration>;
-
-    /// Closes the connection.
-    async fn close(self: Box<Self>) -> BenchResult<()>;
 }
 
 /// Makes the place of a bench, with the server where one is needed.

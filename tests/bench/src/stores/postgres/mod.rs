@@ -1,16 +1,13 @@
 //! PostgreSQL: databases on a private server with its durable defaults.
 
 mod raw;
-mod replay;
 
-use super::{Activity, Check, Counts, Meter, Outsider, Place, RawCommits, RawRates, Store, Tally};
+use super::{Activity, Check, Counts, Meter, Place, RawCommits, RawRates, Store, Tally};
 use crate::{BenchResult, machine};
 use async_trait::async_trait;
 use leasehold::PostgresOptions;
 use leasehold_backend::{Backend, Clock, SystemClock};
-use leasehold_core::command::CreateExecution;
-use leasehold_core::partition::PartitionConfig;
-use leasehold_postgres::{PostgresBackend, RecordedCommit};
+use leasehold_postgres::PostgresBackend;
 use leasehold_services::{Postgres, PostgresConfig};
 use sqlx::postgres::PgConnection;
 use sqlx::{AssertSqlSafe, Connection, Executor};
@@ -109,9 +106,7 @@ impl Place for Server {
             postgres: Arc::clone(&self.postgres),
             name: format!("bench_{number}"),
             far: self.far.clone(),
-            copy: None,
             backend: None,
-            recorded: Vec::new(),
         };
         database.maintain(format!("CREATE DATABASE {}", database.name)).await?;
         Ok(Box::new(database))
@@ -123,9 +118,7 @@ struct Database {
     postgres: Arc<Postgres>,
     name: String,
     far: String,
-    copy: Option<String>,
     backend: Option<Arc<PostgresBackend>>,
-    recorded: Vec<RecordedCommit>,
 }
 
 impl Database {
@@ -209,28 +202,6 @@ impl Store for Database {
         machine::cpu_us_of(pids[0], &pids[1..]).map(Some)
     }
 
-    async fn record(&mut self) -> BenchResult<()> {
-        let copy = format!("{}_copy", self.name);
-        self.maintain(format!("CREATE DATABASE {copy}")).await?;
-        replay::copy(&self.url(), &self.postgres.url_of(&copy), &PartitionConfig::default()).await?;
-        self.copy = Some(copy);
-        self.backend()?.record_commits(true);
-        Ok(())
-    }
-
-    fn stop_recording(&mut self) {
-        if let Some(backend) = &self.backend {
-            backend.record_commits(false);
-            self.recorded = backend.take_recorded();
-        }
-    }
-
-    async fn replay(&mut self, executions: usize) -> BenchResult<Option<f64>> {
-        let copy = self.copy.as_deref().ok_or("there is no copy to replay on")?;
-        let recorded = std::mem::take(&mut self.recorded);
-        replay::run(&self.postgres.url_of(copy), recorded, executions).await.map(Some)
-    }
-
     async fn count_rows(&mut self) -> BenchResult<()> {
         // The server always counts, but vacuum would add its own transactions and log records.
         let sql = "DO $$ DECLARE one regclass; BEGIN FOR one IN SELECT relid FROM pg_stat_user_tables LOOP \
@@ -278,33 +249,7 @@ impl Store for Database {
         Ok(bytes)
     }
 
-    async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>> {
-        Ok(Some(Box::new(Application { connection: PgConnection::connect(&self.url()).await? })))
-    }
-
     async fn remove(self: Box<Self>) -> BenchResult<()> {
-        for name in self.copy.iter().chain([&self.name]) {
-            self.maintain(format!("DROP DATABASE {name} WITH (FORCE)")).await?;
-        }
-        Ok(())
-    }
-}
-
-struct Application {
-    connection: PgConnection,
-}
-
-#[async_trait]
-impl Outsider for Application {
-    async fn create(&mut self, create: &CreateExecution, clock: &dyn Clock) -> BenchResult<Duration> {
-        let mut transaction = self.connection.begin().await?;
-        leasehold_postgres::inbox::create(&mut transaction, SCHEMA, create).await?;
-        let asked = clock.monotonic();
-        transaction.commit().await?;
-        Ok(asked)
-    }
-
-    async fn close(self: Box<Self>) -> BenchResult<()> {
-        Ok(self.connection.close().await?)
+        self.maintain(format!("DROP DATABASE {} WITH (FORCE)", self.name)).await
     }
 }

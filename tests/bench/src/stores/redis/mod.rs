@@ -4,7 +4,7 @@
 mod info;
 mod raw;
 
-use super::{Activity, Check, Counts, Meter, Outsider, Place, RawCommits, RawRates, Store, Tally};
+use super::{Activity, Check, Counts, Meter, Place, RawCommits, RawRates, Store, Tally};
 use crate::{BenchResult, machine};
 use async_trait::async_trait;
 use info::Info;
@@ -182,16 +182,6 @@ impl Store for Keyspace {
         machine::cpu_us_of(self.server.pid(), &[]).map(Some)
     }
 
-    async fn record(&mut self) -> BenchResult<()> {
-        Ok(())
-    }
-
-    fn stop_recording(&mut self) {}
-
-    async fn replay(&mut self, _: usize) -> BenchResult<Option<f64>> {
-        Ok(None)
-    }
-
     async fn count_rows(&mut self) -> BenchResult<()> {
         // The server always does.
         Ok(())
@@ -220,10 +210,6 @@ impl Store for Keyspace {
 
     async fn live_bytes(&self) -> BenchResult<f64> {
         self.info().await?.number("used_memory")
-    }
-
-    async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>> {
-        Ok(None)
     }
 
     async fn remove(self: Box<Self>) -> BenchResult<()> {

@@ -1,17 +1,14 @@
 //! SQLite: files in a folder on a disk.
 
 mod raw;
-mod replay;
 
-use super::{Activity, Check, Counts, Meter, Outsider, Place, RawCommits, RawRates, Store, Tally};
+use super::{Activity, Check, Counts, Meter, Place, RawCommits, RawRates, Store, Tally};
 use crate::{BenchResult, machine};
 use async_trait::async_trait;
 use leasehold::SqliteOptions;
-use leasehold_backend::{Backend, Clock};
-use leasehold_core::command::CreateExecution;
-use leasehold_sqlite::{RecordedTransaction, SqliteBackend};
+use leasehold_backend::{Backend, Clock, SystemClock};
+use leasehold_sqlite::SqliteBackend;
 use raw::Raw;
-use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Connection};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,6 +20,10 @@ const RAW_SINGLES: usize = 2000;
 
 /// Raw transactions of a hundred rows.
 const RAW_BATCHES: usize = 100;
+
+/// Number of tries to empty the log, and the pause between two tries.
+const CHECKPOINT_TRIES: u32 = 100;
+const CHECKPOINT_PAUSE: Duration = Duration::from_millis(20);
 
 /// The tables whose rows are counted.
 const TABLES: [&str; 8] = ["executions", "blobs", "blob_rows", "attempts", "idempotency", "lanes", "events", "kept"];
@@ -69,7 +70,7 @@ impl Place for Files {
 
     async fn fresh(&self) -> BenchResult<Box<dyn Store>> {
         let folder = tempfile::tempdir_in(self.folder.path())?;
-        Ok(Box::new(File { folder, backend: None, recorded: Vec::new() }))
+        Ok(Box::new(File { folder, backend: None }))
     }
 }
 
@@ -93,16 +94,11 @@ impl RawCommits for Singles {
 struct File {
     folder: TempDir,
     backend: Option<Arc<SqliteBackend>>,
-    recorded: Vec<RecordedTransaction>,
 }
 
 impl File {
     fn path(&self) -> PathBuf {
         self.folder.path().join("node.db")
-    }
-
-    fn copy(&self) -> PathBuf {
-        self.folder.path().join("copy.db")
     }
 
     fn backend(&self) -> BenchResult<&SqliteBackend> {
@@ -162,24 +158,6 @@ impl Store for File {
         Ok(None)
     }
 
-    async fn record(&mut self) -> BenchResult<()> {
-        replay::copy(&self.path(), &self.copy()).await?;
-        self.backend()?.record_statements(true);
-        Ok(())
-    }
-
-    fn stop_recording(&mut self) {
-        if let Some(backend) = &self.backend {
-            backend.record_statements(false);
-            self.recorded = backend.take_recorded();
-        }
-    }
-
-    async fn replay(&mut self, executions: usize) -> BenchResult<Option<f64>> {
-        let recorded = std::mem::take(&mut self.recorded);
-        replay::run(&self.copy(), recorded, executions).await.map(Some)
-    }
-
     async fn count_rows(&mut self) -> BenchResult<()> {
         let mut connection = raw::connect(&self.path()).await?;
         let mut texts = vec![
@@ -207,7 +185,16 @@ impl Store for File {
     }
 
     async fn rest(&self) -> BenchResult<()> {
-        replay::checkpoint(&self.path()).await
+        let mut connection = raw::connect(&self.path()).await?;
+        for _ in 0..CHECKPOINT_TRIES {
+            let busy: i64 = sqlx::query_scalar("PRAGMA wal_checkpoint(TRUNCATE)").fetch_one(&mut connection).await?;
+            if busy == 0 {
+                return Ok(connection.close().await?);
+            }
+            // tidy: sleep because SQLite does not wait for a checkpoint that another connection is running
+            SystemClock::default().sleep(CHECKPOINT_PAUSE).await;
+        }
+        Err("the log could not be emptied".into())
     }
 
     async fn live_bytes(&self) -> BenchResult<f64> {
@@ -219,30 +206,7 @@ impl Store for File {
         Ok(bytes as f64)
     }
 
-    async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>> {
-        Ok(Some(Box::new(Application { connection: raw::connect(&self.path()).await? })))
-    }
-
     async fn remove(self: Box<Self>) -> BenchResult<()> {
         Ok(self.folder.close()?)
-    }
-}
-
-struct Application {
-    connection: SqliteConnection,
-}
-
-#[async_trait]
-impl Outsider for Application {
-    async fn create(&mut self, create: &CreateExecution, clock: &dyn Clock) -> BenchResult<Duration> {
-        let mut transaction = self.connection.begin_with("BEGIN IMMEDIATE").await?;
-        leasehold_sqlite::inbox::create(&mut transaction, create).await?;
-        let asked = clock.monotonic();
-        transaction.commit().await?;
-        Ok(asked)
-    }
-
-    async fn close(self: Box<Self>) -> BenchResult<()> {
-        Ok(self.connection.close().await?)
     }
 }

@@ -1,60 +1,10 @@
-//! Counters, the log's size, and transactions kept for benches.
+//! The size of the write-ahead log.
 
-use crate::support::{engine, engine_with, options, raw_options};
+use crate::support::{engine_with, options, raw_options};
 use leasehold_backend::prelude::*;
 use leasehold_backend_suite::engine_node;
-use leasehold_sqlite::RecordedValue;
-use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Executor, Row};
+use sqlx::{ConnectOptions, Connection, Executor};
 use tempfile::tempdir;
-
-#[tokio::test]
-async fn recorded_transactions_replay_to_the_same_rows() {
-    let folder = tempdir().unwrap();
-    let mut engine = engine(&folder).await;
-    engine.created([1]).await;
-    engine.store.close().await;
-    let copy = folder.path().join("copy.db");
-    std::fs::copy(folder.path().join("store.db"), &copy).unwrap();
-
-    let batches = engine.batches;
-    engine = engine_with(options(&folder), 2, &[]).await;
-    assert_eq!(batches, 1);
-    assert_eq!(engine.store.take_recorded(), []);
-    engine.store.record_statements(true);
-    engine.store.bury_node(engine_node(1), true).await.unwrap();
-    engine.take(&[1, 2]).await;
-    let ids = engine.created([1, 2]).await;
-    let claims = ids.iter().map(|id| engine.claim(*id)).collect();
-    engine.commit(claims).await;
-    engine.store.record_statements(false);
-    engine.created([1]).await;
-    let recorded = engine.store.take_recorded();
-    // The burial, the takeover and two batches.
-    assert_eq!(recorded.len(), 4);
-    assert_eq!(engine.store.take_recorded(), []);
-
-    let mut raw = raw_options(&copy).connect().await.unwrap();
-    let node = engine.node.as_uuid().as_bytes().to_vec();
-    let register = sqlx::query("INSERT INTO nodes VALUES (?, 0, 0, 0, 0, NULL, 2)").bind(node);
-    register.execute(&mut raw).await.unwrap();
-    for (sql, values) in recorded.into_iter().flat_map(|transaction| transaction.statements) {
-        let mut query = sqlx::query(AssertSqlSafe(sql));
-        for value in values {
-            query = match value {
-                RecordedValue::Null => query.bind(None::<i64>),
-                RecordedValue::Int(value) => query.bind(value),
-                RecordedValue::Text(value) => query.bind(value),
-                RecordedValue::Blob(value) => query.bind(value),
-            };
-        }
-        raw.execute(query).await.unwrap();
-    }
-    let row = raw.fetch_one("SELECT count(*), sum(queue = 'active') FROM executions").await.unwrap();
-    assert_eq!((row.get::<i64, _>(0), row.get::<i64, _>(1)), (3, 2));
-    let row = raw.fetch_one("SELECT count(*) FROM events").await.unwrap();
-    assert_eq!(row.get::<i64, _>(0), 2);
-    raw.close().await.unwrap();
-}
 
 #[tokio::test]
 async fn the_log_has_its_size_from_the_start_and_is_read_after_a_crash() {
