@@ -7,6 +7,7 @@
 //!   no waiting by the clock in tests, no doc comment that opens as a question, no raw markup in a page,
 //!   no `#[async_trait]` on the engine's implementations;
 //! * **the product's Rust** ([`circles`]): no circle of imports, and no import from a higher layer of `actors`;
+//! * **the engine's main path** ([`tuples`]): no `let (a, b) = (x, y)`;
 //! * **the core** ([`layers`]): no import from a later layer of its `lib.rs`;
 //! * **Rust, SQL, Lua, TOML** ([`marks`]): no sign of unfinished work;
 //! * **SQL, Lua** ([`script`]): opened by a comment, migrations numbered;
@@ -24,6 +25,7 @@ mod marks;
 mod pages;
 mod rust;
 mod script;
+mod tuples;
 
 use std::fs;
 
@@ -115,7 +117,10 @@ fn check(path: &str, text: &str) -> Vec<Finding> {
     }
     findings.extend(marks::check(path, text));
     match path.rsplit_once('.').map_or("", |(_, extension)| extension) {
-        "rs" => findings.extend(rust::check(path, text)),
+        "rs" => {
+            findings.extend(rust::check(path, text));
+            findings.extend(tuples::check(path, text));
+        }
         "sql" | "lua" => findings.extend(script::check(path, text)),
         "toml" if path.rsplit('/').next() == Some("Cargo.toml") => {
             findings.extend(manifest::check(text));
