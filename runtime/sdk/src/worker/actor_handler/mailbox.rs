@@ -27,6 +27,8 @@ pub(super) enum Ended {
     NotReceived,
     /// The task has no receipt, but the actor has not answered the task before it either.
     ProbablyNotReceived,
+    /// The task has no receipt, and is the oldest one that the crashed actor has not answered.
+    ProbablyFailed,
 }
 
 /// Exists while an actor has unanswered tasks.
@@ -129,12 +131,15 @@ pub(super) async fn deliver(actor: ActorCell, cast: Cast<'_>, mut reply: oneshot
 
     // Nobody listens if the next task has ended already.
     unanswered.send(()).ok();
-    if let (None, Some(previous)) = (receipt, previous)
+    if let (None, Some(previous)) = (&receipt, previous)
         && previous.await.is_ok()
     {
         return Ended::ProbablyNotReceived;
     }
-    if mailbox.has_crashed().await { Ended::Failed } else { Ended::Stopped }
+    if !mailbox.has_crashed().await {
+        return Ended::Stopped;
+    }
+    if receipt.is_some() { Ended::Failed } else { Ended::ProbablyFailed }
 }
 
 /// An actor drops its messages a moment before its status changes.
@@ -164,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn without_receipts_only_the_first_unanswered_task_fails() {
+    async fn without_receipts_only_the_first_unanswered_task_is_suspected() {
         let (actor, _) = Actor::spawn(None, Failing, ()).await.unwrap();
         let send = || {
             let (port, reply) = oneshot::channel();
@@ -175,6 +180,6 @@ mod tests {
         };
 
         let ended = tokio::join!(send(), send(), send());
-        assert!(matches!(ended, (Ended::Failed, Ended::ProbablyNotReceived, Ended::ProbablyNotReceived)));
+        assert!(matches!(ended, (Ended::ProbablyFailed, Ended::ProbablyNotReceived, Ended::ProbablyNotReceived)));
     }
 }
