@@ -8,7 +8,8 @@
 //!
 //! | folder | job |
 //! |---|---|
-//! | `scanners/` | Reads the head, the queues and the timers, in tasks that end with the life |
+//! | `lifecycle/` | Loads, reloads, hands over and stops the partition |
+//! | `scanners/` | Reads the ready queues and the timers from the store, and fires due timers |
 //! | `leases/` | Supervises workers: attempts through their leases, keyed actors through the tenure |
 //! | `reconcilers/` | Supervises the linked children that deliver intents, keep limits up and fire stored timers |
 //! | `commit/` | Decides, stages and answers |
@@ -26,13 +27,11 @@
 //! has failed too often. The node then restarts it.
 
 mod commit;
-mod handover;
 mod leases;
+mod lifecycle;
 mod outlook;
 mod parked;
-mod phase;
 mod reconcilers;
-mod reload;
 mod scanners;
 mod state;
 
@@ -45,8 +44,8 @@ pub use crate::write::messages::{ClaimRequest, ClaimSink, Outlook, PartitionHand
 use leasehold_backend::Taken;
 use leasehold_core::ids::NodeId;
 pub use leases::claims::task;
-use phase::Start;
-pub(crate) use phase::TAKEN_BY_ANOTHER;
+use lifecycle::phase::Start;
+pub(crate) use lifecycle::phase::TAKEN_BY_ANOTHER;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use state::State;
 use std::sync::Arc;

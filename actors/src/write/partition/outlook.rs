@@ -8,26 +8,30 @@ use std::sync::Arc;
 
 impl State {
     pub(super) fn outlook(&mut self) -> Outlook {
-        let ids: Vec<_> = self.leases.table.ids().collect();
+        let ids: Vec<_> = self.generation.leases.ids().collect();
         let keys: Vec<_> = ids.iter().copied().map(RecordKey::Execution).collect();
         let is_busy = !self.serves()
             || self.want(&keys)
             || !self.parked.is_empty()
             || self.commit.last_staged > self.commit.durable
-            || self.leases.admissions.running > 0
-            || self.reconcilers.is_pending(self.commit.durable)
-            || self.reconcilers.flows.next().is_some()
-            || self.scanners.timers.is_reading();
-        let leased = |id| Some((Arc::clone(self.commit.hot.execution(id)?), self.leases.table.promised_until(id)?));
-        let timers =
-            [self.scanners.timers.next_due(usize::MAX), self.reconcilers.flows.next_due(), self.reconcilers.next_due()];
+            || self.generation.admissions.running > 0
+            || self.reconcilers.is_pending(&self.generation.work, self.commit.durable)
+            || self.generation.flows.next().is_some()
+            || self.generation.timers.is_reading();
+        let leased =
+            |id| Some((Arc::clone(self.generation.hot.execution(id)?), self.generation.leases.promised_until(id)?));
+        let timers = [
+            self.generation.timers.next_due(usize::MAX),
+            self.generation.flows.next_due(),
+            self.generation.work.next_due(),
+        ];
         Outlook {
             is_busy,
-            version: (self.life, self.commit.last_staged),
+            version: (self.generation.number, self.commit.last_staged),
             timer: timers.into_iter().flatten().min(),
-            alarm: self.scanners.timers.alarm(),
+            alarm: self.generation.timers.alarm(),
             leased: ids.into_iter().filter_map(leased).collect(),
-            ready: self.scanners.ready.lanes().cloned().collect(),
+            ready: self.generation.ready.lanes().cloned().collect(),
         }
     }
 }

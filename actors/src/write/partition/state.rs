@@ -2,8 +2,9 @@
 
 use super::commit::Commit;
 use super::leases::Leases;
+use super::lifecycle::generation::Generation;
+use super::lifecycle::phase::{Handover, Phase};
 use super::parked::Parked;
-use super::phase::{Handover, Phase};
 use super::reconcilers::Reconcilers;
 use super::scanners::Scanners;
 use super::{ClaimRequest, ClaimSink, PartitionArgs, PartitionMsg};
@@ -33,13 +34,11 @@ pub struct State {
     _log: logs::Owned,
     _presence: Presence,
 
-    /// The number of this life. Results of an earlier one are dropped.
-    pub(super) life: u64,
     pub(super) phase: Phase,
     pub(super) reload_asked: bool,
     pub(super) handover: Handover,
-    /// The recovery, the scans and the admissions of this life.
-    pub(super) tasks: Tasks,
+    /// The state that a reload replaces. The other fields survive it.
+    pub(super) generation: Generation,
     pub(super) parked: VecDeque<Parked>,
 
     pub(super) reconcilers: Reconcilers,
@@ -53,14 +52,16 @@ impl State {
     pub(super) fn new(myself: ActorRef<PartitionMsg>, args: PartitionArgs) -> Self {
         let partition = args.taken.partition;
         args.env.lives.insert(args.node);
+        let tasks = Tasks::of(myself.get_cell(), &args.env.tree, Some(partition));
+
         Self {
             reconcilers: Reconcilers::new(&args.env, &args.taken, &myself),
             _log: args.env.log.own(&args.taken, args.env.time.now()),
             _presence: args.env.tree.enter(Role::Partition, 1),
             commit: Commit::new(&args),
-            scanners: Scanners::new(&args.env),
+            scanners: Scanners::default(),
             leases: Leases::new(&args.env),
-            tasks: Tasks::of(myself.get_cell(), &args.env.tree, Some(partition)),
+            generation: Generation::new(&args.env, tasks, args.taken.previous_owner.is_none()),
             env: args.env,
             router: args.router,
             node: args.node,
@@ -69,7 +70,6 @@ impl State {
             partition,
             myself,
             dispatcher: args.dispatcher,
-            life: 1,
             phase: Phase::Loading,
             reload_asked: false,
             handover: Handover::default(),
@@ -87,18 +87,20 @@ impl State {
         self.phase == Phase::Lost
     }
 
-    /// Stops the children and the tasks of this life, in a fixed order. Waiting claims choose again in the next one.
-    pub(super) fn end_life(&mut self) {
-        self.reconcilers.end_life(self.env.time.now());
-        self.tasks = Tasks::of(self.myself.get_cell(), &self.env.tree, Some(self.partition));
-        let claims = std::mem::take(&mut self.leases.admissions).claims.into_values();
-        self.parked.extend(claims.map(|(request, sink, _)| Parked::Claim(request, sink, Vec::new())));
-    }
-
     /// Handles one message.
     pub(super) fn handle(&mut self, mut message: PartitionMsg) {
         // It is held until the committer knows of this claim.
         let _round = if let PartitionMsg::Claim(request, _) = &mut message { request.round.take() } else { None };
+
+        if self.generation.is_stale(&message) {
+            drop(message);
+        } else {
+            self.dispatch(message);
+        }
+        self.go_on();
+    }
+
+    fn dispatch(&mut self, message: PartitionMsg) {
         match message {
             PartitionMsg::Commands(submits) => {
                 for submit in submits {
@@ -106,14 +108,14 @@ impl State {
                 }
             }
             PartitionMsg::Claim(request, sink) => self.claim_as_asked(request, sink),
-            PartitionMsg::Loaded { keys, blobs, result, life } => self.loaded(keys, blobs, result, life),
+            PartitionMsg::Loaded { keys, blobs, result, .. } => self.loaded(keys, blobs, result),
             PartitionMsg::ReadAhead { number, wanted, result } => self.read_ended(number, &wanted, result),
-            PartitionMsg::ReadyScanned { group, asked, result, life } => {
-                self.ready_scanned(&group, asked, result, life);
+            PartitionMsg::ReadyScanned { group, asked, result, .. } => {
+                self.ready_scanned(&group, asked, result);
             }
-            PartitionMsg::DueScanned { asked, result, life } => self.due_scanned(asked, result, life),
-            PartitionMsg::Recovered { result, life } => self.recovered(result, life),
-            PartitionMsg::Settled { commit, settled, life } => self.settled(commit, settled, life),
+            PartitionMsg::DueScanned { asked, result, .. } => self.due_scanned(asked, result),
+            PartitionMsg::Recovered { result, .. } => self.recovered(result),
+            PartitionMsg::Settled { commit, settled, .. } => self.settled(commit, settled),
             PartitionMsg::Swept { result, round } => self.scanners.rebasing.scanned(result, round),
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             PartitionMsg::Routed => self.open_wanted(),
@@ -126,14 +128,14 @@ impl State {
             }
             PartitionMsg::Stuck(port) => port.send(self.stuck()).unwrap_or_default(),
             PartitionMsg::Outlook(port) => drop(port.send(self.outlook())),
-            PartitionMsg::Errand { news, life } => self.admission_ended(*news, life),
+            PartitionMsg::Errand { news, .. } => self.admission_ended(*news),
             PartitionMsg::Reconciled { report, child } => self.turn_ended(*report, child),
             PartitionMsg::SetAside(full) => self.set_aside(&full),
             PartitionMsg::Upcoming(group, bytes) => self.prepare_for_claims(&group, bytes),
             PartitionMsg::Tick => self.tick(),
-            PartitionMsg::Advance => self.reconcilers.flows.turn_came(),
+            PartitionMsg::Advance => self.generation.flows.turn_came(),
             PartitionMsg::LeaseExpiresAt(id, port) => {
-                let promised = if self.serves() { self.leases.table.promised_until(id) } else { None };
+                let promised = if self.serves() { self.generation.leases.promised_until(id) } else { None };
                 // Whoever asked may have gone.
                 port.send(promised).unwrap_or_default();
             }
@@ -145,7 +147,7 @@ impl State {
                 self.scanners.rebasing.stall(false);
                 self.clear_delivered();
                 // A lost offer thus costs nothing for long.
-                self.dispatcher.offer(self.partition, self.scanners.ready.told_heads());
+                self.dispatcher.offer(self.partition, self.generation.ready.told_heads());
                 // Others may need the room of a partition that is idle.
                 self.make_room();
                 self.tidy_up();
@@ -153,7 +155,6 @@ impl State {
             #[cfg(any(test, feature = "chaos"))]
             PartitionMsg::Panic => panic!("asked to"),
         }
-        self.go_on();
     }
 
     /// Begins all that a message or the end of a child has made possible.
@@ -177,11 +178,11 @@ impl State {
             }
         }
         self.scanners.tickets_done.clear();
-        self.commit.hot.count_backlog(self.scanners.backlog.bytes());
+        self.generation.hot.count_backlog(self.generation.backlog.bytes());
         if !(self.serves() || self.parked.is_empty() && self.commit.isolation.first_deadline().is_none()) {
             self.scanners.hurry.cancel();
         }
-        self.leases.count_attempts();
+        self.leases.count_attempts(&self.generation.leases);
         self.reconcile();
         self.announce();
         self.set_alarm();
@@ -189,7 +190,7 @@ impl State {
 
     /// Drops and stores what has gathered since the last heartbeat.
     fn tidy_up(&mut self) {
-        self.scanners.backlog.drop_unused(self.env.clock.monotonic());
+        self.generation.backlog.drop_unused(self.env.clock.monotonic());
         let may_write = self.serves() && !self.commit.isolation.is_active() && !self.env.backend.is_full();
         if may_write && self.env.options.automatic {
             let now = self.env.time.now();
@@ -207,7 +208,7 @@ impl State {
     /// the claims that come back go out with it.
     fn offer(&mut self) -> Vec<(Box<ClaimRequest>, ClaimSink)> {
         let (heads, more) =
-            if self.is_lost() { (Vec::new(), false) } else { self.scanners.ready.changed_heads(self.serves()) };
+            if self.is_lost() { (Vec::new(), false) } else { self.generation.ready.changed_heads(self.serves()) };
         if more && self.commit.slot.rows() > 0 {
             return self.dispatcher.offer_now(self.partition, heads);
         }

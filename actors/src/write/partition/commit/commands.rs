@@ -39,16 +39,16 @@ impl State {
     fn begin(&mut self, submit: Submit) {
         if submit.minted {
             for key in submit.command.minted() {
-                self.commit.hot.absent(key);
+                self.generation.hot.absent(key);
             }
         }
         if let Subject::Execution(id) = submit.command.subject()
-            && self.commit.hot.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
+            && self.generation.hot.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
         {
             // It would carry a mark of them.
-            self.commit.hot.absent(WaitKey::Waits(id.uuid()).into());
+            self.generation.hot.absent(WaitKey::Waits(id.uuid()).into());
         }
-        let crowded = self.commit.crowded.is_some() && !matches!(submit.command, Command::RenewLease(_));
+        let crowded = self.generation.crowded.is_some() && !matches!(submit.command, Command::RenewLease(_));
         if !self.serves() || crowded || self.want(&submit.command.keys()) {
             self.parked.push_back(Parked::Command(Box::new(submit)));
         } else {
@@ -60,9 +60,9 @@ impl State {
     pub(crate) fn want(&mut self, keys: &[RecordKey]) -> bool {
         let mut missing = false;
         for key in keys {
-            if !self.commit.hot.knows(key) {
+            if !self.generation.hot.knows(key) {
                 missing = true;
-                self.scanners.loads.want(key);
+                self.generation.loads.want(key);
             }
         }
         missing
@@ -75,7 +75,7 @@ impl State {
                 Need::Record(key) => {
                     self.want(&[key]);
                 }
-                Need::Blob(key) => self.scanners.loads.want_blob(key),
+                Need::Blob(key) => self.generation.loads.want_blob(key),
             }
         }
     }
@@ -86,40 +86,38 @@ impl State {
         if !self.serves() {
             return;
         }
-        let Some((keys, blobs)) = self.scanners.loads.begin(&self.env) else { return };
-        let (myself, life, wanted) = (self.myself.clone(), self.life, Wanted::new(self.partition, keys, blobs));
+        let Some((keys, blobs)) = self.generation.loads.begin(&self.env) else { return };
+        let (myself, life, wanted) =
+            (self.myself.clone(), self.generation.number, Wanted::new(self.partition, keys, blobs));
         let done = Box::new(move |Wanted { partition, keys, blobs, .. }: Wanted, result: StoreResult<Loaded>| {
             if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
                 tracing::debug!(%partition, "a load ended after its partition's actor did");
             }
         });
-        if !self.scanners.loads.must_pause() {
+        if !self.generation.loads.must_pause() {
             return self.env.load(wanted, done);
         }
         // Claims and steps of flows ask again at once, and a store that is down may refuse at once.
         let (env, pause) = (self.env.clone(), self.env.clock.sleep(RETRY_PAUSE));
-        self.tasks.spawn(Role::Scan, async move {
+        self.generation.tasks.spawn(Role::Scan, async move {
             pause.await;
             env.load(wanted, done);
         });
     }
 
     /// Records and blobs came.
-    pub(crate) fn loaded(&mut self, keys: Vec<RecordKey>, blobs: Vec<BlobKey>, result: StoreResult<Loaded>, life: u64) {
-        if life != self.life {
-            return;
-        }
-        self.scanners.loads.end(result.is_ok());
+    pub(crate) fn loaded(&mut self, keys: Vec<RecordKey>, blobs: Vec<BlobKey>, result: StoreResult<Loaded>) {
+        self.generation.loads.end(result.is_ok());
         match result {
             Ok(loaded) => {
                 for (key, record) in keys.into_iter().zip(loaded.records) {
-                    self.commit.hot.loaded(key.clone(), record);
+                    self.generation.hot.loaded(key.clone(), record);
                     self.note_lane(&key);
                 }
                 for (key, blob) in blobs.into_iter().zip(loaded.blobs) {
-                    self.commit.hot.loaded_blob(key, blob);
+                    self.generation.hot.loaded_blob(key, blob);
                 }
-                self.reconcilers.flows.loaded();
+                self.generation.flows.loaded();
                 self.run_parked();
             }
             Err(error) => {
@@ -134,7 +132,7 @@ impl State {
     /// Runs what was parked, in order; what still misses something is parked
     /// again.
     pub(crate) fn run_parked(&mut self) {
-        self.scanners.loads.end_walks();
+        self.generation.loads.end_walks();
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) => self.begin(*submit),
@@ -148,17 +146,17 @@ impl State {
     }
 
     fn fail_parked(&mut self, error: &EngineError) {
-        self.scanners.loads.end_walks();
+        self.generation.loads.end_walks();
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) => answer(*submit, Err(error.clone())),
                 Parked::Claim(_, sink, candidates) => {
-                    self.scanners.ready.unreserve(&candidates, &self.commit.hot);
+                    self.generation.ready.unreserve(&candidates, &self.generation.hot);
                     sink(Err(error.clone()));
                 }
                 Parked::Due(ids) => {
                     for id in ids {
-                        self.scanners.timers.end_settling(id);
+                        self.generation.timers.end_settling(id);
                     }
                 }
                 // Tried again as soon as anything can be loaded.
@@ -167,7 +165,7 @@ impl State {
                 Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
             }
         }
-        self.reconcilers.flows.loaded();
+        self.generation.flows.loaded();
         // The command that goes alone was among them, if it was waiting for
         // its records; the next one must not wait for it.
         self.commit.isolation.answered(None);
@@ -275,10 +273,10 @@ impl State {
                 return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.commit.durable);
             }
         };
-        if let Err(full) = self.reconcilers.outbox.check_room(command, &changes) {
+        if let Err(full) = self.generation.work.outbox.check_room(command, &changes) {
             return Tried::Decided(Err(full), self.commit.durable);
         }
-        let mut commit = self.commit.hot.staged_in(&touched);
+        let mut commit = self.generation.hot.staged_in(&touched);
         if !changes.is_empty() || failover::needs_commit(&self.env, command) {
             commit = commit.max(self.stage(changes, now));
         }
@@ -298,19 +296,19 @@ impl State {
     /// Runs the command's rule on the cached records, catching a panic.
     fn verdict(&self, command: &Command, now: TimestampMs, random: f64) -> std::thread::Result<Verdict> {
         let promised_until = match command.subject() {
-            Subject::Execution(id) => self.leases.table.promised_until(id.uuid()),
+            Subject::Execution(id) => self.generation.leases.promised_until(id.uuid()),
             Subject::Flow(_) | Subject::Partition(_) => None,
         };
         let context = Context { now, random, promised_until };
         let format = self.env.format.in_force();
-        let (hot, limits) = (&self.commit.hot, self.env.options.step_limits);
+        let (hot, limits) = (&self.generation.hot, self.env.options.step_limits);
         std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_in(format, command, hot, &context, limits)))
     }
 
     /// Loads what a decision misses, and keeps what it came across meanwhile.
     fn walk_on(&mut self, needs: Vec<Need>) {
         self.want_all(needs);
-        self.scanners.loads.begin_walk();
+        self.generation.loads.begin_walk();
     }
 
     /// Carries out a command of the partition's own, whose answer nobody
@@ -334,7 +332,7 @@ impl State {
 
     /// Makes the partition's first token key where none was ever installed.
     fn ensure_key(&mut self) {
-        if !matches!(self.commit.hot.find(&WaitKey::Keyring.into()), Some(None)) {
+        if !matches!(self.generation.hot.find(&WaitKey::Keyring.into()), Some(None)) {
             return;
         }
         if let Some(seed) = self.env.options.waitpoint_key.seed(self.partition.index, self.env.entropy.as_ref()) {
@@ -349,7 +347,7 @@ impl State {
         let Command::RenewLease(args) = command else { return None };
         let fence = args.fence.shape().ok().flatten()?;
         let id = args.execution_id.uuid();
-        let execution = self.commit.hot.execution(id)?;
+        let execution = self.generation.hot.execution(id)?;
         let same = execution.id == args.execution_id && execution.current_attempt_index() == args.attempt_index;
         if !same || !self.node_lease.holds() {
             return None;
@@ -358,10 +356,10 @@ impl State {
         if !self.rebase_for(command, &moment) || self.triggered_timeout(command, moment.now).is_some() {
             return None;
         }
-        match self.leases.table.renew(id, &fence, args.lease_ttl_ms, moment.now) {
+        match self.generation.leases.renew(id, &fence, args.lease_ttl_ms, moment.now) {
             MemoryRenewal::Promised(expires_at) => Some((
                 Reply::RenewLease(Renewed { expires_at, lease_epoch: fence.lease_epoch }),
-                self.leases.table.get(id)?.stored_in,
+                self.generation.leases.get(id)?.stored_in,
             )),
             MemoryRenewal::MustCommit => None,
         }
@@ -391,14 +389,14 @@ impl State {
             self.parked.push_back(Parked::Watch(id, port));
             return;
         }
-        let staged_in = self.commit.hot.staged_in(std::slice::from_ref(&key));
-        match self.commit.hot.find(&key).flatten().as_ref().and_then(Record::as_execution) {
+        let staged_in = self.generation.hot.staged_in(std::slice::from_ref(&key));
+        match self.generation.hot.find(&key).flatten().as_ref().and_then(Record::as_execution) {
             None => drop(port.send(Err(EngineError::execution_not_found()))),
             Some(execution) if execution.has_ended_for_good() && staged_in <= self.commit.durable => {
                 drop(port.send(Ok(Arc::clone(execution))));
             }
             Some(_) => {
-                let ports = self.commit.watchers.entry(id).or_default();
+                let ports = self.generation.watchers.entry(id).or_default();
                 ports.retain(|port| !port.is_closed());
                 ports.push(port);
             }

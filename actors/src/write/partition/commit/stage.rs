@@ -23,7 +23,7 @@ impl State {
         let heard = self.commit.events.is_heard();
         let told = changes.events.iter().filter(|entry| heard && !entry.facts.is_empty());
         let events: Vec<_> = told.map(|entry| entry.event.clone()).collect();
-        self.reconcilers.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
+        self.generation.work.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
         leasehold_core::mailbox::thin_events(&mut changes);
         #[cfg(any(test, feature = "chaos"))]
         if let Some(audit) = &self.env.stage_auditor {
@@ -33,17 +33,17 @@ impl State {
         let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
         self.commit.last_staged = staged.commit;
         if self.commit.slot.size() >= self.env.commit_allowance.size() {
-            self.commit.crowded = Some(staged.commit);
+            self.generation.crowded = Some(staged.commit);
         }
-        self.commit.hot.stage(&derived, staged.commit);
-        self.scanners.backlog.follow(&derived, staged.commit);
-        self.reconcilers.staged(&derived, staged.commit);
+        self.generation.hot.stage(&derived, staged.commit);
+        self.generation.backlog.follow(&derived, staged.commit);
+        self.generation.work.staged(&derived, staged.commit);
         self.env.search.follow(self.partition, &derived);
         for change in &derived.changes {
             let old = change.old.as_ref().and_then(Record::as_execution);
             let new = change.new.as_ref().and_then(Record::as_execution);
             self.follow(old, new, staged.commit);
-            self.reconcilers.flows.follow(change, time);
+            self.generation.flows.follow(change, time);
             self.commit.ledger.stage(change, &derived.changes, staged.commit, time);
             self.follow_lanes(change);
             self.reconcilers.unreported.follow(change, staged.commit);
@@ -55,24 +55,24 @@ impl State {
             self.commit.waiting.add(staged.commit, Release::Event(Arc::new(event)));
         }
         if staged.announce {
-            self.commit.unannounced = Some(staged.turn);
+            self.generation.unannounced = Some(staged.turn);
         }
         staged.commit
     }
 
     /// Tells the committer that something is staged.
     pub(crate) fn announce(&mut self) {
-        let Some(turn) = self.commit.unannounced.take() else { return };
-        let listener = Arc::new(Listener { actor: self.myself.clone(), life: self.life });
+        let Some(turn) = self.generation.unannounced.take() else { return };
+        let listener = Arc::new(Listener { actor: self.myself.clone(), life: self.generation.number });
         let client = Client { slot: self.commit.slot.clone(), listener, turn };
         self.commit.committer.announce(self.partition, self.env.backend.committers_of(self.partition), client);
     }
 
     fn follow(&mut self, old: Option<&Arc<Execution>>, new: Option<&Arc<Execution>>, commit: u64) {
-        self.scanners.ready.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);
-        self.scanners.timers.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);
+        self.generation.ready.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);
+        self.generation.timers.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);
         if let Some(execution) = new {
-            self.leases.table.follow_staged(execution, commit);
+            self.generation.leases.follow_staged(execution, commit);
             self.scanners.rebasing.follow(execution.id.uuid());
             if old.is_some_and(|old| failure_log::is_failure(old, execution)) {
                 self.commit.waiting.add(commit, Release::Failure(Arc::clone(execution)));

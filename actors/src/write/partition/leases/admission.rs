@@ -22,9 +22,9 @@ const REFUSALS_MAX: u64 = 4096;
 
 impl State {
     fn start_request(&mut self, request: impl Future<Output = News> + Send + 'static) {
-        let (myself, life) = (self.myself.clone(), self.life);
-        self.leases.admissions.running += 1;
-        self.tasks.spawn(Role::Admission, async move {
+        let (myself, life) = (self.myself.clone(), self.generation.number);
+        self.generation.admissions.running += 1;
+        self.generation.tasks.spawn(Role::Admission, async move {
             let news = Box::new(request.await);
             // The successor of an actor that has ended starts from the records.
             drop(myself.cast(PartitionMsg::Errand { news, life }));
@@ -32,11 +32,11 @@ impl State {
     }
 
     /// Takes in the result of a request.
-    pub(crate) fn admission_ended(&mut self, news: News, life: u64) {
-        if life != self.life || !self.serves() {
+    pub(crate) fn admission_ended(&mut self, news: News) {
+        if !self.serves() {
             return;
         }
-        self.leases.admissions.running -= 1;
+        self.generation.admissions.running -= 1;
         match news {
             News::Ruled(number, rulings) => self.ruled(number, rulings),
             News::Rested(candidates) => candidates.into_iter().for_each(|id| self.end_rest(id)),
@@ -46,14 +46,14 @@ impl State {
 
     /// Lets a resting candidate be chosen again. Once it is held back, its limit may wake it at any time.
     pub(crate) fn end_rest(&mut self, id: Uuid) {
-        if self.leases.admissions.resting.remove(&id) {
-            self.scanners.ready.unreserve(&[id], &self.commit.hot);
+        if self.generation.admissions.resting.remove(&id) {
+            self.generation.ready.unreserve(&[id], &self.generation.hot);
         }
     }
 
     /// Returns the candidates whose limits have to be asked.
     pub(crate) fn unruled(&mut self, candidates: &[Uuid]) -> Vec<Arc<Execution>> {
-        let passes = &mut self.leases.admissions.passes;
+        let passes = &mut self.generation.admissions.passes;
         if !passes.is_empty() {
             let now = self.env.clock.monotonic();
             passes.retain(|_, (_, until)| *until > now);
@@ -62,7 +62,7 @@ impl State {
             let pass = passes.get(&execution.id.uuid());
             pass.is_some_and(|(ticket, _)| ticket.is_none_or(|ticket| ticket > execution.gate().turn))
         };
-        let executions = candidates.iter().filter_map(|id| self.commit.hot.execution(*id));
+        let executions = candidates.iter().filter_map(|id| self.generation.hot.execution(*id));
         executions.filter(|execution| execution.needs_admission() && !passed(execution)).cloned().collect()
     }
 
@@ -73,14 +73,14 @@ impl State {
         mut claim: (Box<ClaimRequest>, ClaimSink, Vec<Uuid>),
     ) {
         let place = claim.0.place.take();
-        self.leases.admissions.claims_begun += 1;
-        let (env, router, number) = (self.env.clone(), self.router.clone(), self.leases.admissions.claims_begun);
-        self.leases.admissions.claims.insert(number, claim);
+        self.generation.admissions.claims_begun += 1;
+        let (env, router, number) = (self.env.clone(), self.router.clone(), self.generation.admissions.claims_begun);
+        self.generation.admissions.claims.insert(number, claim);
         self.start_request(async move { News::Ruled(number, ask::rulings(&env, &router, &unruled, place).await) });
     }
 
     fn ruled(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
-        let Some((request, sink, mut candidates)) = self.leases.admissions.claims.remove(&number) else { return };
+        let Some((request, sink, mut candidates)) = self.generation.admissions.claims.remove(&number) else { return };
         let life = PASS_LIFE + 2 * self.env.pace.call_time();
         let (mut resting, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + life);
         let mut full_key = None;
@@ -88,18 +88,18 @@ impl State {
             let id = execution_id.uuid();
             match ruling {
                 Ok(Ok(ticket)) => {
-                    self.leases.admissions.passes.insert(id, (ticket, until));
+                    self.generation.admissions.passes.insert(id, (ticket, until));
                     continue;
                 }
                 Ok(Err(refusal)) => {
-                    full_key = full_key.or_else(|| FullKey::of(self.commit.hot.execution(id)?, &refusal));
+                    full_key = full_key.or_else(|| FullKey::of(self.generation.hot.execution(id)?, &refusal));
                     let parked = self.parked.len();
                     self.act(HoldBack { execution_id, refusal }.into_command());
                     // A member is held back once its flow is loaded. Each claim until then would be refused again.
                     if self.parked.len() > parked {
                         resting.push(id);
                     } else {
-                        self.scanners.ready.unreserve(&[id], &self.commit.hot);
+                        self.generation.ready.unreserve(&[id], &self.generation.hot);
                     }
                 }
                 Err(error) => {
@@ -118,7 +118,7 @@ impl State {
         }
         if !resting.is_empty() {
             // They stay reserved for a while, so that the work behind them runs.
-            self.leases.admissions.resting.extend(&resting);
+            self.generation.admissions.resting.extend(&resting);
             let pause = self.env.clock.sleep(PAUSE);
             self.start_request(async move {
                 pause.await;
@@ -135,16 +135,17 @@ impl State {
 
     /// Decides the claim of a candidate, with its admission if it has one.
     pub(crate) fn decide_claim(&mut self, id: Uuid, command: Command) -> Tried {
-        let Some(&(ticket, _)) = self.leases.admissions.passes.get(&id) else { return self.decide(&command) };
+        let Some(&(ticket, _)) = self.generation.admissions.passes.get(&id) else { return self.decide(&command) };
         let execution_id = ExecutionId::from_parts(self.partition.index, id);
         let Tried::Decided(outcome, commit) = self.decide(&Admitted { execution_id, ticket, command }.into_command())
         else {
             return Tried::Missing;
         };
-        self.leases.admissions.passes.remove(&id);
+        self.generation.admissions.passes.remove(&id);
         let outcome = outcome.map(|reply| Admitted::outcome(reply).map_or_else(|other| other, |inner| *inner));
         if !matches!(outcome, Ok(Reply::Claim(ClaimOutcome::Claimed(_))))
-            && let Some(quota) = ticket.and(self.commit.hot.execution(id)).and_then(|execution| execution.quota_id())
+            && let Some(quota) =
+                ticket.and(self.generation.hot.execution(id)).and_then(|execution| execution.quota_id())
         {
             let (env, router) = (self.env.clone(), self.router.clone());
             self.start_request(async move {

@@ -30,7 +30,7 @@ enum One {
 impl State {
     /// The dispatcher has found a worker for what is ready.
     pub(crate) fn claim_as_asked(&mut self, request: Box<ClaimRequest>, sink: ClaimSink) {
-        self.scanners.ready.took(&request);
+        self.generation.ready.took(&request);
         self.claim(request, sink);
     }
 
@@ -45,7 +45,7 @@ impl State {
             self.parked.push_back(Parked::Claim(request, sink, Vec::new()));
             return;
         }
-        let mut candidates = self.scanners.ready.candidates(&request);
+        let mut candidates = self.generation.ready.candidates(&request);
         self.fit_into_load(&mut candidates);
         if candidates.is_empty() {
             self.deliver(sink, Vec::new(), &request);
@@ -61,7 +61,7 @@ impl State {
     pub(crate) fn claimed_before(&mut self, request: RequestId, port: oneshot::Sender<Vec<Uuid>>) {
         if self.serves() {
             // Whoever asked may have gone.
-            port.send(self.leases.table.of_request(request)).unwrap_or_default();
+            port.send(self.generation.leases.of_request(request)).unwrap_or_default();
         } else {
             self.parked.push_back(Parked::ClaimedBefore(request, port));
         }
@@ -81,15 +81,15 @@ impl State {
             return;
         }
         if request.room.as_ref().is_some_and(PollRoom::is_closed) {
-            self.scanners.ready.unreserve(&candidates, &self.commit.hot);
+            self.generation.ready.unreserve(&candidates, &self.generation.hot);
             return self.deliver(sink, Vec::new(), &request);
         }
-        let mut missing = self.want_lanes(&request) || self.commit.crowded.is_some();
+        let mut missing = self.want_lanes(&request) || self.generation.crowded.is_some();
         for id in &candidates {
             missing |= self.want_candidate(*id);
         }
         if missing {
-            self.scanners.ready.reserve(&candidates, &self.commit.hot);
+            self.generation.ready.reserve(&candidates, &self.generation.hot);
             self.parked.push_back(Parked::Claim(request, sink, candidates));
             return;
         }
@@ -98,11 +98,11 @@ impl State {
         }
         let unruled = self.unruled(&candidates);
         if !unruled.is_empty() {
-            self.scanners.ready.reserve(&candidates, &self.commit.hot);
+            self.generation.ready.reserve(&candidates, &self.generation.hot);
             return self.ask_limits(unruled, (request, sink, candidates));
         }
         request.place = None;
-        self.scanners.ready.unreserve(&candidates, &self.commit.hot);
+        self.generation.ready.unreserve(&candidates, &self.generation.hot);
         let mut tasks = Vec::with_capacity(candidates.len());
         let (mut commit, mut later) = (0, Vec::new());
         for &id in &candidates {
@@ -115,13 +115,13 @@ impl State {
             }
         }
         if tasks.is_empty() && !later.is_empty() {
-            self.scanners.ready.reserve(&later, &self.commit.hot);
+            self.generation.ready.reserve(&later, &self.generation.hot);
             self.parked.push_back(Parked::Claim(request, sink, later));
             return;
         }
         // What is missing for the others is on its way; the next claim finds
         // it.
-        self.scanners.ready.mark_dirty(&later, &self.commit.hot);
+        self.generation.ready.mark_dirty(&later, &self.generation.hot);
         self.read_ahead(&candidates);
         self.env.note_claims(tasks.len());
         self.hand_out(request, sink, tasks, commit);
@@ -129,16 +129,16 @@ impl State {
 
     /// Drops the candidates that a poll has no room for. The others keep theirs, also while they wait for a limit.
     fn take_room(&mut self, room: &PollRoom, candidates: &mut Vec<Uuid>) {
-        let fits = |id: &&Uuid| room.take(self.commit.hot.payload(**id).map_or(0, bytes::Bytes::len));
+        let fits = |id: &&Uuid| room.take(self.generation.hot.payload(**id).map_or(0, bytes::Bytes::len));
         let dropped = candidates.split_off(candidates.iter().take_while(fits).count());
-        self.scanners.ready.unreserve(&dropped, &self.commit.hot);
+        self.generation.ready.unreserve(&dropped, &self.generation.hot);
     }
 
     fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> One {
-        if self.scanners.ready.is_in_closed_lane(id, &self.commit.hot) {
+        if self.generation.ready.is_in_closed_lane(id, &self.generation.hot) {
             return One::Decided(None, 0);
         }
-        let Some(payload) = self.commit.hot.payload(id).cloned() else {
+        let Some(payload) = self.generation.hot.payload(id).cloned() else {
             tracing::error!(execution = %id, "the payload of a ready execution is missing");
             self.drop_from_windows(id);
             return One::Decided(None, 0);
@@ -161,17 +161,18 @@ impl State {
         };
         match outcome {
             Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) => {
-                let task = self.commit.hot.execution(id).and_then(|execution| {
+                let task = self.generation.hot.execution(id).and_then(|execution| {
                     // A method must not run without its state, so the lease is left to lapse.
-                    let actor = ActorTask::of(execution, &self.commit.hot)
+                    let actor = ActorTask::of(execution, &self.generation.hot)
                         .inspect_err(
                             |error| tracing::error!(execution = %id, %error, "a claimed message is unreadable"),
                         )
                         .ok()?;
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
-                    let suspension = has_waited.then(|| last_suspension::cached(&self.commit.hot, execution)).flatten();
+                    let suspension =
+                        has_waited.then(|| last_suspension::cached(&self.generation.hot, execution)).flatten();
                     let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
-                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.commit.hot));
+                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.generation.hot));
                     let task = Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution)));
                     Some(Box::new(task.with_actor(actor).with_fair(execution.is_fair())))
                 });
@@ -188,9 +189,9 @@ impl State {
 
     /// Takes an execution that is not what its window says out of it.
     fn drop_from_windows(&mut self, id: Uuid) {
-        self.scanners.ready.remove(id, self.commit.slot.commit());
+        self.generation.ready.remove(id, self.commit.slot.commit());
         // If it is claimable after all, it goes back where it belongs.
-        if let Some(execution) = self.commit.hot.execution(id).cloned() {
+        if let Some(execution) = self.generation.hot.execution(id).cloned() {
             tracing::debug!(execution = %execution.id, queue = queue(&execution).name(), "a window named a wrong candidate");
         }
     }

@@ -54,13 +54,13 @@ fn is_unclaimed(execution: &Execution, events: &[LogEntry]) -> bool {
 impl State {
     /// Takes in the settings of a lane.
     pub(crate) fn note_shares(&mut self, shares: Arc<LaneShares>) {
-        self.scanners.ready.set_fair(&shares.lane_id, !shares.fairness.is_off);
+        self.generation.ready.set_fair(&shares.lane_id, !shares.fairness.is_off);
         self.dispatcher.rounds(self.partition, |rounds| rounds.configure(shares));
     }
 
     /// Returns true if an execution's lane is fair. The first fair key makes it so, here at once and then everywhere.
     fn is_fair(&mut self, execution: &Execution) -> bool {
-        let known = self.scanners.ready.is_fair(&execution.lane_id);
+        let known = self.generation.ready.is_fair(&execution.lane_id);
         if known.is_none() && execution.has_fair_key() {
             let (lane_id, fairness) = (execution.lane_id.clone(), Fairness::default());
             self.env.workers.saw_fair_key(&lane_id);

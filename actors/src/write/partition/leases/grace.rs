@@ -30,8 +30,8 @@ impl State {
 
     fn owed_grace(&self, command: &Command, id: Uuid, now: TimestampMs) -> Option<GrantGrace> {
         let env = &self.env;
-        let execution = self.commit.hot.execution(id)?;
-        let context = Context { now, random: 0.0, promised_until: self.leases.table.promised_until(id) };
+        let execution = self.generation.hot.execution(id)?;
+        let context = Context { now, random: 0.0, promised_until: self.generation.leases.promised_until(id) };
         let is_needed = GrantGrace::is_overdue(execution, &context) || GrantGrace::saves_timeout(command, execution);
         if !is_needed || !env.options.automatic || env.format.in_force() < Format::SIX {
             return None;
@@ -50,7 +50,7 @@ impl State {
         let grant = GrantGrace {
             execution_id: execution.id,
             outage_until: now.minus(ago.as_millis() as u64),
-            is_held_up: self.commit.hot.staged_in(&[RecordKey::Execution(id)]) > self.commit.durable,
+            is_held_up: self.generation.hot.staged_in(&[RecordKey::Execution(id)]) > self.commit.durable,
             is_suspect,
         };
         grant.applies_to(execution, now).then_some(grant)

@@ -21,13 +21,11 @@ use uuid::Uuid;
 
 /// The workers of a partition. None is linked to it, because their work outlasts a move.
 pub(super) struct Leases {
-    pub table: LeaseTable,
     attempts: Presence,
     /// The monotonic time at which the partition was last loaded.
     pub loaded_at: Duration,
     /// Is issued at the first request.
     pub tenure: Option<Issued>,
-    pub admissions: Admissions,
 }
 
 /// The claims of one life that ask limits.
@@ -47,17 +45,11 @@ pub(super) struct Admissions {
 impl Leases {
     pub fn new(env: &Env) -> Self {
         let attempts = env.tree.enter(Role::Attempt, 0);
-        Self {
-            table: LeaseTable::default(),
-            attempts,
-            loaded_at: Duration::ZERO,
-            tenure: None,
-            admissions: Admissions::default(),
-        }
+        Self { attempts, loaded_at: Duration::ZERO, tenure: None }
     }
 
     /// Shows the number of live leases in the tree.
-    pub fn count_attempts(&mut self) {
-        self.attempts.set(self.table.count() as u64);
+    pub fn count_attempts(&mut self, table: &LeaseTable) {
+        self.attempts.set(table.count() as u64);
     }
 }

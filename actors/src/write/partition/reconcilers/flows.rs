@@ -21,12 +21,12 @@ impl State {
     fn time_of_step(&mut self, id: FlowId) -> TimestampMs {
         let now = self.moment().now;
         let due = [
-            (&self.reconcilers.flows.due, FlowKey::PendingCancels(id)),
-            (&self.reconcilers.flows.given_up, FlowKey::Build(id)),
+            (&self.generation.flows.due, FlowKey::PendingCancels(id)),
+            (&self.generation.flows.given_up, FlowKey::Build(id)),
         ];
         due.into_iter()
             .filter(|(flows, _)| flows.contains(&id))
-            .filter_map(|(_, key)| match self.commit.hot.find(&RecordKey::Flow(key))?? {
+            .filter_map(|(_, key)| match self.generation.hot.find(&RecordKey::Flow(key))?? {
                 Record::Flow(FlowRecord::PendingCancels(pending)) => Some(pending.due_at),
                 Record::Flow(FlowRecord::Build(build)) => Some(build.expires_at),
                 _ => None,
@@ -36,7 +36,7 @@ impl State {
 
     /// Takes the next step of what flows have left to do.
     pub(crate) fn advance_flows(&mut self) {
-        if !self.serves() || self.reconcilers.flows.loading || self.reconcilers.flows.called {
+        if !self.serves() || self.generation.flows.loading || self.generation.flows.called {
             return;
         }
         // The end of the commit under way comes as a message and leads here
@@ -44,32 +44,32 @@ impl State {
         if self.commit.slot.rows() >= self.env.options.commit_rows.min(self.env.commit_allowance.size() / ROW) {
             return;
         }
-        let Some(flow_id) = self.reconcilers.flows.next() else { return };
+        let Some(flow_id) = self.generation.flows.next() else { return };
         // Without the node's lease a load may return a successor's writes. The next heartbeat leads here again.
         if !self.node_lease.holds() {
             return;
         }
-        self.reconcilers.flows.last = Some(flow_id);
-        self.reconcilers.flows.has_changed = false;
+        self.generation.flows.last = Some(flow_id);
+        self.generation.flows.has_changed = false;
         let now = self.time_of_step(flow_id);
         match self.decide_at(&AdvanceFlow { flow_id }.into_command(), now, self.env.entropy.unit()) {
-            Tried::Decided(Ok(_), _) if self.reconcilers.flows.has_changed => {}
+            Tried::Decided(Ok(_), _) if self.generation.flows.has_changed => {}
             Tried::Decided(Ok(_), _) => {
                 // The same step would follow for ever. A new life finds in the store whatever is really left.
                 tracing::warn!(%flow_id, "the records of a flow disagree; its partition may have another owner");
-                self.reconcilers.flows.give_up(flow_id);
+                self.generation.flows.give_up(flow_id);
             }
             Tried::Decided(Err(error), _) => {
                 tracing::error!(%flow_id, %error, "what a flow has left to do could not go on");
-                self.reconcilers.flows.give_up(flow_id);
+                self.generation.flows.give_up(flow_id);
             }
             Tried::Missing => {
-                self.reconcilers.flows.loading = true;
+                self.generation.flows.loading = true;
                 return;
             }
         }
-        if self.reconcilers.flows.next().is_some() {
-            self.reconcilers.flows.called = self.myself.cast(PartitionMsg::Advance).is_ok();
+        if self.generation.flows.next().is_some() {
+            self.generation.flows.called = self.myself.cast(PartitionMsg::Advance).is_ok();
         }
     }
 }

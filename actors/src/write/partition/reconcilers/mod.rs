@@ -15,7 +15,6 @@ use crate::env::Env;
 use crate::supervision::{Child, Role};
 use crate::write::deferred;
 use agenda::Agenda;
-use flows_left::FlowsLeft;
 use generated_keys::GeneratedKeys;
 use leasehold_backend::Taken;
 use leasehold_core::decision::ChangeSet;
@@ -55,23 +54,15 @@ struct Reconciler {
     turns: usize,
 }
 
-/// The children of a partition, and the work that is left for them.
+/// The child actors of a partition, and the related state that survives a reload.
 pub(super) struct Reconcilers {
     children: [Reconciler; Kind::ALL.len()],
     /// Held while any request to a partition is under way.
     busy: Option<watch::Receiver<()>>,
     /// The monotonic time of the last warning.
     warned_at: Option<Duration>,
-    pub outbox: Outbox,
-    /// The commit that deletes the last delivered intent.
-    cleared_in: u64,
-    /// The alarms of limits.
-    alarms: Agenda,
-    /// The stored timers.
-    timers: Agenda,
     /// Delays inherited timers after a life that ended in their turn. One of them may have failed its commit.
     timers_rest_until: Option<TimestampMs>,
-    pub flows: FlowsLeft,
     pub generated_keys: GeneratedKeys,
     pub unreported: Unreported,
 }
@@ -83,12 +74,7 @@ impl Reconcilers {
             children: Kind::ALL.map(|kind| Reconciler { child: child(kind), turns: 0 }),
             busy: None,
             warned_at: None,
-            outbox: Outbox::default(),
-            cleared_in: 0,
-            alarms: Agenda::default(),
-            timers: Agenda::default(),
             timers_rest_until: None,
-            flows: FlowsLeft::default(),
             generated_keys: GeneratedKeys::default(),
             unreported: Unreported::new(env, taken.partition, taken.previous_owner.is_some()),
         }
@@ -100,29 +86,54 @@ impl Reconcilers {
     }
 
     /// Stops the children, and forgets their work. The next life finds it in the store.
-    pub fn end_life(&mut self, now: TimestampMs) {
+    pub fn stop(&mut self, work: &mut PendingWork, now: TimestampMs) {
         for reconciler in &mut self.children {
             reconciler.child.stop();
             reconciler.turns = 0;
         }
-        if self.timers.is_in_turn() {
+        if work.timers.is_in_turn() {
             self.timers_rest_until = Some(now.plus(deferred::RETRY_MS));
         }
-        self.outbox = self.outbox.successor();
-        self.cleared_in = 0;
-        self.alarms = Agenda::default();
-        self.timers = Agenda::default();
+        *work = work.successor();
     }
 
     /// Takes in the intents, the first timer and the first alarm that recovery found.
-    pub fn inherit(&mut self, records: Vec<Record>) {
+    pub fn inherit(&self, work: &mut PendingWork, records: Vec<Record>) {
         for record in records {
-            self.alarms.note(Alarm::within(&record).map(|alarm| alarm.at));
-            self.timers.note(Timer::within(&record).and_then(|timer| Some(timer.at).max(self.timers_rest_until)));
+            work.alarms.note(Alarm::within(&record).map(|alarm| alarm.at));
+            work.timers.note(Timer::within(&record).and_then(|timer| Some(timer.at).max(self.timers_rest_until)));
             if let Some(intent) = record.named::<Intent>() {
-                self.outbox.inherit(intent);
+                work.outbox.inherit(intent);
             }
         }
+    }
+
+    /// Returns true while a commit or a turn is outstanding.
+    pub fn is_pending(&self, work: &PendingWork, durable: u64) -> bool {
+        self.children.iter().any(|one| one.turns > 0)
+            || !work.outbox.is_empty()
+            || work.alarms.has_staged()
+            || work.timers.has_staged()
+            || work.cleared_in > durable
+    }
+}
+
+/// The work that one generation has for the reconcilers.
+#[derive(Default)]
+pub(super) struct PendingWork {
+    pub outbox: Outbox,
+    /// The commit that deletes the last delivered intent.
+    cleared_in: u64,
+    /// The alarms of limits.
+    alarms: Agenda,
+    /// The stored timers.
+    timers: Agenda,
+}
+
+impl PendingWork {
+    /// Returns an empty state whose intent numbers continue from this one.
+    pub fn successor(&self) -> Self {
+        Self { outbox: self.outbox.successor(), ..Self::default() }
     }
 
     /// Follows staged changes.
@@ -131,15 +142,6 @@ impl Reconcilers {
         let written = set.changes.iter().filter_map(|change| change.new.as_ref());
         self.alarms.stage(written.clone().filter_map(Alarm::within).map(|alarm| alarm.at), commit);
         self.timers.stage(written.filter_map(Timer::within).map(|timer| timer.at), commit);
-    }
-
-    /// Returns true while a commit or a turn is outstanding.
-    pub fn is_pending(&self, durable: u64) -> bool {
-        self.children.iter().any(|one| one.turns > 0)
-            || !self.outbox.is_empty()
-            || self.alarms.has_staged()
-            || self.timers.has_staged()
-            || self.cleared_in > durable
     }
 
     /// Returns the time of the next turn of alarms or timers.

@@ -76,10 +76,11 @@ impl State {
             self.assign(turn);
         }
         let reconcilers = &mut self.reconcilers;
-        if let Some(outbox) = reconcilers.outbox.if_changed() {
+        if let Some(outbox) = self.generation.work.outbox.if_changed() {
             crate::shared::meters::lock(&self.commit.ledger.tally).oldest_post = outbox.oldest_post();
         }
-        if self.leases.admissions.running > 0 || reconcilers.is_pending(self.commit.durable) {
+        if self.generation.admissions.running > 0 || reconcilers.is_pending(&self.generation.work, self.commit.durable)
+        {
             reconcilers.busy.get_or_insert_with(|| self.env.outbound.subscribe());
         } else if reconcilers.busy.is_some() && !self.parked.iter().any(|parked| matches!(parked, Parked::Own(_))) {
             reconcilers.busy = None;
@@ -89,12 +90,12 @@ impl State {
     fn next_turn(&mut self) -> Option<Turn> {
         let durable = self.commit.durable;
         let until = || if self.env.options.automatic { self.env.time.now() } else { AT_ONCE };
-        let delivery = self.reconcilers.outbox.begin(durable);
+        let delivery = self.generation.work.outbox.begin(durable);
         delivery
             .map(|(target, intents)| Turn::Deliver(target, intents))
-            .or_else(|| self.reconcilers.alarms.begin_turn(durable, until).map(Turn::Tend))
-            .or_else(|| self.reconcilers.timers.begin_turn(durable, until).map(Turn::Fire))
-            .or_else(|| self.commit.hot.quota_names.begin_listing().then_some(Turn::ListQuotas))
+            .or_else(|| self.generation.work.alarms.begin_turn(durable, until).map(Turn::Tend))
+            .or_else(|| self.generation.work.timers.begin_turn(durable, until).map(Turn::Fire))
+            .or_else(|| self.generation.hot.quota_names.begin_listing().then_some(Turn::ListQuotas))
     }
 
     fn assign(&mut self, turn: Turn) {
@@ -117,27 +118,27 @@ impl State {
         reconciler.turns -= 1;
         match report {
             Report::Delivered(target, Ok(count)) => {
-                if !self.reconcilers.outbox.end(target, count) {
+                if !self.generation.work.outbox.end(target, count) {
                     self.clear_delivered();
                 }
             }
             Report::Delivered(target, Err(error)) => {
-                self.reconcilers.outbox.end(target, 0);
+                self.generation.work.outbox.end(target, 0);
                 self.request_failed("delivery", &error);
             }
             Report::Tended(next) => {
                 let next = next.inspect_err(|error| self.request_failed("upkeep", error));
-                self.reconcilers.alarms.end_turn(next.unwrap_or(Some(AT_ONCE)));
+                self.generation.work.alarms.end_turn(next.unwrap_or(Some(AT_ONCE)));
             }
             Report::Fired(next, failure) => {
-                self.reconcilers.timers.end_turn(next);
+                self.generation.work.timers.end_turn(next);
                 if let Some(error) = failure {
                     self.request_failed("timer", &error);
                 }
             }
             Report::Listed(ids) => {
                 let ids = ids.inspect_err(|error| self.request_failed("list of quotas", error));
-                self.commit.hot.quota_names.end_listing(ids.ok());
+                self.generation.hot.quota_names.end_listing(ids.ok());
             }
         }
     }
@@ -151,21 +152,21 @@ impl State {
             return self.lose(format!("too many failures of {cause}"));
         }
         match kind {
-            Kind::Delivery => self.reconcilers.outbox.abandon(),
+            Kind::Delivery => self.generation.work.outbox.abandon(),
             Kind::Upkeep => {
-                self.reconcilers.alarms.abandon();
-                self.commit.hot.quota_names.end_listing(None);
+                self.generation.work.alarms.abandon();
+                self.generation.hot.quota_names.end_listing(None);
             }
-            Kind::Timers => self.reconcilers.timers.abandon(),
+            Kind::Timers => self.generation.work.timers.abandon(),
         }
         self.go_on();
     }
 
     /// Deletes the delivered intents that no commit has taken along.
     pub(crate) fn clear_delivered(&mut self) {
-        if self.serves() && self.reconcilers.outbox.has_delivered() {
+        if self.serves() && self.generation.work.outbox.has_delivered() {
             let now = self.moment().now;
-            self.reconcilers.cleared_in = self.stage(ChangeSet::default(), now);
+            self.generation.work.cleared_in = self.stage(ChangeSet::default(), now);
         }
     }
 

@@ -98,9 +98,9 @@ impl Backlog {
         Self { bytes_max, ..Self::default() }
     }
 
-    /// Forgets everything. Numbers of reads go on, so that a late answer fills nothing.
-    pub fn restart(&mut self) {
-        *self = Self { reads: self.reads, ..Self::new(self.bytes_max) };
+    /// Returns an empty backlog for the next generation. Read numbers continue, so that a late result is ignored.
+    pub fn successor(&self) -> Self {
+        Self { reads: self.reads, ..Self::new(self.bytes_max) }
     }
 
     pub fn bytes(&self) -> usize {

@@ -99,8 +99,8 @@ impl Loads {
         self.has_walks
     }
 
-    /// Forgets everything but the count of failures.
-    pub fn restart(&mut self) {
-        *self = Self { failures: self.failures, ..Self::default() };
+    /// Returns the empty state for the next generation, which keeps the count of failures.
+    pub fn successor(&self) -> Self {
+        Self { failures: self.failures, ..Self::default() }
     }
 }

@@ -25,7 +25,7 @@ const fn payload_of(execution: Uuid) -> BlobKey {
 
 impl State {
     fn is_cached(&self, id: Uuid) -> bool {
-        self.commit.hot.knows_blob(&payload_of(id)) && self.commit.hot.knows(&RecordKey::Execution(id))
+        self.generation.hot.knows_blob(&payload_of(id)) && self.generation.hot.knows(&RecordKey::Execution(id))
     }
 
     /// Drops the candidates of a claim whose payloads a slow store would need a second call for.
@@ -43,44 +43,44 @@ impl State {
         if self.is_cached(id) {
             return false;
         }
-        self.scanners.backlog.is_needed = true;
-        if self.scanners.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
+        self.generation.backlog.is_needed = true;
+        if self.generation.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
             self.env.hurry_loads(self.partition);
             return true;
         }
         let (key, payload) = (RecordKey::Execution(id), payload_of(id));
         // What a load is about must not change meanwhile, or its answer could bring the old version back.
-        if let Some(item) = self.scanners.backlog.take(id).filter(|_| !self.scanners.loads.awaits(&key, &payload)) {
+        if let Some(item) = self.generation.backlog.take(id).filter(|_| !self.generation.loads.awaits(&key, &payload)) {
             if let Some(Ok(execution)) = item.record.as_deref().map(codec::decode) {
-                self.commit.hot.loaded(key.clone(), Some(Record::Execution(Arc::new(execution))));
+                self.generation.hot.loaded(key.clone(), Some(Record::Execution(Arc::new(execution))));
             }
             if item.payload.is_some() {
-                self.commit.hot.loaded_blob(payload, item.payload);
+                self.generation.hot.loaded_blob(payload, item.payload);
             }
         }
         let lacks_record = self.want(&[key]);
         let lacks_payload =
-            !self.commit.hot.knows_blob(&payload) && (lacks_record || self.commit.hot.execution(id).is_some());
+            !self.generation.hot.knows_blob(&payload) && (lacks_record || self.generation.hot.execution(id).is_some());
         if lacks_payload {
-            self.scanners.loads.want_blob(payload);
+            self.generation.loads.want_blob(payload);
         }
         lacks_record || lacks_payload
     }
 
     /// Reads on in the group of a claim. Its executions show how many fit.
     pub(crate) fn read_ahead(&mut self, claimed: &[Uuid]) {
-        if !std::mem::take(&mut self.scanners.backlog.is_needed) {
+        if !std::mem::take(&mut self.generation.backlog.is_needed) {
             return;
         }
-        let Some(sample) = claimed.iter().find_map(|id| self.commit.hot.execution(*id)) else { return };
+        let Some(sample) = claimed.iter().find_map(|id| self.generation.hot.execution(*id)) else { return };
         let Ok(record) = codec::encode(&**sample) else { return };
-        let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.commit.hot.payload(*id))).sum();
+        let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.generation.hot.payload(*id))).sum();
         let group = group_of(sample);
         let bytes = record.len() + payloads / claimed.len();
         self.read_next(&group, bytes);
 
         // The backlog has reached this partition, so others follow. A slow store gets only the reads that claims need.
-        let is_first_claim = self.scanners.ready.window_mut(&group).is_some_and(Window::note_use);
+        let is_first_claim = self.generation.ready.window_mut(&group).is_some_and(Window::note_use);
         if is_first_claim && !self.env.loads.allowance.is_reduced() {
             self.dispatcher.announce_upcoming(group, bytes);
         }
@@ -88,7 +88,7 @@ impl State {
 
     /// Reads what the first claims of a group will need, if the partition has only its preview.
     pub(crate) fn prepare_for_claims(&mut self, group: &ReadyGroup, bytes: usize) {
-        if self.serves() && self.scanners.ready.window_mut(group).is_some_and(Window::end_preview) {
+        if self.serves() && self.generation.ready.window_mut(group).is_some_and(Window::end_preview) {
             self.want(&[RecordKey::Lane(group.lane_id.clone())]);
             self.read_next(group, bytes);
         }
@@ -97,11 +97,11 @@ impl State {
     /// Reads the next executions of a group, which have about so many bytes each.
     pub(crate) fn read_next(&mut self, group: &ReadyGroup, bytes: usize) {
         // The rest of the shelf is for the records behind them.
-        let room = (self.scanners.backlog.share() * 3 / 5).min(self.env.loads.allowance.size());
+        let room = (self.generation.backlog.share() * 3 / 5).min(self.env.loads.allowance.size());
         let depth = (room / bytes).min(DEPTH_MAX);
         let (mut unasked, mut is_urgent) = (Vec::new(), false);
-        for (place, (rank, id)) in self.scanners.ready.unreserved(group).take(depth).enumerate() {
-            let read = self.scanners.backlog.get(id).map_or(Read::Unasked, |item| item.read);
+        for (place, (rank, id)) in self.generation.ready.unreserved(group).take(depth).enumerate() {
+            let read = self.generation.backlog.get(id).map_or(Read::Unasked, |item| item.read);
             if read != Read::Ended && !self.is_cached(id) {
                 is_urgent |= place < depth.div_ceil(2).min(self.env.options.claim_batch as usize);
                 unasked.extend((read == Read::Unasked).then_some((rank, id)));
@@ -117,13 +117,13 @@ impl State {
 
     /// Asks only for what the cache lacks. That has no staged change, so the store has its current version.
     fn begin_read(&mut self, group: &ReadyGroup, places: &[(i64, Uuid)], bytes: usize) {
-        let Some(number) = self.scanners.backlog.begin_read(group, places, bytes, self.env.clock.monotonic()) else {
+        let Some(number) = self.generation.backlog.begin_read(group, places, bytes, self.env.clock.monotonic()) else {
             return;
         };
         let ids = || places.iter().map(|(_, id)| *id);
-        let keys = ids().filter(|id| self.scanners.backlog.get(*id).is_some_and(|item| item.record.is_none()));
-        let keys = keys.map(RecordKey::Execution).filter(|key| !self.commit.hot.knows(key)).collect();
-        let blobs = ids().map(payload_of).filter(|key| !self.commit.hot.knows_blob(key)).collect();
+        let keys = ids().filter(|id| self.generation.backlog.get(*id).is_some_and(|item| item.record.is_none()));
+        let keys = keys.map(RecordKey::Execution).filter(|key| !self.generation.hot.knows(key)).collect();
+        let blobs = ids().map(payload_of).filter(|key| !self.generation.hot.knows_blob(key)).collect();
         let (myself, mut wanted) = (self.myself.clone(), Wanted::new(self.partition, keys, blobs));
         wanted.blob_bytes_max = Some(OUTLIER_FACTOR * bytes);
         let done = move |wanted, result| drop(myself.cast(PartitionMsg::ReadAhead { number, wanted, result }));
@@ -134,7 +134,7 @@ impl State {
     pub(crate) fn read_ended(&mut self, number: u64, wanted: &Wanted, result: StoreResult<Loaded>) {
         // The claims then load for themselves, and report a failure that lasts.
         let loaded = result.inspect_err(|error| tracing::debug!(%error, "a read ahead failed")).unwrap_or_default();
-        self.scanners.backlog.end_read(number, wanted, loaded);
+        self.generation.backlog.end_read(number, wanted, loaded);
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Claim(request, sink, chosen) if self.serves() && !chosen.is_empty() => {

@@ -96,13 +96,22 @@ impl Ready {
         }
     }
 
-    /// Forgets all work. The next offer withdraws its heads.
-    pub fn restart(&mut self) {
-        self.dirty.extend(self.told.keys().cloned());
-        self.windows.clear();
-        self.unread.clear();
-        self.reclaimable.clear();
-        self.reserved.clear();
+    /// Returns the state for the next generation, which has no work but keeps the properties of groups and lanes.
+    ///
+    /// All offered groups become dirty, so that the next offer withdraws them from the dispatcher.
+    pub fn successor(&mut self, options: &EngineOptions) -> Self {
+        let mut old = std::mem::take(self);
+        old.dirty.extend(old.told.keys().cloned());
+        Self {
+            with_limit: old.with_limit,
+            needing_slots: old.needing_slots,
+            with_timeout: old.with_timeout,
+            closed_lanes: old.closed_lanes,
+            fair_lanes: old.fair_lanes,
+            told: old.told,
+            dirty: old.dirty,
+            ..Self::new(options)
+        }
     }
 
     /// Takes in the groups that recovery found, and forgets which lanes were closed or fair.

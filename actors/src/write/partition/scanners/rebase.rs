@@ -39,12 +39,12 @@ impl State {
     fn begin_sweep(&mut self, steps: StepCount, changed: Option<HashSet<Uuid>>) {
         let back = steps.back != self.scanners.rebasing.swept_back;
         if back {
-            self.reconcilers.flows.end_graces();
+            self.generation.flows.end_graces();
         }
         self.scanners.rebasing.seen = steps;
         self.scanners.rebasing.round += 1;
         self.scanners.rebasing.sweep = Some(Sweep {
-            pending: self.leases.table.ids().chain(self.scanners.timers.claimed()).collect(),
+            pending: self.generation.leases.ids().chain(self.generation.timers.claimed()).collect(),
             scan: if back { Scan::After(None) } else { Scan::Done },
             scanning: false,
             after_commit: self.commit.last_staged,
@@ -66,7 +66,7 @@ impl State {
 
     /// Rebases an execution that is in memory. Returns false while records of its flow are missing.
     fn rebase(&mut self, id: Uuid, moment: &Moment) -> bool {
-        let Some(execution) = self.commit.hot.execution(id) else { return true };
+        let Some(execution) = self.generation.hot.execution(id) else { return true };
         let by_ms = match &self.scanners.rebasing.sweep {
             Some(Sweep { changed: Some(changed), .. }) if !changed.contains(&id) => {
                 moment.stepped_since_past(execution.last_mutation_at)
@@ -77,11 +77,11 @@ impl State {
             return true;
         }
         let command = Rebase { execution_id: execution.id, by_ms }.into_command();
-        let promise = self.leases.table.get(id).cloned();
+        let promise = self.generation.leases.get(id).cloned();
         match (self.decide_at(&command, moment.now, 0.0), promise) {
             (Tried::Missing, _) => return false,
             (Tried::Decided(Ok(Reply::Rebase(Rebased { moved: true })), _), Some(promise)) => {
-                self.leases.table.carry_promise(id, &promise, by_ms);
+                self.generation.leases.carry_promise(id, &promise, by_ms);
             }
             (Tried::Decided(Ok(_), _), _) => {}
             (Tried::Decided(Err(error), _), _) => {
@@ -121,8 +121,8 @@ impl State {
     fn scan_timers(&self, after: Option<(TimestampMs, Uuid)>) {
         let (env, myself) = (self.env.clone(), self.myself.clone());
         let (partition, round) = (self.partition, self.scanners.rebasing.round);
-        let tasks = self.tasks.clone();
-        self.tasks.spawn(Role::Scan, async move {
+        let tasks = self.generation.tasks.clone();
+        self.generation.tasks.spawn(Role::Scan, async move {
             let scan = env.read_order.heads.pass(env.backend.scan_due(partition, after, PAGE));
             let result = tasks.guard(Role::Scan, Box::pin(scan)).await;
             if let Err(error) = &result {

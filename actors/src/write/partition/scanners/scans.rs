@@ -57,14 +57,14 @@ async fn first_scan(
 impl State {
     /// Gives the groups of all wanted lanes their windows.
     pub(crate) fn open_wanted(&mut self) {
-        self.scanners.ready.open_lanes(|lane| self.env.read_order.is_wanted(lane));
+        self.generation.ready.open_lanes(|lane| self.env.read_order.is_wanted(lane));
     }
 
     /// Reads a lane for its first worker, and holds the ticket meanwhile.
     pub(crate) fn read_lane(&mut self, ticket: LaneTicket) {
         let Some(lane) = ticket.lane.clone() else { return self.open_wanted() };
-        self.scanners.ready.open_lane(&lane);
-        if !self.serves() || self.scanners.ready.is_reading(&lane) {
+        self.generation.ready.open_lane(&lane);
+        if !self.serves() || self.generation.ready.is_reading(&lane) {
             self.scanners.tickets.insert(lane, ticket);
         }
     }
@@ -75,9 +75,9 @@ impl State {
             return false;
         }
         for lane in &request.lanes {
-            self.scanners.ready.open_lane(lane);
+            self.generation.ready.open_lane(lane);
         }
-        request.lanes.iter().any(|lane| self.scanners.ready.is_reading(lane))
+        request.lanes.iter().any(|lane| self.generation.ready.is_reading(lane))
     }
 
     /// Scans the store where windows have room.
@@ -85,20 +85,20 @@ impl State {
         if !self.serves() {
             return;
         }
-        let (partition, life) = (self.partition, self.life);
-        if let Some((after, asked)) = self.scanners.timers.begin_scan() {
-            let (env, tasks, myself) = (self.env.clone(), self.tasks.clone(), self.myself.clone());
-            self.tasks.spawn(Role::Scan, async move {
+        let (partition, life) = (self.partition, self.generation.number);
+        if let Some((after, asked)) = self.generation.timers.begin_scan() {
+            let (env, tasks, myself) = (self.env.clone(), self.generation.tasks.clone(), self.myself.clone());
+            self.generation.tasks.spawn(Role::Scan, async move {
                 let result = paced(&env, &tasks, env.backend.scan_due(partition, after, asked)).await;
                 drop(myself.cast(PartitionMsg::DueScanned { asked, result, life }));
             });
         }
-        for Refill { group, after, asked, is_first } in self.scanners.ready.begin_scans() {
-            self.scanners.backlog.begin_scan(group.clone(), self.commit.durable);
+        for Refill { group, after, asked, is_first } in self.generation.ready.begin_scans() {
+            self.generation.backlog.begin_scan(group.clone(), self.commit.durable);
             let wants = |parked: &Parked| matches!(parked, Parked::Claim(request, ..) if request.lanes.contains(&group.lane_id));
             let gated = is_first && !self.parked.iter().any(wants);
-            let (env, tasks, myself) = (self.env.clone(), self.tasks.clone(), self.myself.clone());
-            self.tasks.spawn(Role::Scan, async move {
+            let (env, tasks, myself) = (self.env.clone(), self.generation.tasks.clone(), self.myself.clone());
+            self.generation.tasks.spawn(Role::Scan, async move {
                 let scan = if gated {
                     first_scan(&env, partition, &group, asked).boxed()
                 } else {
@@ -111,33 +111,21 @@ impl State {
     }
 
     /// Takes in a scan of timers.
-    pub(crate) fn due_scanned(&mut self, asked: usize, result: StoreResult<Vec<DueEntry>>, life: u64) {
-        if life != self.life {
-            return;
-        }
-        self.scanners.timers.end_scan(result.ok(), asked);
+    pub(crate) fn due_scanned(&mut self, asked: usize, result: StoreResult<Vec<DueEntry>>) {
+        self.generation.timers.end_scan(result.ok(), asked);
     }
 
     /// Takes in a scan of a queue.
-    pub(crate) fn ready_scanned(
-        &mut self,
-        group: &ReadyGroup,
-        asked: usize,
-        result: StoreResult<Vec<Arc<Execution>>>,
-        life: u64,
-    ) {
-        if life != self.life {
-            return;
-        }
+    pub(crate) fn ready_scanned(&mut self, group: &ReadyGroup, asked: usize, result: StoreResult<Vec<Arc<Execution>>>) {
         let found = result.iter().filter(|_| self.env.read_order.is_wanted(&group.lane_id)).flatten();
-        let found = found.filter(|execution| self.commit.hot.execution(execution.id.uuid()).is_none());
-        self.scanners.backlog.end_scan(group, found, self.env.clock.monotonic());
-        if self.scanners.ready.end_scan(group, result.as_deref().ok(), asked) {
+        let found = found.filter(|execution| self.generation.hot.execution(execution.id.uuid()).is_none());
+        self.generation.backlog.end_scan(group, found, self.env.clock.monotonic());
+        if self.generation.ready.end_scan(group, result.as_deref().ok(), asked) {
             let failure = result.err().map(|error| engine_error("claim", self.env.backend.tag(), error));
             self.first_scan_ended(&group.lane_id, failure.as_ref());
         }
         // The last claim could look no further than the end of the window.
-        if let Some(bytes) = self.scanners.backlog.usual_bytes(group) {
+        if let Some(bytes) = self.generation.backlog.usual_bytes(group) {
             self.read_next(group, bytes);
         }
     }
@@ -155,7 +143,7 @@ impl State {
                 other => self.parked.push_back(other),
             }
         }
-        if !self.scanners.ready.is_reading(lane) {
+        if !self.generation.ready.is_reading(lane) {
             self.scanners.tickets_done.extend(self.scanners.tickets.remove(lane));
         }
     }

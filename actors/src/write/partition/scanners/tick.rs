@@ -25,7 +25,7 @@ impl State {
     /// Notes a stall if the alarm is overdue, because no report got in while the process stood still.
     pub(crate) fn note_standstill(&self) {
         let now = self.env.clock.monotonic();
-        if self.env.clock.is_real() && self.scanners.timers.alarm().is_some_and(|until| now > until + 2 * STALL) {
+        if self.env.clock.is_real() && self.generation.timers.alarm().is_some_and(|until| now > until + 2 * STALL) {
             self.env.stalls.note(now);
         }
     }
@@ -33,19 +33,19 @@ impl State {
     /// Returns true if another timer may fire. Timers get half of the commits, so that their work can start meanwhile.
     fn has_room_for_timer(&self) -> bool {
         let is_within_share = || Arc::strong_count(&self.env.fired_timers) <= FIRED_MAX.min(self.env.changes_max() / 2);
-        self.commit.crowded.is_none() && (self.scanners.timers.fired.is_empty() || is_within_share())
+        self.generation.crowded.is_none() && (self.generation.timers.fired.is_empty() || is_within_share())
     }
 
     /// Something may be due.
     pub(crate) fn tick(&mut self) {
         self.note_standstill();
         let monotonic = self.env.clock.monotonic();
-        if let Some(until) = self.scanners.timers.take_alarm() {
+        if let Some(until) = self.generation.timers.take_alarm() {
             let late = monotonic.saturating_sub(until);
             if late > STALL {
                 // Renewals queued behind the stall must not find their leases
                 // lapsed.
-                self.leases.table.extend(u64::try_from(late.as_millis()).unwrap_or(u64::MAX));
+                self.generation.leases.extend(u64::try_from(late.as_millis()).unwrap_or(u64::MAX));
             }
         }
         if !self.serves() {
@@ -56,13 +56,13 @@ impl State {
         }
         let now = self.env.time.now();
         let turn = self.env.options.due_turn;
-        for (id, entry) in self.leases.table.to_flush(now, turn) {
+        for (id, entry) in self.generation.leases.to_flush(now, turn) {
             self.flush_renewal(id, &entry);
         }
-        let mut due = self.leases.table.lapsed(now, turn);
-        due.extend(self.scanners.timers.due(now, turn));
-        due.retain(|id| self.scanners.timers.begin_settling(*id));
-        self.reconcilers.flows.tick(now);
+        let mut due = self.generation.leases.lapsed(now, turn);
+        due.extend(self.generation.timers.due(now, turn));
+        due.retain(|id| self.generation.timers.begin_settling(*id));
+        self.generation.flows.tick(now);
         self.settle_all(due);
     }
 
@@ -92,7 +92,7 @@ impl State {
                 continue;
             }
             if !self.has_room_for_timer() {
-                self.scanners.timers.awaits_room = true;
+                self.generation.timers.awaits_room = true;
                 later.push(id);
                 continue;
             }
@@ -109,14 +109,14 @@ impl State {
                     continue;
                 }
                 Tried::Decided(Ok(_), commit) if commit > self.commit.durable => {
-                    self.scanners.timers.fired.push_back((commit, self.env.fired_timers.clone()));
+                    self.generation.timers.fired.push_back((commit, self.env.fired_timers.clone()));
                 }
                 Tried::Decided(Ok(_), _) => {}
                 Tried::Decided(Err(error), _) => {
                     tracing::error!(execution = %id, %error, "what is due could not be settled");
                 }
             }
-            self.scanners.timers.end_settling(id);
+            self.generation.timers.end_settling(id);
         }
         if !later.is_empty() {
             self.parked.push_back(Parked::Due(later));
@@ -133,10 +133,10 @@ impl State {
         }
         let turn = self.env.options.due_turn;
         let timers = [
-            self.scanners.timers.next_due(turn),
-            self.leases.table.next_due(turn, |id| self.scanners.timers.is_settling(id)),
-            self.reconcilers.flows.next_due(),
-            self.reconcilers.next_due(),
+            self.generation.timers.next_due(turn),
+            self.generation.leases.next_due(turn, |id| self.generation.timers.is_settling(id)),
+            self.generation.flows.next_due(),
+            self.generation.work.next_due(),
         ];
         let Some(at) = timers.into_iter().flatten().min() else { return };
         // Not in this millisecond, so that a settlement under way is not
@@ -145,9 +145,9 @@ impl State {
     }
 
     fn wake_at(&mut self, until: Duration) {
-        self.scanners.timers.wake_at(until, || {
+        self.generation.timers.wake_at(until, || {
             let (sleep, myself, partition) = (self.env.clock.sleep_until(until), self.myself.clone(), self.partition);
-            self.tasks.hold(Role::Alarm, async move {
+            self.generation.tasks.hold(Role::Alarm, async move {
                 sleep.await;
                 if myself.cast(PartitionMsg::Tick).is_err() {
                     tracing::debug!(%partition, "an alarm rang after its partition's actor had gone");

@@ -53,9 +53,9 @@ impl Timers {
         }
     }
 
-    /// Forgets all timers. The alarm stays set.
-    pub fn restart(&mut self) {
-        *self = Self { alarm: self.alarm.take(), ..Self::new(self.capacity) };
+    /// Returns the empty state for the next generation, which takes over the alarm.
+    pub fn successor(&mut self) -> Self {
+        Self { alarm: self.alarm.take(), ..Self::new(self.capacity) }
     }
 
     /// Returns the number of stored timers that recovery reads.

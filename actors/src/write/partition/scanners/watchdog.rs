@@ -20,8 +20,8 @@ impl State {
         let limit = self.env.time.now().minus(OVERDUE_MS);
         let mut overdue = BTreeSet::new();
         if self.env.options.automatic {
-            overdue.extend(self.scanners.timers.due(limit, usize::MAX));
-            overdue.extend(self.leases.table.lapsed(limit, usize::MAX));
+            overdue.extend(self.generation.timers.due(limit, usize::MAX));
+            overdue.extend(self.generation.leases.lapsed(limit, usize::MAX));
         }
         let unwritten = self.commit.ledger.changes().filter(|(.., at)| *at <= limit);
         let unwritten: BTreeSet<_> = unwritten.filter_map(|(_, new, _)| Some(new.as_ref()?.id)).collect();
@@ -44,7 +44,7 @@ impl State {
         tally.stock.add_to(&mut depths, None);
         let mut timed = tally.stock.timed as i64;
         let mut leased =
-            depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.leases.table.ids().count() as i64;
+            depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.generation.leases.ids().count() as i64;
         let mut queued: BTreeMap<_, _> = depths.iter().map(|(lane, depth)| (lane, depth.queued as i64)).collect();
         // The windows already show staged changes.
         for (version, by) in self.commit.ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
@@ -53,7 +53,7 @@ impl State {
             leased += by * i64::from(is_leased(execution));
             *queued.entry(&execution.lane_id).or_default() += by * i64::from(is_queued(execution));
         }
-        for (lane, length) in self.scanners.ready.lengths() {
+        for (lane, length) in self.generation.ready.lengths() {
             match (length, queued.get_mut(lane)) {
                 (Some(length), Some(count)) => *count -= length as i64,
                 _ => drop(queued.remove(lane)),
@@ -62,7 +62,7 @@ impl State {
         let missing = |count: i64| count.max(0) as u64;
         (
             queued.into_values().map(missing).sum(),
-            missing(leased) + self.scanners.timers.count_stored().map_or(0, |stored| missing(timed - stored as i64)),
+            missing(leased) + self.generation.timers.count_stored().map_or(0, |stored| missing(timed - stored as i64)),
         )
     }
 }

@@ -3,13 +3,13 @@
 //! The actor removes its route, stops deciding and returns undecided commands to the router. Once all staged
 //! changes are durable it names its epoch, which is its consent.
 
-use super::parked::Parked;
 use super::phase::Phase;
-use super::state::State;
+use crate::write::partition::parked::Parked;
+use crate::write::partition::state::State;
 
 impl State {
     /// Takes the handover as far as it can go.
-    pub(super) fn hand_over(&mut self) {
+    pub(crate) fn hand_over(&mut self) {
         if self.is_lost() || self.handover.port.is_none() && self.phase != Phase::Given {
             return;
         }
@@ -19,7 +19,7 @@ impl State {
             self.handover.is_withdrawn = true;
             self.router.routes().set(self.partition, None);
             self.dispatcher.gone(self.partition);
-            self.scanners.ready.withdrawn();
+            self.generation.ready.withdrawn();
             self.end_life();
         }
         if !self.handover.is_withdrawn {

@@ -6,7 +6,7 @@
 //! A busy store, an unknown outcome or a call that panics causes a retry. Any other error stops the actor.
 
 use super::head::Head;
-use super::scans::RETRY_PAUSE;
+use super::phase::{Phase, Start, TAKEN_BY_ANOTHER};
 use crate::env::Env;
 use crate::env::store_error::{engine_error, may_pass};
 use crate::supervision::{Role, Scope};
@@ -14,10 +14,8 @@ use crate::write::messages::Recovered;
 use crate::write::partition::PartitionMsg;
 use crate::write::partition::commit::release::answer;
 use crate::write::partition::leases::fair::read_presents;
-use crate::write::partition::leases::table::LeaseTable;
 use crate::write::partition::parked::Parked;
-use crate::write::partition::phase::{Phase, Start, TAKEN_BY_ANOTHER};
-use crate::write::partition::reconcilers::flows_left::FlowsLeft;
+use crate::write::partition::scanners::scans::RETRY_PAUSE;
 use crate::write::partition::state::State;
 use futures::FutureExt;
 use leasehold_backend::{StoreError, StoreResult};
@@ -46,18 +44,19 @@ async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &Cancellatio
 
 impl State {
     /// Begins to load what a life starts with.
-    pub(in crate::write::partition) fn begin_life(&mut self, start: Start) {
+    pub(crate) fn begin_life(&mut self, start: Start) {
         self.phase = Phase::Loading;
-        let (env, myself, partition, life) = (self.env.clone(), self.myself.clone(), self.partition, self.life);
+        let (env, myself, partition, life) =
+            (self.env.clone(), self.myself.clone(), self.partition, self.generation.number);
         let taker = (start == Start::Retake).then_some((self.node, self.nonce));
-        let head = Head::new(partition, taker, start == Start::Empty, self.scanners.timers.first_page());
+        let head = Head::new(partition, taker, start == Start::Empty, self.generation.timers.first_page());
         self.scanners.hurry = CancellationToken::new();
         let hurry = self.scanners.hurry.clone();
         let loading = partition.holds_executions().then(|| env.read_order.begin_loading());
-        let tasks = self.tasks.clone();
+        let tasks = self.generation.tasks.clone();
         let dispatcher = self.dispatcher.clone();
         dispatcher.forget_rounds(partition);
-        self.tasks.spawn(Role::Recovery, async move {
+        self.generation.tasks.spawn(Role::Recovery, async move {
             let result = read_head(&env, &tasks, head, &hurry).await;
             let fair = result.as_ref().ok().filter(|head| head.shares.iter().any(|shares| !shares.fairness.is_off));
             if let Some(head) = fair {
@@ -78,8 +77,8 @@ impl State {
     }
 
     /// The load has ended.
-    pub(crate) fn recovered(&mut self, result: StoreResult<Recovered>, life: u64) {
-        if life != self.life || self.is_lost() {
+    pub(crate) fn recovered(&mut self, result: StoreResult<Recovered>) {
+        if self.is_lost() {
             return;
         }
         let recovered = match result {
@@ -99,7 +98,7 @@ impl State {
         self.commit.history.recover(&self.env, &self.commit.ledger, recovered.ended);
         self.recover_lanes(recovered.empty);
         self.env.tails.reload(self.partition);
-        self.scanners.ready.recover(recovered.groups);
+        self.generation.ready.recover(recovered.groups);
         self.commit.loaded_epoch = self.commit.slot.epoch();
         recovered.shares.into_iter().for_each(|shares| self.note_shares(shares));
         self.open_wanted();
@@ -108,25 +107,25 @@ impl State {
             self.scanners.tickets_done.push(ticket.clone());
             self.read_lane(ticket);
         }
-        self.scanners.timers.recover(recovered.due);
-        self.reconcilers.inherit(recovered.outbound);
+        self.generation.timers.recover(recovered.due);
+        self.reconcilers.inherit(&mut self.generation.work, recovered.outbound);
         let mut gone = Vec::new();
         for execution in recovered.active {
-            self.leases.table.inherit(&execution);
-            self.scanners.ready.inherit(&execution);
-            self.scanners.timers.inherit(&execution);
-            if let Some(lease) = self.leases.table.get(execution.id.uuid())
+            self.generation.leases.inherit(&execution);
+            self.generation.ready.inherit(&execution);
+            self.generation.timers.inherit(&execution);
+            if let Some(lease) = self.generation.leases.get(execution.id.uuid())
                 && self.env.backend.exclusive()
                 && self.is_of_another_engine(lease.holder)
             {
                 gone.push((execution.id, lease.fence.lease_epoch));
             }
-            self.commit.hot.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
+            self.generation.hot.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
         }
         for record in recovered.flows_left {
             let now = self.env.time.now();
-            self.reconcilers.flows.note(&record, now);
-            self.commit.hot.loaded(record.key(), Some(record));
+            self.generation.flows.note(&record, now);
+            self.generation.hot.loaded(record.key(), Some(record));
         }
         self.sweep_after_recovery();
         if self.env.options.automatic {
@@ -136,29 +135,6 @@ impl State {
             }
         }
         self.run_parked();
-    }
-
-    /// Starts a new life after a failed commit: everything in memory was
-    /// decided on state that never came to be.
-    pub(crate) fn restart(&mut self, epoch: Option<u64>) {
-        self.life += 1;
-        self.commit.restart(&self.env, epoch);
-        self.scanners.restart();
-        self.end_life();
-        self.reconcilers.flows = FlowsLeft::default();
-        self.leases.table = LeaseTable::default();
-        // Due work is found again by the window; who watches looks again.
-        self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Own(_)));
-        for parked in &mut self.parked {
-            // The load may take any time, and other partitions may be on other servers.
-            if let Parked::Claim(request, ..) = parked {
-                request.in_flight = None;
-            }
-        }
-        for (id, ports) in std::mem::take(&mut self.commit.watchers) {
-            self.parked.extend(ports.into_iter().map(|port| Parked::Watch(id, port)));
-        }
-        self.begin_life(if epoch.is_some() { Start::Taken } else { Start::Retake });
     }
 
     /// Returns the deadline of the first command that waits for the head.

@@ -7,7 +7,7 @@ pub(crate) const TAKEN_BY_ANOTHER: &str = "the partition has another owner";
 
 /// A phase. A failed commit leads back to `Loading`, in a new life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     /// It reads its head.
     Loading,
     /// It decides commands.
@@ -24,7 +24,7 @@ pub(super) enum Phase {
 
 /// The way in which a life begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Start {
+pub(crate) enum Start {
     /// The partition never had an owner, so there is nothing to read.
     Empty,
     /// It has its epoch.
@@ -35,7 +35,7 @@ pub(super) enum Start {
 
 /// A request to give the partition away. It outlasts a life.
 #[derive(Default)]
-pub(super) struct Handover {
+pub(crate) struct Handover {
     /// Receives the epoch.
     pub port: Option<oneshot::Sender<u64>>,
     /// True once the route is removed.

@@ -4,10 +4,10 @@
 //! pages are read under the gate of heads, all lists at once. A page is kept when another read fails. That is safe,
 //! because nothing writes to a partition between its new epoch and the end of its load.
 
+use super::phase::TAKEN_BY_ANOTHER;
 use crate::env::store_error::may_pass;
 use crate::env::{Env, joint};
 use crate::write::messages::Recovered;
-use crate::write::partition::phase::TAKEN_BY_ANOTHER;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use leasehold_backend::{DueEntry, HeadLimits, PAGE_MAX, ReadyGroup, StoreError, StoreResult, Taken};

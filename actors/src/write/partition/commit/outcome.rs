@@ -1,0 +1,86 @@
+//! Handles the outcome of a commit: sends the responses that waited for it, or reloads the partition if it failed.
+
+use super::release::{self, Release, answer};
+use crate::env::failure_log;
+use crate::supervision::Role;
+use crate::write::commit_queue::Settled;
+use crate::write::partition::lifecycle::phase::TAKEN_BY_ANOTHER;
+use crate::write::partition::state::State;
+use leasehold_core::record::{Execution, RecordKey};
+use std::sync::Arc;
+
+impl State {
+    /// A commit has ended.
+    pub(crate) fn settled(&mut self, commit: u64, settled: Settled) {
+        if self.is_lost() {
+            return;
+        }
+        match settled {
+            Settled::Durable | Settled::Recovered { .. } => self.became_durable(commit),
+            Settled::Failed { error, epoch, blame } => {
+                tracing::debug!(partition = %self.partition, commit, %error, "a commit failed; reloading");
+                let waiting = self.commit.waiting.take_all();
+                let verdict = release::judge(waiting, &error, blame);
+                self.restart(epoch);
+                self.retry_together(verdict.together);
+                self.commit.isolation.retry(verdict.alone);
+            }
+            Settled::Lost => self.lose(TAKEN_BY_ANOTHER.to_owned()),
+        }
+    }
+
+    fn became_durable(&mut self, commit: u64) {
+        self.commit.durable = commit;
+        self.commit.ledger.durable(commit);
+        self.generation.ready.durable(commit);
+        self.generation.backlog.durable(commit);
+        self.generation.timers.durable(commit);
+        self.reconcilers.unreported.durable(commit, &self.env.retention, self.partition, &mut self.generation.hot);
+        for release in self.commit.waiting.take_until(commit) {
+            match release {
+                Release::Answer { submit, outcome } => answer(*submit, outcome),
+                Release::Tasks { sink, tasks, request } => self.deliver(sink, tasks, &request),
+                Release::Event(event) => self.commit.events.publish(event),
+                Release::Stream(notice) => self.env.tails.publish(notice),
+                Release::Ended(execution) => self.ended(&execution),
+                Release::Failure(execution) => self.note_failure(&execution),
+            }
+        }
+        self.make_room();
+        self.commit.isolation.durable(commit);
+        let has_room = self.generation.crowded.take_if(|crowded| *crowded <= commit).is_some();
+        if std::mem::take(&mut self.generation.timers.awaits_room) || has_room {
+            self.run_parked();
+        }
+    }
+
+    /// Drops records if too many are in memory. A decision that was begun may
+    /// need any of them.
+    pub(crate) fn make_room(&mut self) {
+        if !self.generation.loads.has_walks() {
+            // A load may return an earlier version of its record, and each claim reads the record of its lane.
+            let has_work =
+                |key: &RecordKey| matches!(key, RecordKey::Lane(lane) if self.generation.ready.has_work(lane));
+            self.generation
+                .hot
+                .evict(self.commit.durable, |key| self.generation.loads.is_loading(key) || has_work(key));
+        }
+    }
+
+    fn note_failure(&self, execution: &Execution) {
+        self.env.failure_log.note(execution);
+        if let Some(lease) = execution.lease.as_ref().filter(|_| failure_log::has_lapsed(execution)) {
+            let cause = format!("a lease of {} ({}) lapsed", lease.worker_id, lease.worker_instance_id);
+            self.env.tree.fail(Role::Attempt, Some(self.partition), &cause);
+        }
+    }
+
+    fn ended(&mut self, execution: &Arc<Execution>) {
+        let id = execution.id.uuid();
+        for port in self.generation.watchers.remove(&id).unwrap_or_default() {
+            drop(port.send(Ok(Arc::clone(execution))));
+        }
+        self.env.tails.publish(crate::shared::tails::Notice::Closed(execution.id));
+        self.generation.hot.forget(id, self.commit.durable);
+    }
+}

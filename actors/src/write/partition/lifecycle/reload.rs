@@ -1,0 +1,57 @@
+//! Discards a partition's in-memory state and loads it again, after a failed commit or the repair of an index.
+
+use super::phase::{Phase, Start};
+use crate::supervision::Tasks;
+use crate::write::partition::parked::Parked;
+use crate::write::partition::state::State;
+
+impl State {
+    /// Reloads after the repair of an index. It waits until all staged changes are durable, so that no caller fails.
+    pub(crate) fn reload_if_asked(&mut self) {
+        // A load in progress may have read the index before the repair, so the request stays until that load ends.
+        if self.reload_asked && self.serves() {
+            self.reload_asked = false;
+            self.phase = Phase::Reloading;
+        }
+        if self.phase == Phase::Reloading && self.commit.last_staged <= self.commit.durable {
+            self.restart(None);
+        }
+    }
+
+    /// Replaces the generation and starts recovery. Without an `epoch`, recovery first takes a new one.
+    pub(crate) fn restart(&mut self, epoch: Option<u64>) {
+        self.commit.discard_staged(epoch);
+        self.end_life();
+        let tasks = self.new_tasks();
+        let watchers = self.generation.replace(&self.env, tasks).watchers;
+
+        // The partition's own work was derived from the discarded state. Callers keep waiting.
+        self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Own(_)));
+        for parked in &mut self.parked {
+            // The load may take long, and must not hold up claims for partitions on other store servers.
+            if let Parked::Claim(request, ..) = parked {
+                request.in_flight = None;
+            }
+        }
+        for (id, ports) in watchers {
+            self.parked.extend(ports.into_iter().map(|port| Parked::Watch(id, port)));
+        }
+
+        self.begin_life(if epoch.is_some() { Start::Taken } else { Start::Retake });
+    }
+
+    /// Stops the reconcilers and then the tasks, and parks the claims that were waiting for admission.
+    ///
+    /// The records stay, because a handover still has to finish its last commit.
+    pub(super) fn end_life(&mut self) {
+        self.reconcilers.stop(&mut self.generation.work, self.env.time.now());
+        self.generation.tasks = self.new_tasks();
+
+        let claims = std::mem::take(&mut self.generation.admissions).claims.into_values();
+        self.parked.extend(claims.map(|(request, sink, _)| Parked::Claim(request, sink, Vec::new())));
+    }
+
+    fn new_tasks(&self) -> Tasks {
+        Tasks::of(self.myself.get_cell(), &self.env.tree, Some(self.partition))
+    }
+}

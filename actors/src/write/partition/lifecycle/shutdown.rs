@@ -1,0 +1,65 @@
+//! Stops a partition actor, and fails every caller that still waits for it.
+
+use super::phase::Phase;
+use crate::write::partition::commit::release::answer;
+use crate::write::partition::parked::Parked;
+use crate::write::partition::state::State;
+use leasehold_core::error::EngineError;
+
+impl State {
+    /// Gives the partition up, and stops the actor.
+    pub(crate) fn lose(&mut self, reason: String) {
+        self.phase = Phase::Lost;
+        self.myself.stop(Some(reason));
+        self.commit.slot.poison();
+        self.fail_everything();
+    }
+
+    fn fail_everything(&mut self) {
+        let error = EngineError::PartitionUnavailable { partition: self.partition.index, retry_after_ms: 100 };
+        for release in self.commit.waiting.take_all() {
+            // What was staged and not yet told may or may not have landed.
+            release.fail(&EngineError::OutcomeUnknown { op: "commit" });
+        }
+        for submit in self.commit.isolation.take_all() {
+            answer(submit, Err(error.clone()));
+        }
+        for parked in std::mem::take(&mut self.parked) {
+            match parked {
+                Parked::Command(submit) => answer(*submit, Err(error.clone())),
+                Parked::Claim(_, sink, _) => {
+                    sink(Err(error.clone()));
+                }
+                Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
+                // Whose port is dropped is told that the partition has gone.
+                Parked::Due(_) | Parked::Own(_) | Parked::ClaimedBefore(..) => {}
+            }
+        }
+        for (_, ports) in std::mem::take(&mut self.generation.watchers) {
+            for port in ports {
+                drop(port.send(Err(error.clone())));
+            }
+        }
+    }
+
+    /// The actor stops.
+    pub(crate) fn end(&mut self) {
+        self.end_life();
+        self.leases.tenure = None;
+        self.commit.slot.poison();
+        self.fail_everything();
+        self.generation.timers.stop_alarm();
+        // After a handover the partition may be back, with another actor.
+        if self.phase != Phase::Given {
+            self.dispatcher.gone(self.partition);
+        }
+        self.env.tails.reload(self.partition);
+    }
+}
+
+impl Drop for State {
+    /// An actor that panics or is killed skips [`Self::end`], and its partition may start next on another node.
+    fn drop(&mut self) {
+        self.env.tails.reload(self.partition);
+    }
+}
