@@ -87,7 +87,7 @@ impl Actor for PartitionActor {
     ) -> Result<Self::State, ActorProcessingErr> {
         let start = if args.taken.previous_owner.is_none() { Start::Empty } else { Start::Taken };
         let mut state = State::new(myself, args);
-        state.begin_life(start);
+        state.start_recovery(start);
         Ok(state)
     }
 

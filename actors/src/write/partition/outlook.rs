@@ -19,7 +19,7 @@ impl State {
             || self.generation.flows.next().is_some()
             || self.generation.timers.is_reading();
         let leased =
-            |id| Some((Arc::clone(self.generation.hot.execution(id)?), self.generation.leases.promised_until(id)?));
+            |id| Some((Arc::clone(self.generation.cache.execution(id)?), self.generation.leases.promised_until(id)?));
         let timers = [
             self.generation.timers.next_due(usize::MAX),
             self.generation.flows.next_due(),

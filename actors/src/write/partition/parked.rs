@@ -16,7 +16,7 @@ pub(crate) enum Parked {
     /// Due executions.
     Due(Vec<Uuid>),
     /// A command of the partition's own.
-    Own(Box<Command>),
+    Internal(Box<Command>),
     /// A watcher.
     Watch(Uuid, Watcher),
     /// Whoever asks what a request has claimed.

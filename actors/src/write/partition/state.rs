@@ -97,7 +97,7 @@ impl State {
         } else {
             self.dispatch(message);
         }
-        self.go_on();
+        self.make_progress();
     }
 
     fn dispatch(&mut self, message: PartitionMsg) {
@@ -123,17 +123,17 @@ impl State {
             PartitionMsg::Tenure(port) => self.issue_tenure(port),
             PartitionMsg::Reload => self.reload_asked = true,
             PartitionMsg::Census { page, edge, port } => {
-                self.commit.ledger.page(page, edge);
+                self.commit.metrics.page(page, edge);
                 port.send(()).unwrap_or_default();
             }
             PartitionMsg::Stuck(port) => port.send(self.stuck()).unwrap_or_default(),
             PartitionMsg::Outlook(port) => drop(port.send(self.outlook())),
             PartitionMsg::Errand { news, .. } => self.admission_ended(*news),
-            PartitionMsg::Reconciled { report, child } => self.turn_ended(*report, child),
+            PartitionMsg::Reconciled { report, child } => self.job_ended(*report, child),
             PartitionMsg::SetAside(full) => self.set_aside(&full),
             PartitionMsg::Upcoming(group, bytes) => self.prepare_for_claims(&group, bytes),
             PartitionMsg::Tick => self.tick(),
-            PartitionMsg::Advance => self.generation.flows.turn_came(),
+            PartitionMsg::Advance => self.generation.flows.advance_received(),
             PartitionMsg::LeaseExpiresAt(id, port) => {
                 let promised = if self.serves() { self.generation.leases.promised_until(id) } else { None };
                 // Whoever asked may have gone.
@@ -147,7 +147,7 @@ impl State {
                 self.scanners.rebasing.stall(false);
                 self.clear_delivered();
                 // A lost offer thus costs nothing for long.
-                self.dispatcher.offer(self.partition, self.generation.ready.told_heads());
+                self.dispatcher.offer(self.partition, self.generation.ready.offered_heads());
                 // Others may need the room of a partition that is idle.
                 self.make_room();
                 self.tidy_up();
@@ -158,7 +158,7 @@ impl State {
     }
 
     /// Begins all that a message or the end of a child has made possible.
-    pub(super) fn go_on(&mut self) {
+    pub(super) fn make_progress(&mut self) {
         loop {
             self.review_tenure();
             self.hand_over();
@@ -178,7 +178,7 @@ impl State {
             }
         }
         self.scanners.tickets_done.clear();
-        self.generation.hot.count_backlog(self.generation.backlog.bytes());
+        self.generation.cache.count_backlog(self.generation.backlog.bytes());
         if !(self.serves() || self.parked.is_empty() && self.commit.isolation.first_deadline().is_none()) {
             self.scanners.hurry.cancel();
         }
@@ -196,7 +196,7 @@ impl State {
             let now = self.env.time.now();
             let timer = self.reconcilers.generated_keys.timer_if_due(self.partition, now);
             let changes: Vec<_> =
-                timer.into_iter().chain(self.commit.history.renew(&self.env, &self.commit.ledger, now)).collect();
+                timer.into_iter().chain(self.commit.history.renew(&self.env, &self.commit.metrics, now)).collect();
             if !changes.is_empty() {
                 self.stage(ChangeSet { changes, ..ChangeSet::default() }, now);
             }

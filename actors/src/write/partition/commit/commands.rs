@@ -39,17 +39,17 @@ impl State {
     fn begin(&mut self, submit: Submit) {
         if submit.minted {
             for key in submit.command.minted() {
-                self.generation.hot.absent(key);
+                self.generation.cache.absent(key);
             }
         }
         if let Subject::Execution(id) = submit.command.subject()
-            && self.generation.hot.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
+            && self.generation.cache.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
         {
             // It would carry a mark of them.
-            self.generation.hot.absent(WaitKey::Waits(id.uuid()).into());
+            self.generation.cache.absent(WaitKey::Waits(id.uuid()).into());
         }
-        let crowded = self.generation.crowded.is_some() && !matches!(submit.command, Command::RenewLease(_));
-        if !self.serves() || crowded || self.want(&submit.command.keys()) {
+        let awaits_room = self.generation.full_commit.is_some() && !matches!(submit.command, Command::RenewLease(_));
+        if !self.serves() || awaits_room || self.want(&submit.command.keys()) {
             self.parked.push_back(Parked::Command(Box::new(submit)));
         } else {
             self.decide_and_hold(submit);
@@ -60,7 +60,7 @@ impl State {
     pub(crate) fn want(&mut self, keys: &[RecordKey]) -> bool {
         let mut missing = false;
         for key in keys {
-            if !self.generation.hot.knows(key) {
+            if !self.generation.cache.knows(key) {
                 missing = true;
                 self.generation.loads.want(key);
             }
@@ -111,11 +111,11 @@ impl State {
         match result {
             Ok(loaded) => {
                 for (key, record) in keys.into_iter().zip(loaded.records) {
-                    self.generation.hot.loaded(key.clone(), record);
+                    self.generation.cache.loaded(key.clone(), record);
                     self.note_lane(&key);
                 }
                 for (key, blob) in blobs.into_iter().zip(loaded.blobs) {
-                    self.generation.hot.loaded_blob(key, blob);
+                    self.generation.cache.loaded_blob(key, blob);
                 }
                 self.generation.flows.loaded();
                 self.run_parked();
@@ -132,13 +132,13 @@ impl State {
     /// Runs what was parked, in order; what still misses something is parked
     /// again.
     pub(crate) fn run_parked(&mut self) {
-        self.generation.loads.end_walks();
+        self.generation.loads.end_partial_decisions();
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) => self.begin(*submit),
                 Parked::Claim(request, sink, candidates) => self.claim_candidates(request, sink, candidates),
                 Parked::Due(ids) => self.settle_all(ids),
-                Parked::Own(command) => self.act(*command),
+                Parked::Internal(command) => self.run_internal(*command),
                 Parked::ClaimedBefore(request, port) => self.claimed_before(request, port),
                 Parked::Watch(id, port) => self.watch(id, port),
             }
@@ -146,12 +146,12 @@ impl State {
     }
 
     fn fail_parked(&mut self, error: &EngineError) {
-        self.generation.loads.end_walks();
+        self.generation.loads.end_partial_decisions();
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) => answer(*submit, Err(error.clone())),
                 Parked::Claim(_, sink, candidates) => {
-                    self.generation.ready.unreserve(&candidates, &self.generation.hot);
+                    self.generation.ready.unreserve(&candidates, &self.generation.cache);
                     sink(Err(error.clone()));
                 }
                 Parked::Due(ids) => {
@@ -160,7 +160,7 @@ impl State {
                     }
                 }
                 // Tried again as soon as anything can be loaded.
-                Parked::Own(command) => self.parked.push_back(Parked::Own(command)),
+                Parked::Internal(command) => self.parked.push_back(Parked::Internal(command)),
                 Parked::ClaimedBefore(request, port) => self.claimed_before(request, port),
                 Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
             }
@@ -224,7 +224,7 @@ impl State {
 
     /// Lets an answer wait for its commit.
     fn hold(&mut self, submit: Submit, outcome: EngineResult<Reply>, commit: u64) {
-        self.commit.ledger.answer(&submit, outcome.as_ref(), (commit > self.commit.durable).then_some(commit));
+        self.commit.metrics.answer(&submit, outcome.as_ref(), (commit > self.commit.durable).then_some(commit));
         if commit <= self.commit.durable {
             answer(submit, outcome);
         } else {
@@ -265,7 +265,7 @@ impl State {
                 (changes, outcome, touched)
             }
             Ok(Verdict::Needs(needs)) => {
-                self.walk_on(needs);
+                self.load_for_decision(needs);
                 return Tried::Missing;
             }
             Err(_) => {
@@ -276,7 +276,7 @@ impl State {
         if let Err(full) = self.generation.work.outbox.check_room(command, &changes) {
             return Tried::Decided(Err(full), self.commit.durable);
         }
-        let mut commit = self.generation.hot.staged_in(&touched);
+        let mut commit = self.generation.cache.staged_in(&touched);
         if !changes.is_empty() || failover::needs_commit(&self.env, command) {
             commit = commit.max(self.stage(changes, now));
         }
@@ -289,7 +289,7 @@ impl State {
         let now = self.env.time.now();
         // A rule that panics will say so when its turn has come.
         if let Ok(Verdict::Needs(needs)) = self.verdict(command, now, 0.0) {
-            self.walk_on(needs);
+            self.load_for_decision(needs);
         }
     }
 
@@ -301,23 +301,23 @@ impl State {
         };
         let context = Context { now, random, promised_until };
         let format = self.env.format.in_force();
-        let (hot, limits) = (&self.generation.hot, self.env.options.step_limits);
-        std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_in(format, command, hot, &context, limits)))
+        let (cache, limits) = (&self.generation.cache, self.env.options.step_limits);
+        std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_in(format, command, cache, &context, limits)))
     }
 
     /// Loads what a decision misses, and keeps what it came across meanwhile.
-    fn walk_on(&mut self, needs: Vec<Need>) {
+    fn load_for_decision(&mut self, needs: Vec<Need>) {
         self.want_all(needs);
-        self.generation.loads.begin_walk();
+        self.generation.loads.begin_partial_decision();
     }
 
     /// Carries out a command of the partition's own, whose answer nobody
     /// waits for, as soon as its records are here.
-    pub(crate) fn act(&mut self, command: Command) {
+    pub(crate) fn run_internal(&mut self, command: Command) {
         match self.decide(&command) {
             Tried::Decided(Ok(_), _) => {
                 if let Command::HoldBack(held) = &command {
-                    self.end_rest(held.execution_id.uuid());
+                    self.end_cooldown(held.execution_id.uuid());
                 }
             }
             Tried::Decided(Err(error), _) if matches!(command, Command::Delay(_)) => {
@@ -326,18 +326,18 @@ impl State {
             Tried::Decided(Err(error), _) => {
                 tracing::error!(partition = %self.partition, op = command.name(), %error, "the owner's own step failed");
             }
-            Tried::Missing => self.parked.push_back(Parked::Own(Box::new(command))),
+            Tried::Missing => self.parked.push_back(Parked::Internal(Box::new(command))),
         }
     }
 
     /// Makes the partition's first token key where none was ever installed.
     fn ensure_key(&mut self) {
-        if !matches!(self.generation.hot.find(&WaitKey::Keyring.into()), Some(None)) {
+        if !matches!(self.generation.cache.find(&WaitKey::Keyring.into()), Some(None)) {
             return;
         }
         if let Some(seed) = self.env.options.waitpoint_key.seed(self.partition.index, self.env.entropy.as_ref()) {
             tracing::debug!(partition = %self.partition, kid = seed.kid, "the partition gets its first waitpoint key");
-            self.act(seed.into_command());
+            self.run_internal(seed.into_command());
         }
     }
 
@@ -347,7 +347,7 @@ impl State {
         let Command::RenewLease(args) = command else { return None };
         let fence = args.fence.shape().ok().flatten()?;
         let id = args.execution_id.uuid();
-        let execution = self.generation.hot.execution(id)?;
+        let execution = self.generation.cache.execution(id)?;
         let same = execution.id == args.execution_id && execution.current_attempt_index() == args.attempt_index;
         if !same || !self.node_lease.holds() {
             return None;
@@ -389,8 +389,8 @@ impl State {
             self.parked.push_back(Parked::Watch(id, port));
             return;
         }
-        let staged_in = self.generation.hot.staged_in(std::slice::from_ref(&key));
-        match self.generation.hot.find(&key).flatten().as_ref().and_then(Record::as_execution) {
+        let staged_in = self.generation.cache.staged_in(std::slice::from_ref(&key));
+        match self.generation.cache.find(&key).flatten().as_ref().and_then(Record::as_execution) {
             None => drop(port.send(Err(EngineError::execution_not_found()))),
             Some(execution) if execution.has_ended_for_good() && staged_in <= self.commit.durable => {
                 drop(port.send(Ok(Arc::clone(execution))));

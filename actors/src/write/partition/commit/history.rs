@@ -1,7 +1,7 @@
 //! Keeps the stored counts of a partition's ended executions exact, and moves them up now and then.
 //! See `docs/design/observability.md#counts`.
 
-use super::ledger::Ledger;
+use super::pending_metrics::PendingMetrics;
 use crate::env::Env;
 use crate::shared::meters::lock;
 use leasehold_core::decision::{Change, ChangeSet};
@@ -50,14 +50,14 @@ impl History {
     }
 
     /// Takes in the record that recovery found. The census may then begin.
-    pub fn recover(&mut self, env: &Env, ledger: &Ledger, stored: Option<Arc<EndedCounts>>) {
+    pub fn recover(&mut self, env: &Env, metrics: &PendingMetrics, stored: Option<Arc<EndedCounts>>) {
         self.stored.clone_from(&stored);
-        env.meters.loaded(&ledger.tally, stored, self.written_until);
+        env.meters.loaded(&metrics.tally, stored, self.written_until);
     }
 
     /// Returns the change that makes the record cover all ends so far, once in each round. It must be staged.
-    pub fn renew(&mut self, env: &Env, ledger: &Ledger, now: TimestampMs) -> Option<Change> {
-        let mut tally = lock(&ledger.tally);
+    pub fn renew(&mut self, env: &Env, metrics: &PendingMetrics, now: TimestampMs) -> Option<Change> {
+        let mut tally = lock(&metrics.tally);
         let own = std::mem::take(&mut tally.stock.new_ends);
         let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
         let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));
@@ -71,7 +71,7 @@ impl History {
             return None;
         }
         let mut next = tally.stock.ended.clone();
-        for (version, by) in ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
+        for (version, by) in metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             if let Some(execution) = version {
                 next.count(execution, by);
             }

@@ -2,11 +2,11 @@
 
 mod commands;
 mod history;
-pub(super) mod hot;
 mod isolation;
-mod ledger;
 mod outcome;
+mod pending_metrics;
 pub(super) mod quota_names;
+pub(super) mod record_cache;
 pub(super) mod release;
 mod stage;
 pub(super) mod weight;
@@ -17,7 +17,7 @@ use crate::write::commit_queue::CommitterHandle;
 use crate::write::slot::Slot;
 use history::History;
 use isolation::Isolation;
-use ledger::Ledger;
+use pending_metrics::PendingMetrics;
 use release::Waiting;
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub(super) struct Commit {
     pub durable: u64,
     /// The commit of the latest staged change.
     pub last_staged: u64,
-    pub ledger: Ledger,
+    pub metrics: PendingMetrics,
     pub history: History,
     pub waiting: Waiting,
     pub isolation: Isolation,
@@ -47,7 +47,7 @@ impl Commit {
             loaded_epoch: taken.epoch,
             durable: 0,
             last_staged: 0,
-            ledger: Ledger::new(env, taken),
+            metrics: PendingMetrics::new(env, taken),
             history: History::new(taken.time),
             waiting: Waiting::default(),
             isolation: Isolation::default(),
@@ -58,7 +58,7 @@ impl Commit {
     ///
     /// The slot and the metrics outlive a generation, because the committer and the node's meters share them.
     pub fn discard_staged(&mut self, epoch: Option<u64>) {
-        self.ledger.discard();
+        self.metrics.discard();
         if let Some(epoch) = epoch {
             self.slot.reset(epoch);
         }

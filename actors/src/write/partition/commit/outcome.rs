@@ -20,10 +20,10 @@ impl State {
             Settled::Failed { error, epoch, blame } => {
                 tracing::debug!(partition = %self.partition, commit, %error, "a commit failed; reloading");
                 let waiting = self.commit.waiting.take_all();
-                let verdict = release::judge(waiting, &error, blame);
+                let retries = release::plan_retries(waiting, &error, blame);
                 self.restart(epoch);
-                self.retry_together(verdict.together);
-                self.commit.isolation.retry(verdict.alone);
+                self.retry_together(retries.together);
+                self.commit.isolation.retry(retries.alone);
             }
             Settled::Lost => self.lose(TAKEN_BY_ANOTHER.to_owned()),
         }
@@ -31,11 +31,11 @@ impl State {
 
     fn became_durable(&mut self, commit: u64) {
         self.commit.durable = commit;
-        self.commit.ledger.durable(commit);
+        self.commit.metrics.durable(commit);
         self.generation.ready.durable(commit);
         self.generation.backlog.durable(commit);
         self.generation.timers.durable(commit);
-        self.reconcilers.unreported.durable(commit, &self.env.retention, self.partition, &mut self.generation.hot);
+        self.reconcilers.unreported.durable(commit, &self.env.retention, self.partition, &mut self.generation.cache);
         for release in self.commit.waiting.take_until(commit) {
             match release {
                 Release::Answer { submit, outcome } => answer(*submit, outcome),
@@ -48,7 +48,7 @@ impl State {
         }
         self.make_room();
         self.commit.isolation.durable(commit);
-        let has_room = self.generation.crowded.take_if(|crowded| *crowded <= commit).is_some();
+        let has_room = self.generation.full_commit.take_if(|full_commit| *full_commit <= commit).is_some();
         if std::mem::take(&mut self.generation.timers.awaits_room) || has_room {
             self.run_parked();
         }
@@ -57,12 +57,12 @@ impl State {
     /// Drops records if too many are in memory. A decision that was begun may
     /// need any of them.
     pub(crate) fn make_room(&mut self) {
-        if !self.generation.loads.has_walks() {
+        if !self.generation.loads.has_partial_decisions() {
             // A load may return an earlier version of its record, and each claim reads the record of its lane.
             let has_work =
                 |key: &RecordKey| matches!(key, RecordKey::Lane(lane) if self.generation.ready.has_work(lane));
             self.generation
-                .hot
+                .cache
                 .evict(self.commit.durable, |key| self.generation.loads.is_loading(key) || has_work(key));
         }
     }
@@ -81,6 +81,6 @@ impl State {
             drop(port.send(Ok(Arc::clone(execution))));
         }
         self.env.tails.publish(crate::shared::tails::Notice::Closed(execution.id));
-        self.generation.hot.forget(id, self.commit.durable);
+        self.generation.cache.forget(id, self.commit.durable);
     }
 }

@@ -1,6 +1,6 @@
 //! Holds answers, tasks, events and notifications until the changes they depend on are durable.
 //!
-//! After a failed commit, [`judge`] chooses which callers fail and which are retried.
+//! After a failed commit, [`plan_retries`] chooses which callers fail and which are retried.
 
 use crate::write::commit_queue::Blame;
 use crate::write::partition::parked::Parked;
@@ -60,7 +60,7 @@ pub fn answer(submit: Submit, outcome: EngineResult<Reply>) {
 
 /// The commands and claims to retry after a failed commit.
 #[derive(Default)]
-pub struct Verdict {
+pub struct Retries {
     /// Commands to be decided again one by one.
     pub alone: Vec<Submit>,
     /// Commands and claims to be decided again together.
@@ -69,28 +69,28 @@ pub struct Verdict {
 
 /// Fails those who are to blame for a failed commit, and everybody if nobody
 /// is. Events and ends that did not come to be are forgotten.
-pub fn judge(waiting: Vec<Release>, error: &EngineError, blame: Blame) -> Verdict {
-    let mut verdict = Verdict::default();
+pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: Blame) -> Retries {
+    let mut retries = Retries::default();
     let grows = |release: &Release| matches!(release, Release::Answer { submit, .. } if submit.command.grows());
     let growth = blame == Blame::Growth && waiting.iter().any(grows);
     for release in waiting {
         match release {
             release if growth && grows(&release) => release.fail(error),
-            Release::Answer { submit, .. } if growth => verdict.together.push(Parked::Command(submit)),
+            Release::Answer { submit, .. } if growth => retries.together.push(Parked::Command(submit)),
             Release::Tasks { sink, request, .. } if growth => {
-                verdict.together.push(Parked::Claim(request, sink, Vec::new()));
+                retries.together.push(Parked::Claim(request, sink, Vec::new()));
             }
-            Release::Answer { submit, .. } if blame != Blame::Nothing => verdict.alone.push(*submit),
+            Release::Answer { submit, .. } if blame != Blame::Nothing => retries.alone.push(*submit),
             other => other.fail(error),
         }
     }
     // A single command that failed alone is the one that causes it.
-    if verdict.alone.len() == 1 {
-        for submit in verdict.alone.drain(..) {
+    if retries.alone.len() == 1 {
+        for submit in retries.alone.drain(..) {
             answer(submit, Err(error.clone()));
         }
     }
-    verdict
+    retries
 }
 
 /// Pending releases, keyed by the commit that they wait for.

@@ -20,9 +20,9 @@ impl State {
         self.reconcilers.generated_keys.follow(&self.env, self.partition, &mut changes, time);
         let records = changes.changes.clone();
         let blobs = changes.blobs.clone();
-        let heard = self.commit.events.is_heard();
-        let told = changes.events.iter().filter(|entry| heard && !entry.facts.is_empty());
-        let events: Vec<_> = told.map(|entry| entry.event.clone()).collect();
+        let has_subscribers = self.commit.events.is_heard();
+        let published = changes.events.iter().filter(|entry| has_subscribers && !entry.facts.is_empty());
+        let events: Vec<_> = published.map(|entry| entry.event.clone()).collect();
         self.generation.work.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
         leasehold_core::mailbox::thin_events(&mut changes);
         #[cfg(any(test, feature = "chaos"))]
@@ -33,9 +33,9 @@ impl State {
         let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
         self.commit.last_staged = staged.commit;
         if self.commit.slot.size() >= self.env.commit_allowance.size() {
-            self.generation.crowded = Some(staged.commit);
+            self.generation.full_commit = Some(staged.commit);
         }
-        self.generation.hot.stage(&derived, staged.commit);
+        self.generation.cache.stage(&derived, staged.commit);
         self.generation.backlog.follow(&derived, staged.commit);
         self.generation.work.staged(&derived, staged.commit);
         self.env.search.follow(self.partition, &derived);
@@ -44,7 +44,7 @@ impl State {
             let new = change.new.as_ref().and_then(Record::as_execution);
             self.follow(old, new, staged.commit);
             self.generation.flows.follow(change, time);
-            self.commit.ledger.stage(change, &derived.changes, staged.commit, time);
+            self.commit.metrics.stage(change, &derived.changes, staged.commit, time);
             self.follow_lanes(change);
             self.reconcilers.unreported.follow(change, staged.commit);
             if let Some(notice) = crate::shared::tails::Notice::of(change) {

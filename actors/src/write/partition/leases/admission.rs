@@ -15,7 +15,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 /// The time for which an admission waits for the records of its claim, on a fast store.
-const PASS_LIFE: Duration = Duration::from_secs(5);
+const ADMISSION_TTL: Duration = Duration::from_secs(5);
 
 /// A claim without a dispatcher passes at most so many refused candidates.
 const REFUSALS_MAX: u64 = 4096;
@@ -38,72 +38,72 @@ impl State {
         }
         self.generation.admissions.running -= 1;
         match news {
-            News::Ruled(number, rulings) => self.ruled(number, rulings),
-            News::Rested(candidates) => candidates.into_iter().for_each(|id| self.end_rest(id)),
+            News::Ruled(number, rulings) => self.apply_admission_results(number, rulings),
+            News::Rested(candidates) => candidates.into_iter().for_each(|id| self.end_cooldown(id)),
             News::Doubted => {}
         }
     }
 
     /// Lets a resting candidate be chosen again. Once it is held back, its limit may wake it at any time.
-    pub(crate) fn end_rest(&mut self, id: Uuid) {
-        if self.generation.admissions.resting.remove(&id) {
-            self.generation.ready.unreserve(&[id], &self.generation.hot);
+    pub(crate) fn end_cooldown(&mut self, id: Uuid) {
+        if self.generation.admissions.cooling_down.remove(&id) {
+            self.generation.ready.unreserve(&[id], &self.generation.cache);
         }
     }
 
     /// Returns the candidates whose limits have to be asked.
-    pub(crate) fn unruled(&mut self, candidates: &[Uuid]) -> Vec<Arc<Execution>> {
-        let passes = &mut self.generation.admissions.passes;
-        if !passes.is_empty() {
+    pub(crate) fn unadmitted(&mut self, candidates: &[Uuid]) -> Vec<Arc<Execution>> {
+        let cached = &mut self.generation.admissions.cached;
+        if !cached.is_empty() {
             let now = self.env.clock.monotonic();
-            passes.retain(|_, (_, until)| *until > now);
+            cached.retain(|_, (_, until)| *until > now);
         }
-        let passed = |execution: &Execution| {
-            let pass = passes.get(&execution.id.uuid());
-            pass.is_some_and(|(ticket, _)| ticket.is_none_or(|ticket| ticket > execution.gate().turn))
+        let is_admitted = |execution: &Execution| {
+            let admission = cached.get(&execution.id.uuid());
+            admission.is_some_and(|(ticket, _)| ticket.is_none_or(|ticket| ticket > execution.gate().turn))
         };
-        let executions = candidates.iter().filter_map(|id| self.generation.hot.execution(*id));
-        executions.filter(|execution| execution.needs_admission() && !passed(execution)).cloned().collect()
+        let executions = candidates.iter().filter_map(|id| self.generation.cache.execution(*id));
+        executions.filter(|execution| execution.needs_admission() && !is_admitted(execution)).cloned().collect()
     }
 
     /// Lets a claim, whose candidates are reserved, wait for the rulings on some of them.
     pub(crate) fn ask_limits(
         &mut self,
-        unruled: Vec<Arc<Execution>>,
+        unadmitted: Vec<Arc<Execution>>,
         mut claim: (Box<ClaimRequest>, ClaimSink, Vec<Uuid>),
     ) {
         let place = claim.0.place.take();
         self.generation.admissions.claims_begun += 1;
         let (env, router, number) = (self.env.clone(), self.router.clone(), self.generation.admissions.claims_begun);
         self.generation.admissions.claims.insert(number, claim);
-        self.start_request(async move { News::Ruled(number, ask::rulings(&env, &router, &unruled, place).await) });
+        self.start_request(async move { News::Ruled(number, ask::rulings(&env, &router, &unadmitted, place).await) });
     }
 
-    fn ruled(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
+    fn apply_admission_results(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
         let Some((request, sink, mut candidates)) = self.generation.admissions.claims.remove(&number) else { return };
-        let life = PASS_LIFE + 2 * self.env.pace.call_time();
-        let (mut resting, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + life);
+        let life = ADMISSION_TTL + 2 * self.env.pace.call_time();
+        let (mut cooling_down, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + life);
         let mut full_key = None;
         for (execution_id, ruling) in rulings {
             let id = execution_id.uuid();
             match ruling {
                 Ok(Ok(ticket)) => {
-                    self.generation.admissions.passes.insert(id, (ticket, until));
+                    self.generation.admissions.cached.insert(id, (ticket, until));
                     continue;
                 }
                 Ok(Err(refusal)) => {
-                    full_key = full_key.or_else(|| FullKey::of(self.generation.hot.execution(id)?, &refusal));
+                    full_key = full_key.or_else(|| FullKey::of(self.generation.cache.execution(id)?, &refusal));
                     let parked = self.parked.len();
-                    self.act(HoldBack { execution_id, refusal }.into_command());
+                    self.run_internal(HoldBack { execution_id, refusal }.into_command());
                     // A member is held back once its flow is loaded. Each claim until then would be refused again.
                     if self.parked.len() > parked {
-                        resting.push(id);
+                        cooling_down.push(id);
                     } else {
-                        self.generation.ready.unreserve(&[id], &self.generation.hot);
+                        self.generation.ready.unreserve(&[id], &self.generation.cache);
                     }
                 }
                 Err(error) => {
-                    resting.push(id);
+                    cooling_down.push(id);
                     failure = Some(error);
                 }
             }
@@ -116,13 +116,13 @@ impl State {
         if let Some(error) = &failure {
             self.request_failed("admission", error);
         }
-        if !resting.is_empty() {
+        if !cooling_down.is_empty() {
             // They stay reserved for a while, so that the work behind them runs.
-            self.generation.admissions.resting.extend(&resting);
+            self.generation.admissions.cooling_down.extend(&cooling_down);
             let pause = self.env.clock.sleep(PAUSE);
             self.start_request(async move {
                 pause.await;
-                News::Rested(resting)
+                News::Rested(cooling_down)
             });
         }
         let goes_on = failure.is_none() && request.group.is_none() && !number.is_multiple_of(REFUSALS_MAX);
@@ -135,17 +135,17 @@ impl State {
 
     /// Decides the claim of a candidate, with its admission if it has one.
     pub(crate) fn decide_claim(&mut self, id: Uuid, command: Command) -> Tried {
-        let Some(&(ticket, _)) = self.generation.admissions.passes.get(&id) else { return self.decide(&command) };
+        let Some(&(ticket, _)) = self.generation.admissions.cached.get(&id) else { return self.decide(&command) };
         let execution_id = ExecutionId::from_parts(self.partition.index, id);
         let Tried::Decided(outcome, commit) = self.decide(&Admitted { execution_id, ticket, command }.into_command())
         else {
             return Tried::Missing;
         };
-        self.generation.admissions.passes.remove(&id);
+        self.generation.admissions.cached.remove(&id);
         let outcome = outcome.map(|reply| Admitted::outcome(reply).map_or_else(|other| other, |inner| *inner));
         if !matches!(outcome, Ok(Reply::Claim(ClaimOutcome::Claimed(_))))
             && let Some(quota) =
-                ticket.and(self.generation.hot.execution(id)).and_then(|execution| execution.quota_id())
+                ticket.and(self.generation.cache.execution(id)).and_then(|execution| execution.quota_id())
         {
             let (env, router) = (self.env.clone(), self.router.clone());
             self.start_request(async move {

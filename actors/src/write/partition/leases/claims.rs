@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 /// The result of claiming one candidate.
-enum One {
+enum CandidateOutcome {
     /// It is decided: the task, if there is one, waits for this commit.
     Decided(Option<Box<Assignment>>, u64),
     /// Records were missing and have been asked for.
@@ -81,47 +81,47 @@ impl State {
             return;
         }
         if request.room.as_ref().is_some_and(PollRoom::is_closed) {
-            self.generation.ready.unreserve(&candidates, &self.generation.hot);
+            self.generation.ready.unreserve(&candidates, &self.generation.cache);
             return self.deliver(sink, Vec::new(), &request);
         }
-        let mut missing = self.want_lanes(&request) || self.generation.crowded.is_some();
+        let mut missing = self.want_lanes(&request) || self.generation.full_commit.is_some();
         for id in &candidates {
             missing |= self.want_candidate(*id);
         }
         if missing {
-            self.generation.ready.reserve(&candidates, &self.generation.hot);
+            self.generation.ready.reserve(&candidates, &self.generation.cache);
             self.parked.push_back(Parked::Claim(request, sink, candidates));
             return;
         }
         if let Some(room) = request.room.take() {
             self.take_room(&room, &mut candidates);
         }
-        let unruled = self.unruled(&candidates);
-        if !unruled.is_empty() {
-            self.generation.ready.reserve(&candidates, &self.generation.hot);
-            return self.ask_limits(unruled, (request, sink, candidates));
+        let unadmitted = self.unadmitted(&candidates);
+        if !unadmitted.is_empty() {
+            self.generation.ready.reserve(&candidates, &self.generation.cache);
+            return self.ask_limits(unadmitted, (request, sink, candidates));
         }
         request.place = None;
-        self.generation.ready.unreserve(&candidates, &self.generation.hot);
+        self.generation.ready.unreserve(&candidates, &self.generation.cache);
         let mut tasks = Vec::with_capacity(candidates.len());
         let (mut commit, mut later) = (0, Vec::new());
         for &id in &candidates {
             match self.claim_one(id, &request) {
-                One::Decided(task, waits_for) => {
+                CandidateOutcome::Decided(task, waits_for) => {
                     commit = commit.max(waits_for);
                     tasks.extend(task.map(|task| *task));
                 }
-                One::Missing => later.push(id),
+                CandidateOutcome::Missing => later.push(id),
             }
         }
         if tasks.is_empty() && !later.is_empty() {
-            self.generation.ready.reserve(&later, &self.generation.hot);
+            self.generation.ready.reserve(&later, &self.generation.cache);
             self.parked.push_back(Parked::Claim(request, sink, later));
             return;
         }
         // What is missing for the others is on its way; the next claim finds
         // it.
-        self.generation.ready.mark_dirty(&later, &self.generation.hot);
+        self.generation.ready.mark_dirty(&later, &self.generation.cache);
         self.read_ahead(&candidates);
         self.env.note_claims(tasks.len());
         self.hand_out(request, sink, tasks, commit);
@@ -129,19 +129,19 @@ impl State {
 
     /// Drops the candidates that a poll has no room for. The others keep theirs, also while they wait for a limit.
     fn take_room(&mut self, room: &PollRoom, candidates: &mut Vec<Uuid>) {
-        let fits = |id: &&Uuid| room.take(self.generation.hot.payload(**id).map_or(0, bytes::Bytes::len));
+        let fits = |id: &&Uuid| room.take(self.generation.cache.payload(**id).map_or(0, bytes::Bytes::len));
         let dropped = candidates.split_off(candidates.iter().take_while(fits).count());
-        self.generation.ready.unreserve(&dropped, &self.generation.hot);
+        self.generation.ready.unreserve(&dropped, &self.generation.cache);
     }
 
-    fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> One {
-        if self.generation.ready.is_in_closed_lane(id, &self.generation.hot) {
-            return One::Decided(None, 0);
+    fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> CandidateOutcome {
+        if self.generation.ready.is_in_closed_lane(id, &self.generation.cache) {
+            return CandidateOutcome::Decided(None, 0);
         }
-        let Some(payload) = self.generation.hot.payload(id).cloned() else {
+        let Some(payload) = self.generation.cache.payload(id).cloned() else {
             tracing::error!(execution = %id, "the payload of a ready execution is missing");
             self.drop_from_windows(id);
-            return One::Decided(None, 0);
+            return CandidateOutcome::Decided(None, 0);
         };
         let command = Claim {
             execution_id: ExecutionId::from_parts(self.partition.index, id),
@@ -157,26 +157,26 @@ impl State {
         .into_command();
         let (outcome, commit) = match self.decide_claim(id, command) {
             Tried::Decided(outcome, commit) => (outcome, commit),
-            Tried::Missing => return One::Missing,
+            Tried::Missing => return CandidateOutcome::Missing,
         };
         match outcome {
             Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) => {
-                let task = self.generation.hot.execution(id).and_then(|execution| {
+                let task = self.generation.cache.execution(id).and_then(|execution| {
                     // A method must not run without its state, so the lease is left to lapse.
-                    let actor = ActorTask::of(execution, &self.generation.hot)
+                    let actor = ActorTask::of(execution, &self.generation.cache)
                         .inspect_err(
                             |error| tracing::error!(execution = %id, %error, "a claimed message is unreadable"),
                         )
                         .ok()?;
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
                     let suspension =
-                        has_waited.then(|| last_suspension::cached(&self.generation.hot, execution)).flatten();
+                        has_waited.then(|| last_suspension::cached(&self.generation.cache, execution)).flatten();
                     let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
-                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.generation.hot));
+                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.generation.cache));
                     let task = Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution)));
                     Some(Box::new(task.with_actor(actor).with_fair(execution.is_fair())))
                 });
-                return One::Decided(task, commit);
+                return CandidateOutcome::Decided(task, commit);
             }
             // A candidate that is not claimable does not stand in a window
             // for long; whatever made it so has been followed.
@@ -184,14 +184,14 @@ impl State {
             Err(error) => tracing::error!(execution = %id, %error, "a candidate could not be claimed"),
         }
         self.drop_from_windows(id);
-        One::Decided(None, commit)
+        CandidateOutcome::Decided(None, commit)
     }
 
     /// Takes an execution that is not what its window says out of it.
     fn drop_from_windows(&mut self, id: Uuid) {
         self.generation.ready.remove(id, self.commit.slot.commit());
         // If it is claimable after all, it goes back where it belongs.
-        if let Some(execution) = self.generation.hot.execution(id).cloned() {
+        if let Some(execution) = self.generation.cache.execution(id).cloned() {
             tracing::debug!(execution = %execution.id, queue = queue(&execution).name(), "a window named a wrong candidate");
         }
     }
@@ -207,7 +207,7 @@ impl State {
     /// Gives tasks to whoever asked. What cannot be delivered is given back at once.
     pub(crate) fn deliver(&mut self, sink: ClaimSink, tasks: Vec<Assignment>, _request: &ClaimRequest) {
         for undelivered in sink(Ok(tasks)) {
-            self.act(delivery::undelivered(&self.router, &undelivered.claimed));
+            self.run_internal(delivery::undelivered(&self.router, &undelivered.claimed));
         }
     }
 }

@@ -19,7 +19,12 @@ use uuid::Uuid;
 const PRIORITIES_MAX: usize = 16;
 
 /// Reads the lowest stored round of each fair queue of a partition, so that new work does not queue behind all.
-pub(crate) async fn read_presents(env: &Env, dispatcher: &DispatcherHandle, partition: Partition, head: &Recovered) {
+pub(crate) async fn read_current_rounds(
+    env: &Env,
+    dispatcher: &DispatcherHandle,
+    partition: Partition,
+    head: &Recovered,
+) {
     for group in &head.groups {
         if !head.shares.iter().any(|shares| shares.lane_id == group.lane_id && !shares.fairness.is_off) {
             continue;

@@ -30,12 +30,12 @@ impl State {
             return;
         }
         for id in self.generation.ready.unreserved_from(&full.group, full.band) {
-            let Some(execution) = self.generation.hot.execution(id) else {
+            let Some(execution) = self.generation.cache.execution(id) else {
                 // The next refusal finds it in memory.
                 self.want(&[RecordKey::Execution(id)]);
                 continue;
             };
-            let has_room = execution.gate().called || self.generation.admissions.passes.contains_key(&id);
+            let has_room = execution.gate().called || self.generation.admissions.cached.contains_key(&id);
             if !has_room && execution.quota_id().map(LimitId::Quota) == Some(full.refusal.limit) {
                 // A member whose flow is not in memory is left to the next refusal too.
                 self.decide(&HoldBack { execution_id: execution.id, refusal: full.refusal.clone() }.into_command());

@@ -30,7 +30,7 @@ impl State {
 
     fn owed_grace(&self, command: &Command, id: Uuid, now: TimestampMs) -> Option<GrantGrace> {
         let env = &self.env;
-        let execution = self.generation.hot.execution(id)?;
+        let execution = self.generation.cache.execution(id)?;
         let context = Context { now, random: 0.0, promised_until: self.generation.leases.promised_until(id) };
         let is_needed = GrantGrace::is_overdue(execution, &context) || GrantGrace::saves_timeout(command, execution);
         if !is_needed || !env.options.automatic || env.format.in_force() < Format::SIX {
@@ -41,7 +41,7 @@ impl State {
             // Only in a cluster could it still report.
             return None;
         }
-        self.note_standstill();
+        self.detect_stall();
         let monotonic = env.clock.monotonic();
         // An older stall no longer delays reports, but the handler has not got the lost time back.
         let older_stall = || env.stalls.last().filter(|_| execution.times_out_on_call(now));
@@ -50,7 +50,7 @@ impl State {
         let grant = GrantGrace {
             execution_id: execution.id,
             outage_until: now.minus(ago.as_millis() as u64),
-            is_held_up: self.generation.hot.staged_in(&[RecordKey::Execution(id)]) > self.commit.durable,
+            is_held_up: self.generation.cache.staged_in(&[RecordKey::Execution(id)]) > self.commit.durable,
             is_suspect,
         };
         grant.applies_to(execution, now).then_some(grant)

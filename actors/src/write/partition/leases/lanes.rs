@@ -14,7 +14,7 @@ impl State {
     /// Takes over the state of a lane whose record has entered the cache. Ignores other keys.
     pub(crate) fn note_lane(&mut self, key: &RecordKey) {
         let RecordKey::Lane(id) = key else { return };
-        let Some(Some(Record::Lane(lane))) = self.generation.hot.find(key) else { return };
+        let Some(Some(Record::Lane(lane))) = self.generation.cache.find(key) else { return };
         self.env.workers.unserved.note_lane(id, lane.state.hands_out());
         if self.generation.ready.set_lane(id, lane.state.hands_out()) {
             self.env.workers.orders.notify_one();

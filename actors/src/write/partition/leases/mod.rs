@@ -37,9 +37,9 @@ pub(super) struct Admissions {
     pub claims: BTreeMap<u64, (Box<ClaimRequest>, ClaimSink, Vec<Uuid>)>,
     claims_begun: u64,
     /// Admitted candidates with their tickets, and the monotonic time until which each counts.
-    passes: BTreeMap<Uuid, (Option<u64>, Duration)>,
+    cached: BTreeMap<Uuid, (Option<u64>, Duration)>,
     /// Candidates that stay reserved for a pause, or until they are held back.
-    resting: BTreeSet<Uuid>,
+    cooling_down: BTreeSet<Uuid>,
 }
 
 impl Leases {

@@ -76,7 +76,7 @@ impl LeaseTable {
                     })
                     .map(|entry| (entry.promised_until, entry.flush_at));
                 let (promised_until, flush_at) = promised.unwrap_or((lease.expires_at, None));
-                self.place(
+                self.insert(
                     id,
                     LeaseEntry {
                         fence: lease.fence(),
@@ -114,11 +114,11 @@ impl LeaseTable {
         let id = execution.id.uuid();
         if let Some(entry) = self.entries.get(&id).cloned() {
             let promised_until = entry.durable_expires_at.plus(entry.durable_ttl_ms);
-            self.place(id, LeaseEntry { promised_until, ..entry });
+            self.insert(id, LeaseEntry { promised_until, ..entry });
         }
     }
 
-    fn place(&mut self, id: Uuid, mut entry: LeaseEntry) {
+    fn insert(&mut self, id: Uuid, mut entry: LeaseEntry) {
         self.drop_entry(id);
         if let Some(until) = entry.grace_until.filter(|until| *until >= entry.promised_until) {
             entry.promised_until = until;
@@ -150,7 +150,7 @@ impl LeaseTable {
         let shift = |at: TimestampMs| TimestampMs(at.0.saturating_add(by_ms));
         if let Some(entry) = self.entries.get(&id).cloned() {
             let (promised_until, flush_at) = (shift(before.promised_until), before.flush_at.map(shift));
-            self.place(id, LeaseEntry { promised_until, flush_at, ..entry });
+            self.insert(id, LeaseEntry { promised_until, flush_at, ..entry });
         }
     }
 
@@ -181,7 +181,7 @@ impl LeaseTable {
         let is_new = promised_until > entry.durable_expires_at;
         let flush_at =
             is_new.then(|| entry.flush_at.unwrap_or(entry.durable_renewed_at.plus(entry.durable_ttl_ms / 2)));
-        self.place(id, LeaseEntry { promised_until, flush_at, ..entry });
+        self.insert(id, LeaseEntry { promised_until, flush_at, ..entry });
         MemoryRenewal::Promised(promised_until)
     }
 
@@ -224,7 +224,7 @@ impl LeaseTable {
         for (id, entry) in entries {
             let most = entry.durable_expires_at.plus(entry.durable_ttl_ms);
             let promised_until = entry.promised_until.plus(ms).min(most).max(entry.promised_until);
-            self.place(id, LeaseEntry { promised_until, ..entry });
+            self.insert(id, LeaseEntry { promised_until, ..entry });
         }
     }
 }

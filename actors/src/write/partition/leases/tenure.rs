@@ -5,14 +5,14 @@ use crate::write::partition::state::State;
 use tokio::sync::oneshot;
 
 impl State {
-    fn is_in_office(&self) -> bool {
+    fn may_issue_term(&self) -> bool {
         self.serves() && self.handover.port.is_none()
     }
 
     /// Sends the present tenure. Drops the port if there is none.
     pub(crate) fn issue_tenure(&mut self, port: oneshot::Sender<Tenure>) {
         self.review_tenure();
-        if self.is_in_office() {
+        if self.may_issue_term() {
             let issued = self
                 .leases
                 .tenure
@@ -27,7 +27,7 @@ impl State {
             .leases
             .tenure
             .as_ref()
-            .is_some_and(|issued| !self.is_in_office() || issued.tenure.epoch != self.commit.slot.epoch())
+            .is_some_and(|issued| !self.may_issue_term() || issued.tenure.epoch != self.commit.slot.epoch())
         {
             self.leases.tenure = None;
         }

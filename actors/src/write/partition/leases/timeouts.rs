@@ -28,7 +28,7 @@ impl State {
     pub(crate) fn triggered_timeout(&self, command: &Command, now: TimestampMs) -> Option<ExpireExecution> {
         let Subject::Execution(id) = command.subject() else { return None };
         let execution =
-            self.generation.hot.execution(id.uuid()).filter(|execution| execution.times_out_on_call(now))?;
+            self.generation.cache.execution(id.uuid()).filter(|execution| execution.times_out_on_call(now))?;
         let context = Context { now, random: 0.0, promised_until: self.generation.leases.promised_until(id.uuid()) };
         ExpireExecution::triggered_by(command, execution, &context).filter(|_| self.env.options.automatic)
     }

@@ -7,7 +7,7 @@ use crate::env::Env;
 use crate::env::cache::CachePart;
 use crate::supervision::Tasks;
 use crate::write::messages::{PartitionMsg, Watcher};
-use crate::write::partition::commit::hot::Hot;
+use crate::write::partition::commit::record_cache::RecordCache;
 use crate::write::partition::leases::Admissions;
 use crate::write::partition::leases::table::LeaseTable;
 use crate::write::partition::reconcilers::PendingWork;
@@ -26,11 +26,11 @@ pub(in crate::write::partition) struct Generation {
     /// The running recovery, scans and admission requests. Dropping this cancels them.
     pub tasks: Tasks,
 
-    pub hot: Hot,
+    pub cache: RecordCache,
     /// The slot's turn number, if the committer has not yet been told about its staged changes.
     pub unannounced: Option<u64>,
     /// A commit that has reached its size limit. Commands, claims and timers wait until it is durable.
-    pub crowded: Option<u64>,
+    pub full_commit: Option<u64>,
     /// The callers that wait for an execution to end.
     pub watchers: BTreeMap<Uuid, Vec<Watcher>>,
 
@@ -50,13 +50,13 @@ impl Generation {
     /// Creates the first generation. `is_empty` means that the store has no record of the partition.
     pub fn new(env: &Env, tasks: Tasks, is_empty: bool) -> Self {
         let part = CachePart::new(env.cache.clone());
-        let hot = if is_empty { Hot::of_nothing(part) } else { Hot::new(part) };
+        let cache = if is_empty { RecordCache::for_empty_partition(part) } else { RecordCache::new(part) };
         Self {
             number: 1,
             tasks,
-            hot: hot.in_store(env.options.partitions),
+            cache: cache.with_partitions(env.options.partitions),
             unannounced: None,
-            crowded: None,
+            full_commit: None,
             watchers: BTreeMap::new(),
             loads: Loads::default(),
             ready: Ready::new(&env.options),

@@ -20,7 +20,7 @@ impl State {
             self.router.routes().set(self.partition, None);
             self.dispatcher.gone(self.partition);
             self.generation.ready.withdrawn();
-            self.end_life();
+            self.stop_background_work();
         }
         if !self.handover.is_withdrawn {
             return;
@@ -45,7 +45,7 @@ impl State {
                 Parked::Command(submit) => submits.push(*submit),
                 Parked::Claim(_, sink, _) => drop(sink(Err(error.clone()))),
                 // The next owner finds its timers, and whoever asked asks there.
-                Parked::Due(_) | Parked::Own(_) | Parked::Watch(..) | Parked::ClaimedBefore(..) => {}
+                Parked::Due(_) | Parked::Internal(_) | Parked::Watch(..) | Parked::ClaimedBefore(..) => {}
             }
         }
         submits.extend(self.commit.isolation.take_all());

@@ -25,7 +25,7 @@ const ALL: usize = usize::MAX;
 
 /// The user of a kind of kept records.
 #[derive(Clone, Copy)]
-enum User {
+enum Purpose {
     Outbound,
     /// The outbound requests of a budget's or a quota policy's partition.
     Limits,
@@ -36,19 +36,19 @@ enum User {
 }
 
 /// The kept records of a head, with the number that it needs of each kind.
-const KEPT: [(KeptKind, usize, User); 9] = [
-    (KeptKind::Intent, ALL, User::Outbound),
-    (KeptKind::Timer, 1, User::Outbound),
-    (KeptKind::LimitAlarm, 1, User::Limits),
-    (KeptKind::Continuation, ALL, User::Flows),
-    (KeptKind::PendingCancels, ALL, User::Flows),
-    (KeptKind::Build, ALL, User::Flows),
-    (KeptKind::BulkRoll, 1, User::Jobs),
-    (KeptKind::LaneShares, ALL, User::Lanes),
-    (KeptKind::EndedCounts, 1, User::History),
+const KEPT: [(KeptKind, usize, Purpose); 9] = [
+    (KeptKind::Intent, ALL, Purpose::Outbound),
+    (KeptKind::Timer, 1, Purpose::Outbound),
+    (KeptKind::LimitAlarm, 1, Purpose::Limits),
+    (KeptKind::Continuation, ALL, Purpose::Flows),
+    (KeptKind::PendingCancels, ALL, Purpose::Flows),
+    (KeptKind::Build, ALL, Purpose::Flows),
+    (KeptKind::BulkRoll, 1, Purpose::Jobs),
+    (KeptKind::LaneShares, ALL, Purpose::Lanes),
+    (KeptKind::EndedCounts, 1, Purpose::History),
 ];
 
-impl User {
+impl Purpose {
     fn is_in(self, partition: Partition) -> bool {
         match self {
             Self::Outbound => true,
@@ -122,7 +122,7 @@ impl Head {
             active: List::new(has_executions, ALL),
             groups: List::new(has_executions, ALL),
             due: List::new(has_executions, due),
-            kept: KEPT.map(|(_, wanted, user)| List::new(!empty && user.is_in(partition), wanted)),
+            kept: KEPT.map(|(_, wanted, purpose)| List::new(!empty && purpose.is_in(partition), wanted)),
         }
     }
 
@@ -216,13 +216,13 @@ impl Head {
     pub(crate) fn finish(self, env: &Env) -> Recovered {
         let (mut outbound, mut flows_left, mut shares) = (Vec::new(), Vec::new(), Vec::new());
         let mut ended = None;
-        for (list, (.., user)) in self.kept.into_iter().zip(KEPT) {
-            match user {
-                User::Outbound | User::Limits => outbound.extend(list.entries),
-                User::Flows => flows_left.extend(list.entries),
-                User::Lanes => shares.extend(list.entries.iter().filter_map(Record::named::<LaneShares>)),
-                User::History => ended = list.entries.first().and_then(Record::named),
-                User::Jobs => env.search.notice(list.entries.iter()),
+        for (list, (.., purpose)) in self.kept.into_iter().zip(KEPT) {
+            match purpose {
+                Purpose::Outbound | Purpose::Limits => outbound.extend(list.entries),
+                Purpose::Flows => flows_left.extend(list.entries),
+                Purpose::Lanes => shares.extend(list.entries.iter().filter_map(Record::named::<LaneShares>)),
+                Purpose::History => ended = list.entries.first().and_then(Record::named),
+                Purpose::Jobs => env.search.notice(list.entries.iter()),
             }
         }
         let (active, groups, due) = (self.active.entries, self.groups.entries, self.due.entries);

@@ -13,7 +13,7 @@ use crate::supervision::{Role, Scope};
 use crate::write::messages::Recovered;
 use crate::write::partition::PartitionMsg;
 use crate::write::partition::commit::release::answer;
-use crate::write::partition::leases::fair::read_presents;
+use crate::write::partition::leases::fair::read_current_rounds;
 use crate::write::partition::parked::Parked;
 use crate::write::partition::scanners::scans::RETRY_PAUSE;
 use crate::write::partition::state::State;
@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// The longest wait of a partition with a fair lane for the others, whose stored rounds may be lower than its own.
-const PRESENT_WAIT: Duration = Duration::from_millis(500);
+const FAIR_ROUNDS_WAIT: Duration = Duration::from_millis(500);
 
 /// Reads a head, until that succeeds or fails for good.
 async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &CancellationToken) -> StoreResult<Recovered> {
@@ -44,7 +44,7 @@ async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &Cancellatio
 
 impl State {
     /// Begins to load what a life starts with.
-    pub(crate) fn begin_life(&mut self, start: Start) {
+    pub(crate) fn start_recovery(&mut self, start: Start) {
         self.phase = Phase::Loading;
         let (env, myself, partition, life) =
             (self.env.clone(), self.myself.clone(), self.partition, self.generation.number);
@@ -60,14 +60,14 @@ impl State {
             let result = read_head(&env, &tasks, head, &hurry).await;
             let fair = result.as_ref().ok().filter(|head| head.shares.iter().any(|shares| !shares.fairness.is_off));
             if let Some(head) = fair {
-                read_presents(&env, &dispatcher, partition, head).await;
+                read_current_rounds(&env, &dispatcher, partition, head).await;
             }
             drop(loading);
             if fair.is_some() && life == 1 {
                 tokio::select! {
                     biased;
                     () = env.read_order.all_loaded() => {}
-                    () = env.clock.sleep(PRESENT_WAIT) => {}
+                    () = env.clock.sleep(FAIR_ROUNDS_WAIT) => {}
                 }
             }
             if myself.cast(PartitionMsg::Recovered { result, life }).is_err() {
@@ -95,7 +95,7 @@ impl State {
         self.commit.durable = self.commit.slot.commit() - 1;
         self.phase = Phase::Serving;
         self.leases.loaded_at = self.env.clock.monotonic();
-        self.commit.history.recover(&self.env, &self.commit.ledger, recovered.ended);
+        self.commit.history.recover(&self.env, &self.commit.metrics, recovered.ended);
         self.recover_lanes(recovered.empty);
         self.env.tails.reload(self.partition);
         self.generation.ready.recover(recovered.groups);
@@ -120,18 +120,18 @@ impl State {
             {
                 gone.push((execution.id, lease.fence.lease_epoch));
             }
-            self.generation.hot.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
+            self.generation.cache.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
         }
         for record in recovered.flows_left {
             let now = self.env.time.now();
             self.generation.flows.note(&record, now);
-            self.generation.hot.loaded(record.key(), Some(record));
+            self.generation.cache.loaded(record.key(), Some(record));
         }
         self.sweep_after_recovery();
         if self.env.options.automatic {
             // Whoever ran inside the process before is gone with it.
             for (execution_id, lease_epoch) in gone {
-                self.act(Settle { execution_id, holder_gone: Some(lease_epoch) }.into_command());
+                self.run_internal(Settle { execution_id, holder_gone: Some(lease_epoch) }.into_command());
             }
         }
         self.run_parked();

@@ -21,12 +21,12 @@ impl State {
     /// Replaces the generation and starts recovery. Without an `epoch`, recovery first takes a new one.
     pub(crate) fn restart(&mut self, epoch: Option<u64>) {
         self.commit.discard_staged(epoch);
-        self.end_life();
+        self.stop_background_work();
         let tasks = self.new_tasks();
         let watchers = self.generation.replace(&self.env, tasks).watchers;
 
         // The partition's own work was derived from the discarded state. Callers keep waiting.
-        self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Own(_)));
+        self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Internal(_)));
         for parked in &mut self.parked {
             // The load may take long, and must not hold up claims for partitions on other store servers.
             if let Parked::Claim(request, ..) = parked {
@@ -37,13 +37,13 @@ impl State {
             self.parked.extend(ports.into_iter().map(|port| Parked::Watch(id, port)));
         }
 
-        self.begin_life(if epoch.is_some() { Start::Taken } else { Start::Retake });
+        self.start_recovery(if epoch.is_some() { Start::Taken } else { Start::Retake });
     }
 
     /// Stops the reconcilers and then the tasks, and parks the claims that were waiting for admission.
     ///
     /// The records stay, because a handover still has to finish its last commit.
-    pub(super) fn end_life(&mut self) {
+    pub(super) fn stop_background_work(&mut self) {
         self.reconcilers.stop(&mut self.generation.work, self.env.time.now());
         self.generation.tasks = self.new_tasks();
 

@@ -32,7 +32,7 @@ impl State {
                 }
                 Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
                 // Whose port is dropped is told that the partition has gone.
-                Parked::Due(_) | Parked::Own(_) | Parked::ClaimedBefore(..) => {}
+                Parked::Due(_) | Parked::Internal(_) | Parked::ClaimedBefore(..) => {}
             }
         }
         for (_, ports) in std::mem::take(&mut self.generation.watchers) {
@@ -44,7 +44,7 @@ impl State {
 
     /// The actor stops.
     pub(crate) fn end(&mut self) {
-        self.end_life();
+        self.stop_background_work();
         self.leases.tenure = None;
         self.commit.slot.poison();
         self.fail_everything();

@@ -12,7 +12,7 @@ pub(crate) struct Agenda {
     first: Option<TimestampMs>,
     /// Staged times with their commits. A scan does not find them yet.
     staged: VecDeque<(u64, TimestampMs)>,
-    in_turn: bool,
+    has_job: bool,
 }
 
 impl Agenda {
@@ -26,8 +26,8 @@ impl Agenda {
         self.staged.extend(times.min().map(|at| (commit, at)));
     }
 
-    pub fn is_in_turn(&self) -> bool {
-        self.in_turn
+    pub fn has_job(&self) -> bool {
+        self.has_job
     }
 
     pub fn has_staged(&self) -> bool {
@@ -36,27 +36,27 @@ impl Agenda {
 
     /// Returns the time of the next turn.
     pub fn next_due(&self) -> Option<TimestampMs> {
-        self.first.filter(|_| !self.in_turn)
+        self.first.filter(|_| !self.has_job)
     }
 
     /// Begins a turn if one is due, and returns the time up to which it acts. Reads the time only if it has to.
-    pub fn begin_turn(&mut self, durable: u64, until: impl FnOnce() -> TimestampMs) -> Option<TimestampMs> {
+    pub fn begin_job(&mut self, durable: u64, until: impl FnOnce() -> TimestampMs) -> Option<TimestampMs> {
         while let Some((_, at)) = self.staged.pop_front_if(|(commit, _)| *commit <= durable) {
             self.note(Some(at));
         }
         let at = self.next_due()?;
         let until = Some(until()).filter(|until| at <= *until)?;
-        (self.first, self.in_turn) = (None, true);
+        (self.first, self.has_job) = (None, true);
         Some(until)
     }
 
     /// Makes a turn that is under way due again.
     pub fn abandon(&mut self) {
-        self.end_turn(self.in_turn.then_some(AT_ONCE));
+        self.end_job(self.has_job.then_some(AT_ONCE));
     }
 
-    pub fn end_turn(&mut self, next: Option<TimestampMs>) {
-        self.in_turn = false;
+    pub fn end_job(&mut self, next: Option<TimestampMs>) {
+        self.has_job = false;
         self.note(next);
     }
 }

@@ -26,7 +26,7 @@ impl State {
         ];
         due.into_iter()
             .filter(|(flows, _)| flows.contains(&id))
-            .filter_map(|(_, key)| match self.generation.hot.find(&RecordKey::Flow(key))?? {
+            .filter_map(|(_, key)| match self.generation.cache.find(&RecordKey::Flow(key))?? {
                 Record::Flow(FlowRecord::PendingCancels(pending)) => Some(pending.due_at),
                 Record::Flow(FlowRecord::Build(build)) => Some(build.expires_at),
                 _ => None,
@@ -36,7 +36,7 @@ impl State {
 
     /// Takes the next step of what flows have left to do.
     pub(crate) fn advance_flows(&mut self) {
-        if !self.serves() || self.generation.flows.loading || self.generation.flows.called {
+        if !self.serves() || self.generation.flows.loading || self.generation.flows.advance_sent {
             return;
         }
         // The end of the commit under way comes as a message and leads here
@@ -69,7 +69,7 @@ impl State {
             }
         }
         if self.generation.flows.next().is_some() {
-            self.generation.flows.called = self.myself.cast(PartitionMsg::Advance).is_ok();
+            self.generation.flows.advance_sent = self.myself.cast(PartitionMsg::Advance).is_ok();
         }
     }
 }

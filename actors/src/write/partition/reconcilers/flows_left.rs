@@ -28,7 +28,7 @@ pub(crate) struct FlowsLeft {
     /// A step waits for its records.
     pub(crate) loading: bool,
     /// A message to go on is under way.
-    pub(crate) called: bool,
+    pub(crate) advance_sent: bool,
 }
 
 impl FlowsLeft {
@@ -74,11 +74,11 @@ impl FlowsLeft {
 
     /// Takes over what others were given time for.
     pub(crate) fn tick(&mut self, now: TimestampMs) {
-        for (waiting, come) in [(&mut self.later, &mut self.due), (&mut self.unsealed, &mut self.given_up)] {
+        for (waiting, due) in [(&mut self.later, &mut self.due), (&mut self.unsealed, &mut self.given_up)] {
             waiting.retain(|id, at| {
                 let is_due = *at <= now;
                 if is_due {
-                    come.insert(*id);
+                    due.insert(*id);
                 }
                 !is_due
             });
@@ -101,8 +101,8 @@ impl FlowsLeft {
     }
 
     /// The message to go on has come.
-    pub(crate) const fn turn_came(&mut self) {
-        self.called = false;
+    pub(crate) const fn advance_received(&mut self) {
+        self.advance_sent = false;
     }
 
     /// The flow whose turn it is: all of them in circles.

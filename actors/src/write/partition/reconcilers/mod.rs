@@ -7,9 +7,9 @@ mod agenda;
 pub(super) mod flows;
 pub(super) mod flows_left;
 mod generated_keys;
+mod jobs;
 mod outbox;
 mod retention;
-mod turns;
 
 use crate::env::Env;
 use crate::supervision::{Child, Role};
@@ -51,7 +51,7 @@ impl Kind {
 struct Reconciler {
     child: Child,
     /// The number of turns whose report has not come.
-    turns: usize,
+    jobs: usize,
 }
 
 /// The child actors of a partition, and the related state that survives a reload.
@@ -62,7 +62,7 @@ pub(super) struct Reconcilers {
     /// The monotonic time of the last warning.
     warned_at: Option<Duration>,
     /// Delays inherited timers after a life that ended in their turn. One of them may have failed its commit.
-    timers_rest_until: Option<TimestampMs>,
+    timers_paused_until: Option<TimestampMs>,
     pub generated_keys: GeneratedKeys,
     pub unreported: Unreported,
 }
@@ -71,10 +71,10 @@ impl Reconcilers {
     pub fn new(env: &Env, taken: &Taken, supervisor: &ActorCell) -> Self {
         let child = |kind: Kind| Child::new(kind.role(), supervisor.clone(), &env.tree, Some(taken.partition));
         Self {
-            children: Kind::ALL.map(|kind| Reconciler { child: child(kind), turns: 0 }),
+            children: Kind::ALL.map(|kind| Reconciler { child: child(kind), jobs: 0 }),
             busy: None,
             warned_at: None,
-            timers_rest_until: None,
+            timers_paused_until: None,
             generated_keys: GeneratedKeys::default(),
             unreported: Unreported::new(env, taken.partition, taken.previous_owner.is_some()),
         }
@@ -89,10 +89,10 @@ impl Reconcilers {
     pub fn stop(&mut self, work: &mut PendingWork, now: TimestampMs) {
         for reconciler in &mut self.children {
             reconciler.child.stop();
-            reconciler.turns = 0;
+            reconciler.jobs = 0;
         }
-        if work.timers.is_in_turn() {
-            self.timers_rest_until = Some(now.plus(deferred::RETRY_MS));
+        if work.timers.has_job() {
+            self.timers_paused_until = Some(now.plus(deferred::RETRY_MS));
         }
         *work = work.successor();
     }
@@ -101,7 +101,7 @@ impl Reconcilers {
     pub fn inherit(&self, work: &mut PendingWork, records: Vec<Record>) {
         for record in records {
             work.alarms.note(Alarm::within(&record).map(|alarm| alarm.at));
-            work.timers.note(Timer::within(&record).and_then(|timer| Some(timer.at).max(self.timers_rest_until)));
+            work.timers.note(Timer::within(&record).and_then(|timer| Some(timer.at).max(self.timers_paused_until)));
             if let Some(intent) = record.named::<Intent>() {
                 work.outbox.inherit(intent);
             }
@@ -110,7 +110,7 @@ impl Reconcilers {
 
     /// Returns true while a commit or a turn is outstanding.
     pub fn is_pending(&self, work: &PendingWork, durable: u64) -> bool {
-        self.children.iter().any(|one| one.turns > 0)
+        self.children.iter().any(|one| one.jobs > 0)
             || !work.outbox.is_empty()
             || work.alarms.has_staged()
             || work.timers.has_staged()

@@ -2,7 +2,7 @@
 
 use crate::env::Env;
 use crate::shared::retention::Retention;
-use crate::write::partition::commit::hot::Hot;
+use crate::write::partition::commit::record_cache::RecordCache;
 use leasehold_core::decision::Change;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{NamedRecord, Record};
@@ -52,13 +52,19 @@ impl Unreported {
         self.0.push_back((commit, report));
     }
 
-    pub(crate) fn durable(&mut self, durable: u64, retention: &Retention, partition: Partition, hot: &mut Hot) {
+    pub(crate) fn durable(
+        &mut self,
+        durable: u64,
+        retention: &Retention,
+        partition: Partition,
+        cache: &mut RecordCache,
+    ) {
         retention.report_commit();
         while let Some((_, report)) = self.0.pop_front_if(|(commit, _)| *commit <= durable) {
             match report {
                 Report::End(at) => retention.report_end(at),
                 Report::Reminder(at) => retention.report_reminder(partition, at),
-                Report::Removed(id) if hot.execution(id).is_none() => hot.forget(id, durable),
+                Report::Removed(id) if cache.execution(id).is_none() => cache.forget(id, durable),
                 Report::Removed(_) => {}
                 Report::Rules => retention.report_rules(),
             }

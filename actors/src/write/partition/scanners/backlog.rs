@@ -17,7 +17,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 /// The most groups with a shelf. The claims of others load for themselves.
-const SHELVES_MAX: usize = 16;
+const BUFFERS_MAX: usize = 16;
 
 /// The time after which an unused shelf gives its room back.
 const UNUSED_MAX: Duration = Duration::from_mins(10);
@@ -55,7 +55,7 @@ fn encode(execution: &Execution) -> Option<Box<[u8]>> {
 }
 
 #[derive(Default)]
-struct Shelf {
+struct Buffer {
     items: BTreeMap<Uuid, Item>,
     bytes: usize,
     used_at: Duration,
@@ -63,7 +63,7 @@ struct Shelf {
     usual_bytes: Option<usize>,
 }
 
-impl Shelf {
+impl Buffer {
     fn remove(&mut self, id: Uuid) -> Option<Item> {
         self.items.remove(&id).inspect(|item| self.bytes -= item.bytes())
     }
@@ -83,7 +83,7 @@ impl Shelf {
 #[derive(Default)]
 pub(crate) struct Backlog {
     bytes_max: usize,
-    shelves: BTreeMap<ReadyGroup, Shelf>,
+    buffers: BTreeMap<ReadyGroup, Buffer>,
     /// The scans under way, each with the commit that was durable at its start.
     scans: BTreeMap<Arc<ReadyGroup>, u64>,
     /// The changes of ready executions that a scan may miss, with their commits.
@@ -104,26 +104,26 @@ impl Backlog {
     }
 
     pub fn bytes(&self) -> usize {
-        self.shelves.values().map(|shelf| shelf.bytes).sum()
+        self.buffers.values().map(|buffer| buffer.bytes).sum()
     }
 
     /// Returns the bytes that each shelf may hold.
     pub fn share(&self) -> usize {
-        self.bytes_max / self.shelves.len().max(1)
+        self.bytes_max / self.buffers.len().max(1)
     }
 
     /// Returns the size of an execution of a group that is being read ahead.
     pub fn usual_bytes(&self, group: &ReadyGroup) -> Option<usize> {
-        self.shelves.get(group)?.usual_bytes
+        self.buffers.get(group)?.usual_bytes
     }
 
     pub fn get(&self, id: Uuid) -> Option<&Item> {
-        self.shelves.values().find_map(|shelf| shelf.items.get(&id))
+        self.buffers.values().find_map(|buffer| buffer.items.get(&id))
     }
 
     /// Removes an execution from every shelf.
     pub fn take(&mut self, id: Uuid) -> Option<Item> {
-        self.shelves.values_mut().fold(None, |found, shelf| shelf.remove(id).or(found))
+        self.buffers.values_mut().fold(None, |found, buffer| buffer.remove(id).or(found))
     }
 
     /// Drops what staged changes have outdated.
@@ -145,23 +145,23 @@ impl Backlog {
     }
 
     pub fn drop_unused(&mut self, now: Duration) {
-        self.shelves.retain(|_, shelf| now < shelf.used_at + UNUSED_MAX);
+        self.buffers.retain(|_, buffer| now < buffer.used_at + UNUSED_MAX);
     }
 
-    fn shelf(&mut self, group: &ReadyGroup, now: Duration) -> Option<&mut Shelf> {
-        self.shelves.retain(|_, shelf| !shelf.items.is_empty());
-        if self.shelves.len() < SHELVES_MAX && !self.shelves.contains_key(group) {
-            self.shelves.insert(group.clone(), Shelf::default());
+    fn buffer(&mut self, group: &ReadyGroup, now: Duration) -> Option<&mut Buffer> {
+        self.buffers.retain(|_, buffer| !buffer.items.is_empty());
+        if self.buffers.len() < BUFFERS_MAX && !self.buffers.contains_key(group) {
+            self.buffers.insert(group.clone(), Buffer::default());
         }
-        let shelf = self.shelves.get_mut(group)?;
-        shelf.used_at = now;
-        Some(shelf)
+        let buffer = self.buffers.get_mut(group)?;
+        buffer.used_at = now;
+        Some(buffer)
     }
 
     fn trim(&mut self) {
-        self.shelves.retain(|_, shelf| !shelf.items.is_empty());
+        self.buffers.retain(|_, buffer| !buffer.items.is_empty());
         let share = self.share();
-        self.shelves.values_mut().for_each(|shelf| shelf.trim(share));
+        self.buffers.values_mut().for_each(|buffer| buffer.trim(share));
     }
 
     pub fn begin_scan(&mut self, group: Arc<ReadyGroup>, durable: u64) {
@@ -172,9 +172,9 @@ impl Backlog {
     pub fn end_scan<'a>(&mut self, group: &ReadyGroup, found: impl Iterator<Item = &'a Arc<Execution>>, now: Duration) {
         let Some(seen) = self.scans.remove(group) else { return };
         let stale: BTreeSet<_> = self.changed.iter().filter(|(commit, _)| *commit > seen).map(|(_, id)| *id).collect();
-        let Some(shelf) = self.shelf(group, now) else { return };
+        let Some(buffer) = self.buffer(group, now) else { return };
         for execution in found.filter(|one| one.vector().is_eligible() && !stale.contains(&one.id.uuid())) {
-            let item = shelf.items.entry(execution.id.uuid()).or_default();
+            let item = buffer.items.entry(execution.id.uuid()).or_default();
             (item.rank, item.record) = (execution.rank(), encode(execution));
         }
         self.trim();
@@ -190,10 +190,10 @@ impl Backlog {
     ) -> Option<u64> {
         self.reads += 1;
         let number = self.reads;
-        let shelf = self.shelf(group, now)?;
-        shelf.usual_bytes = Some(usual_bytes);
+        let buffer = self.buffer(group, now)?;
+        buffer.usual_bytes = Some(usual_bytes);
         for (rank, id) in keys {
-            let item = shelf.items.entry(*id).or_default();
+            let item = buffer.items.entry(*id).or_default();
             (item.rank, item.read) = (*rank, Read::Coming(number));
         }
         self.trim();
@@ -204,7 +204,7 @@ impl Backlog {
     pub fn end_read(&mut self, number: u64, wanted: &Wanted, loaded: Loaded) {
         let mut records: BTreeMap<_, _> = wanted.keys.iter().cloned().zip(loaded.records).collect();
         let mut payloads: BTreeMap<_, _> = wanted.blobs.iter().map(|key| key.execution).zip(loaded.blobs).collect();
-        let items = self.shelves.values_mut().flat_map(|shelf| &mut shelf.items);
+        let items = self.buffers.values_mut().flat_map(|buffer| &mut buffer.items);
         for (id, item) in items.filter(|(_, item)| item.read == Read::Coming(number)) {
             if let Some(Some(Record::Execution(execution))) = records.remove(&RecordKey::Execution(*id)) {
                 item.record = encode(&execution);
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_shelf_keeps_what_runs_first() {
+    fn a_full_buffer_keeps_what_runs_first() {
         let (mut backlog, group) = (Backlog::new(10_000), Arc::new(group_of(&created())));
         let mut found = vec![created(); 100];
         for (number, execution) in (0_u8..).zip(found.iter_mut().map(Arc::make_mut)) {

@@ -39,7 +39,7 @@ pub(crate) struct Loads {
     wanted: Keys,
     loading: Keys,
     /// True if a decision was begun and misses records. Those it has read must stay cached, or it might never end.
-    has_walks: bool,
+    has_partial_decisions: bool,
     /// The loads that have failed in a row.
     failures: u32,
 }
@@ -87,16 +87,16 @@ impl Loads {
         self.failures > LOADS_UNPAUSED
     }
 
-    pub fn begin_walk(&mut self) {
-        self.has_walks = true;
+    pub fn begin_partial_decision(&mut self) {
+        self.has_partial_decisions = true;
     }
 
-    pub fn end_walks(&mut self) {
-        self.has_walks = false;
+    pub fn end_partial_decisions(&mut self) {
+        self.has_partial_decisions = false;
     }
 
-    pub fn has_walks(&self) -> bool {
-        self.has_walks
+    pub fn has_partial_decisions(&self) -> bool {
+        self.has_partial_decisions
     }
 
     /// Returns the empty state for the next generation, which keeps the count of failures.

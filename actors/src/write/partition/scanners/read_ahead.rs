@@ -25,7 +25,7 @@ const fn payload_of(execution: Uuid) -> BlobKey {
 
 impl State {
     fn is_cached(&self, id: Uuid) -> bool {
-        self.generation.hot.knows_blob(&payload_of(id)) && self.generation.hot.knows(&RecordKey::Execution(id))
+        self.generation.cache.knows_blob(&payload_of(id)) && self.generation.cache.knows(&RecordKey::Execution(id))
     }
 
     /// Drops the candidates of a claim whose payloads a slow store would need a second call for.
@@ -33,7 +33,7 @@ impl State {
         let most = self.env.loads.blobs_max();
         if candidates.len() > most {
             let mut missing = candidates.iter().enumerate().filter(|(_, id)| !self.is_cached(**id));
-            let count = missing.nth(most).map_or(candidates.len(), |(place, _)| place);
+            let count = missing.nth(most).map_or(candidates.len(), |(index, _)| index);
             candidates.truncate(count);
         }
     }
@@ -52,15 +52,15 @@ impl State {
         // What a load is about must not change meanwhile, or its answer could bring the old version back.
         if let Some(item) = self.generation.backlog.take(id).filter(|_| !self.generation.loads.awaits(&key, &payload)) {
             if let Some(Ok(execution)) = item.record.as_deref().map(codec::decode) {
-                self.generation.hot.loaded(key.clone(), Some(Record::Execution(Arc::new(execution))));
+                self.generation.cache.loaded(key.clone(), Some(Record::Execution(Arc::new(execution))));
             }
             if item.payload.is_some() {
-                self.generation.hot.loaded_blob(payload, item.payload);
+                self.generation.cache.loaded_blob(payload, item.payload);
             }
         }
         let lacks_record = self.want(&[key]);
-        let lacks_payload =
-            !self.generation.hot.knows_blob(&payload) && (lacks_record || self.generation.hot.execution(id).is_some());
+        let lacks_payload = !self.generation.cache.knows_blob(&payload)
+            && (lacks_record || self.generation.cache.execution(id).is_some());
         if lacks_payload {
             self.generation.loads.want_blob(payload);
         }
@@ -72,9 +72,9 @@ impl State {
         if !std::mem::take(&mut self.generation.backlog.is_needed) {
             return;
         }
-        let Some(sample) = claimed.iter().find_map(|id| self.generation.hot.execution(*id)) else { return };
+        let Some(sample) = claimed.iter().find_map(|id| self.generation.cache.execution(*id)) else { return };
         let Ok(record) = codec::encode(&**sample) else { return };
-        let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.generation.hot.payload(*id))).sum();
+        let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.generation.cache.payload(*id))).sum();
         let group = group_of(sample);
         let bytes = record.len() + payloads / claimed.len();
         self.read_next(&group, bytes);
@@ -100,10 +100,10 @@ impl State {
         let room = (self.generation.backlog.share() * 3 / 5).min(self.env.loads.allowance.size());
         let depth = (room / bytes).min(DEPTH_MAX);
         let (mut unasked, mut is_urgent) = (Vec::new(), false);
-        for (place, (rank, id)) in self.generation.ready.unreserved(group).take(depth).enumerate() {
+        for (index, (rank, id)) in self.generation.ready.unreserved(group).take(depth).enumerate() {
             let read = self.generation.backlog.get(id).map_or(Read::Unasked, |item| item.read);
             if read != Read::Ended && !self.is_cached(id) {
-                is_urgent |= place < depth.div_ceil(2).min(self.env.options.claim_batch as usize);
+                is_urgent |= index < depth.div_ceil(2).min(self.env.options.claim_batch as usize);
                 unasked.extend((read == Read::Unasked).then_some((rank, id)));
             }
         }
@@ -116,14 +116,15 @@ impl State {
     }
 
     /// Asks only for what the cache lacks. That has no staged change, so the store has its current version.
-    fn begin_read(&mut self, group: &ReadyGroup, places: &[(i64, Uuid)], bytes: usize) {
-        let Some(number) = self.generation.backlog.begin_read(group, places, bytes, self.env.clock.monotonic()) else {
+    fn begin_read(&mut self, group: &ReadyGroup, positions: &[(i64, Uuid)], bytes: usize) {
+        let Some(number) = self.generation.backlog.begin_read(group, positions, bytes, self.env.clock.monotonic())
+        else {
             return;
         };
-        let ids = || places.iter().map(|(_, id)| *id);
+        let ids = || positions.iter().map(|(_, id)| *id);
         let keys = ids().filter(|id| self.generation.backlog.get(*id).is_some_and(|item| item.record.is_none()));
-        let keys = keys.map(RecordKey::Execution).filter(|key| !self.generation.hot.knows(key)).collect();
-        let blobs = ids().map(payload_of).filter(|key| !self.generation.hot.knows_blob(key)).collect();
+        let keys = keys.map(RecordKey::Execution).filter(|key| !self.generation.cache.knows(key)).collect();
+        let blobs = ids().map(payload_of).filter(|key| !self.generation.cache.knows_blob(key)).collect();
         let (myself, mut wanted) = (self.myself.clone(), Wanted::new(self.partition, keys, blobs));
         wanted.blob_bytes_max = Some(OUTLIER_FACTOR * bytes);
         let done = move |wanted, result| drop(myself.cast(PartitionMsg::ReadAhead { number, wanted, result }));

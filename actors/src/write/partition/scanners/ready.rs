@@ -8,7 +8,7 @@ use super::window::Window;
 use crate::env::EngineOptions;
 use crate::write::dispatcher::{Demand, Head};
 use crate::write::messages::ClaimRequest;
-use crate::write::partition::commit::hot::Hot;
+use crate::write::partition::commit::record_cache::RecordCache;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::{may_be_prefetched, next_timeout_ms};
 use leasehold_core::capability::CapabilitySet;
@@ -46,7 +46,7 @@ pub(crate) struct Ready {
     /// Lanes with settings for fair turns, and true while those are on.
     fair_lanes: BTreeMap<LaneId, bool>,
     /// The heads last sent to the dispatcher.
-    told: BTreeMap<ReadyGroup, Head>,
+    offered: BTreeMap<ReadyGroup, Head>,
     dirty: BTreeSet<ReadyGroup>,
 }
 
@@ -77,7 +77,7 @@ fn key_of(execution: &Execution) -> Key {
 }
 
 /// Returns an execution's place in the windows. One that is reserved by a grant has none until the grant's timer fires.
-fn place_of(execution: &Execution) -> Option<(ReadyGroup, Key)> {
+fn position_of(execution: &Execution) -> Option<(ReadyGroup, Key)> {
     (execution.vector().is_eligible() && execution.grant.is_none()).then(|| (group_of(execution), key_of(execution)))
 }
 
@@ -101,14 +101,14 @@ impl Ready {
     /// All offered groups become dirty, so that the next offer withdraws them from the dispatcher.
     pub fn successor(&mut self, options: &EngineOptions) -> Self {
         let mut old = std::mem::take(self);
-        old.dirty.extend(old.told.keys().cloned());
+        old.dirty.extend(old.offered.keys().cloned());
         Self {
             with_limit: old.with_limit,
             needing_slots: old.needing_slots,
             with_timeout: old.with_timeout,
             closed_lanes: old.closed_lanes,
             fair_lanes: old.fair_lanes,
-            told: old.told,
+            offered: old.offered,
             dirty: old.dirty,
             ..Self::new(options)
         }
@@ -128,7 +128,7 @@ impl Ready {
 
     /// Follows a staged change.
     pub fn follow(&mut self, old: Option<&Execution>, new: Option<&Execution>, commit: u64) {
-        let (before, after) = (old.and_then(place_of), new.and_then(place_of));
+        let (before, after) = (old.and_then(position_of), new.and_then(position_of));
         if let Some(execution) = new.filter(|_| after.is_some()) {
             self.note_terms(execution);
         }
@@ -160,14 +160,14 @@ impl Ready {
         }
 
         // Aged work is next here, but a worker's queue would put it behind every higher priority.
-        let last_places = if !may_be_prefetched(execution) || execution.is_aged() {
+        let last_keys = if !may_be_prefetched(execution) || execution.is_aged() {
             &mut self.needing_slots
         } else if next_timeout_ms(execution).is_some() {
             &mut self.with_timeout
         } else {
             return;
         };
-        let last = last_places.entry(group_of(execution)).or_insert_with(|| key_of(execution));
+        let last = last_keys.entry(group_of(execution)).or_insert_with(|| key_of(execution));
         *last = key_of(execution).max(*last);
     }
 
@@ -241,7 +241,7 @@ impl Ready {
     /// Starts or ends the fair turns of a lane.
     pub fn set_fair(&mut self, lane: &LaneId, is_fair: bool) {
         self.fair_lanes.insert(lane.clone(), is_fair);
-        self.dirty.extend(self.told.keys().filter(|group| group.lane_id == *lane).cloned());
+        self.dirty.extend(self.offered.keys().filter(|group| group.lane_id == *lane).cloned());
     }
 
     /// Returns true for a fair lane, false for one whose turns were ended, and nothing for any other.
@@ -250,9 +250,9 @@ impl Ready {
     }
 
     /// Returns true if a candidate's lane turned out to be closed. The candidate keeps its place.
-    pub fn is_in_closed_lane(&self, id: Uuid, hot: &Hot) -> bool {
+    pub fn is_in_closed_lane(&self, id: Uuid, cache: &RecordCache) -> bool {
         !self.closed_lanes.is_empty()
-            && hot.execution(id).is_some_and(|execution| self.closed_lanes.contains(&execution.lane_id))
+            && cache.execution(id).is_some_and(|execution| self.closed_lanes.contains(&execution.lane_id))
     }
 
     /// Returns each group's lane, with the length of its queue if all of it is in memory.
@@ -369,26 +369,26 @@ impl Ready {
     }
 
     /// Keeps candidates from other claims.
-    pub fn reserve(&mut self, candidates: &[Uuid], hot: &Hot) {
+    pub fn reserve(&mut self, candidates: &[Uuid], cache: &RecordCache) {
         self.reserved.extend(candidates);
-        self.mark_dirty(candidates, hot);
+        self.mark_dirty(candidates, cache);
     }
 
     /// Lets candidates be chosen again.
-    pub fn unreserve(&mut self, candidates: &[Uuid], hot: &Hot) {
+    pub fn unreserve(&mut self, candidates: &[Uuid], cache: &RecordCache) {
         let before = self.reserved.len();
         for id in candidates {
             self.reserved.remove(id);
         }
         if self.reserved.len() != before {
-            self.mark_dirty(candidates, hot);
+            self.mark_dirty(candidates, cache);
         }
     }
 
     /// Marks the groups of candidates. One that is not cached may be in any group.
-    pub fn mark_dirty(&mut self, candidates: &[Uuid], hot: &Hot) {
+    pub fn mark_dirty(&mut self, candidates: &[Uuid], cache: &RecordCache) {
         let holds_one = |group: &&ReadyGroup| {
-            candidates.iter().any(|id| hot.execution(*id).is_none_or(|found| group_of(found) == **group))
+            candidates.iter().any(|id| cache.execution(*id).is_none_or(|found| group_of(found) == **group))
         };
         self.dirty.extend(self.windows.keys().chain(self.reclaimable.keys()).filter(holds_one).cloned());
     }

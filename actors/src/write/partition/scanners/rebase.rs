@@ -66,7 +66,7 @@ impl State {
 
     /// Rebases an execution that is in memory. Returns false while records of its flow are missing.
     fn rebase(&mut self, id: Uuid, moment: &Moment) -> bool {
-        let Some(execution) = self.generation.hot.execution(id) else { return true };
+        let Some(execution) = self.generation.cache.execution(id) else { return true };
         let by_ms = match &self.scanners.rebasing.sweep {
             Some(Sweep { changed: Some(changed), .. }) if !changed.contains(&id) => {
                 moment.stepped_since_past(execution.last_mutation_at)

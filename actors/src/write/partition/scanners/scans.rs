@@ -118,7 +118,7 @@ impl State {
     /// Takes in a scan of a queue.
     pub(crate) fn ready_scanned(&mut self, group: &ReadyGroup, asked: usize, result: StoreResult<Vec<Arc<Execution>>>) {
         let found = result.iter().filter(|_| self.env.read_order.is_wanted(&group.lane_id)).flatten();
-        let found = found.filter(|execution| self.generation.hot.execution(execution.id.uuid()).is_none());
+        let found = found.filter(|execution| self.generation.cache.execution(execution.id.uuid()).is_none());
         self.generation.backlog.end_scan(group, found, self.env.clock.monotonic());
         if self.generation.ready.end_scan(group, result.as_deref().ok(), asked) {
             let failure = result.err().map(|error| engine_error("claim", self.env.backend.tag(), error));

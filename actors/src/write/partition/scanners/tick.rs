@@ -23,7 +23,7 @@ const FIRED_MAX: usize = 1024;
 
 impl State {
     /// Notes a stall if the alarm is overdue, because no report got in while the process stood still.
-    pub(crate) fn note_standstill(&self) {
+    pub(crate) fn detect_stall(&self) {
         let now = self.env.clock.monotonic();
         if self.env.clock.is_real() && self.generation.timers.alarm().is_some_and(|until| now > until + 2 * STALL) {
             self.env.stalls.note(now);
@@ -33,12 +33,12 @@ impl State {
     /// Returns true if another timer may fire. Timers get half of the commits, so that their work can start meanwhile.
     fn has_room_for_timer(&self) -> bool {
         let is_within_share = || Arc::strong_count(&self.env.fired_timers) <= FIRED_MAX.min(self.env.changes_max() / 2);
-        self.generation.crowded.is_none() && (self.generation.timers.fired.is_empty() || is_within_share())
+        self.generation.full_commit.is_none() && (self.generation.timers.fired.is_empty() || is_within_share())
     }
 
     /// Something may be due.
     pub(crate) fn tick(&mut self) {
-        self.note_standstill();
+        self.detect_stall();
         let monotonic = self.env.clock.monotonic();
         if let Some(until) = self.generation.timers.take_alarm() {
             let late = monotonic.saturating_sub(until);
@@ -55,12 +55,12 @@ impl State {
             return;
         }
         let now = self.env.time.now();
-        let turn = self.env.options.due_turn;
-        for (id, entry) in self.generation.leases.to_flush(now, turn) {
+        let batch_size = self.env.options.due_turn;
+        for (id, entry) in self.generation.leases.to_flush(now, batch_size) {
             self.flush_renewal(id, &entry);
         }
-        let mut due = self.generation.leases.lapsed(now, turn);
-        due.extend(self.generation.timers.due(now, turn));
+        let mut due = self.generation.leases.lapsed(now, batch_size);
+        due.extend(self.generation.timers.due(now, batch_size));
         due.retain(|id| self.generation.timers.begin_settling(*id));
         self.generation.flows.tick(now);
         self.settle_all(due);
@@ -74,7 +74,7 @@ impl State {
         }
         let execution_id = ExecutionId::from_parts(self.partition.index, id);
         let store = StoreRenewal { execution_id, lease_epoch: entry.fence.lease_epoch };
-        self.act(store.into_command());
+        self.run_internal(store.into_command());
     }
 
     /// Settles executions in the given order, once their records are here. One
@@ -131,10 +131,10 @@ impl State {
         if !self.serves() || !self.env.options.automatic {
             return;
         }
-        let turn = self.env.options.due_turn;
+        let batch_size = self.env.options.due_turn;
         let timers = [
-            self.generation.timers.next_due(turn),
-            self.generation.leases.next_due(turn, |id| self.generation.timers.is_settling(id)),
+            self.generation.timers.next_due(batch_size),
+            self.generation.leases.next_due(batch_size, |id| self.generation.timers.is_settling(id)),
             self.generation.flows.next_due(),
             self.generation.work.next_due(),
         ];

@@ -23,7 +23,7 @@ impl State {
             overdue.extend(self.generation.timers.due(limit, usize::MAX));
             overdue.extend(self.generation.leases.lapsed(limit, usize::MAX));
         }
-        let unwritten = self.commit.ledger.changes().filter(|(.., at)| *at <= limit);
+        let unwritten = self.commit.metrics.changes().filter(|(.., at)| *at <= limit);
         let unwritten: BTreeSet<_> = unwritten.filter_map(|(_, new, _)| Some(new.as_ref()?.id)).collect();
         let (not_queued, no_timer) = self.unindexed();
         Some([
@@ -36,7 +36,7 @@ impl State {
 
     /// Counts the executions that no queue has, and those that no timer has.
     fn unindexed(&self) -> (u64, u64) {
-        let tally = lock(&self.commit.ledger.tally);
+        let tally = lock(&self.commit.metrics.tally);
         if !tally.stock.is_exact() {
             return (0, 0);
         }
@@ -47,7 +47,7 @@ impl State {
             depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.generation.leases.ids().count() as i64;
         let mut queued: BTreeMap<_, _> = depths.iter().map(|(lane, depth)| (lane, depth.queued as i64)).collect();
         // The windows already show staged changes.
-        for (version, by) in self.commit.ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
+        for (version, by) in self.commit.metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             let Some(execution) = version else { continue };
             timed += by * i64::from(stored_due(execution).is_some());
             leased += by * i64::from(is_leased(execution));

@@ -119,7 +119,7 @@ impl<K: Ord + Copy> Window<K> {
     /// out with.
     pub fn insert(&mut self, key: K, commit: u64) {
         self.log.push_back(Logged { commit, key, present: true });
-        self.place(key);
+        self.insert_if_covered(key);
     }
 
     /// Notes that a staged change removed a key.
@@ -128,7 +128,7 @@ impl<K: Ord + Copy> Window<K> {
         self.entries.remove(&key);
     }
 
-    fn place(&mut self, key: K) {
+    fn insert_if_covered(&mut self, key: K) {
         if !self.complete && self.edge.is_none_or(|edge| key > edge) {
             return;
         }

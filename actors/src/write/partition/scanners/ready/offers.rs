@@ -13,10 +13,10 @@ impl Ready {
     /// Counts a claim as taken, as the dispatcher has done. If that comes true, no offer is needed.
     pub fn took(&mut self, request: &ClaimRequest) {
         let Some(group) = &request.group else { return };
-        let Some(head) = self.told.get_mut(&**group) else { return };
+        let Some(head) = self.offered.get_mut(&**group) else { return };
         head.take(request.max as usize);
         if head.is_empty() {
-            self.told.remove(&**group);
+            self.offered.remove(&**group);
         }
         self.dirty.insert((**group).clone());
     }
@@ -28,26 +28,26 @@ impl Ready {
         for group in std::mem::take(&mut self.dirty) {
             let window = self.windows.get(&group);
             let is_empty = window.is_none_or(|window| window.holds_all() && window.len() == 0);
-            for last_places in [&mut self.needing_slots, &mut self.with_timeout] {
-                if is_empty || window.and_then(|window| window.keys().first()) > last_places.get(&group) {
-                    last_places.remove(&group);
+            for last_keys in [&mut self.needing_slots, &mut self.with_timeout] {
+                if is_empty || window.and_then(|window| window.keys().first()) > last_keys.get(&group) {
+                    last_keys.remove(&group);
                 }
             }
             let head = serves.then(|| self.head(&group)).flatten();
             if is_empty && !self.reclaimable.contains_key(&group) {
                 self.with_limit.remove(&group);
             }
-            let told = self.told.get(&group);
-            if told == head.as_ref() {
+            let offered = self.offered.get(&group);
+            if offered == head.as_ref() {
                 continue;
             }
-            more |= head.as_ref().map_or(0, Head::count) > told.map_or(0, Head::count);
+            more |= head.as_ref().map_or(0, Head::count) > offered.map_or(0, Head::count);
             match &head {
-                Some(told) => {
-                    self.told.insert(group.clone(), told.clone());
+                Some(offered) => {
+                    self.offered.insert(group.clone(), offered.clone());
                 }
                 None => {
-                    self.told.remove(&group);
+                    self.offered.remove(&group);
                     if self.windows.get(&group).is_some_and(Window::is_exhausted) {
                         self.windows.remove(&group);
                     }
@@ -59,18 +59,18 @@ impl Ready {
     }
 
     /// Returns all heads that the dispatcher should have.
-    pub fn told_heads(&self) -> Vec<(ReadyGroup, Option<Head>)> {
-        self.told.iter().map(|(group, told)| (group.clone(), Some(told.clone()))).collect()
+    pub fn offered_heads(&self) -> Vec<(ReadyGroup, Option<Head>)> {
+        self.offered.iter().map(|(group, offered)| (group.clone(), Some(offered.clone()))).collect()
     }
 
     /// Returns the lane of each group that is offered or not read yet.
     pub fn lanes(&self) -> impl Iterator<Item = &LaneId> {
-        self.told.keys().chain(&self.unread).map(|group| &group.lane_id)
+        self.offered.keys().chain(&self.unread).map(|group| &group.lane_id)
     }
 
     /// Notes that the dispatcher has dropped this partition's heads.
     pub fn withdrawn(&mut self) {
-        self.told.clear();
+        self.offered.clear();
     }
 
     /// Returns the work of a group that is known to be ready. What a claim under way has chosen is not offered again.

@@ -36,7 +36,7 @@ enum Entry {
     History(Option<Arc<EndedCounts>>),
 }
 
-pub(crate) struct Ledger {
+pub(crate) struct PendingMetrics {
     env: Arc<Env>,
     partition: Partition,
     pub tally: SharedTally,
@@ -44,7 +44,7 @@ pub(crate) struct Ledger {
     staged: Vec<(u64, Entry)>,
 }
 
-impl Ledger {
+impl PendingMetrics {
     pub fn new(env: &Arc<Env>, taken: &Taken) -> Self {
         let tally = env.meters.open(taken.partition, taken.previous_owner.is_none());
         Self { env: env.clone(), partition: taken.partition, tally, staged: Vec::new() }
@@ -122,7 +122,7 @@ impl Ledger {
     }
 }
 
-impl Drop for Ledger {
+impl Drop for PendingMetrics {
     fn drop(&mut self) {
         self.env.meters.close(self.partition, &self.tally);
     }

@@ -27,14 +27,14 @@ struct Entry {
 }
 
 /// Records and their blobs in memory.
-pub struct Hot {
+pub struct RecordCache {
     entries: HashMap<RecordKey, Entry, RandomState>,
     /// The blobs of executions at hand; none where it is known that there is
     /// no such blob.
     blobs: HashMap<BlobKey, Option<Blob>, RandomState>,
     order: VecDeque<RecordKey>,
     /// Executions delayed for long and cold records, by the commit they were staged in.
-    far: VecDeque<(u64, RecordKey)>,
+    evict_early: VecDeque<(u64, RecordKey)>,
     part: CachePart,
     /// The greatest estimated capacities of `entries` and `blobs` since they last shrank.
     capacities: [usize; 2],
@@ -50,12 +50,12 @@ pub struct Hot {
 }
 
 /// From this delay on an execution is not worth its place in memory.
-const FAR_MS: u64 = 60_000;
+const LONG_DELAY_MS: u64 = 60_000;
 
-fn is_far(record: Option<&Record>) -> bool {
+fn has_long_delay(record: Option<&Record>) -> bool {
     record.and_then(Record::as_execution).is_some_and(|execution| {
         execution.vector().public_state() == PublicState::Delayed
-            && execution.delay_until.is_some_and(|at| at.since(execution.last_mutation_at) >= FAR_MS)
+            && execution.delay_until.is_some_and(|at| at.since(execution.last_mutation_at) >= LONG_DELAY_MS)
             // The end of a child reads its parent.
             && !execution.has_open_children()
     })
@@ -84,14 +84,14 @@ fn is_sparse(length: usize, capacity: usize) -> bool {
     capacity > 4 * length + 8
 }
 
-impl Hot {
+impl RecordCache {
     /// Nothing yet, and never much more than there is room for.
     pub fn new(part: CachePart) -> Self {
         Self {
             entries: HashMap::default(),
             blobs: HashMap::default(),
             order: VecDeque::new(),
-            far: VecDeque::new(),
+            evict_early: VecDeque::new(),
             part,
             capacities: [0; 2],
             table_bytes: 0,
@@ -103,12 +103,12 @@ impl Hot {
     }
 
     /// The same for a partition of which nothing is stored.
-    pub fn of_nothing(part: CachePart) -> Self {
+    pub fn for_empty_partition(part: CachePart) -> Self {
         Self { complete: true, ..Self::new(part) }
     }
 
     /// Sets the partition counts that rules see.
-    pub fn in_store(self, partitions: PartitionConfig) -> Self {
+    pub fn with_partitions(self, partitions: PartitionConfig) -> Self {
         Self { partitions, ..self }
     }
 
@@ -143,18 +143,18 @@ impl Hot {
     /// Takes in what the store holds, unless something newer is at hand.
     pub fn loaded(&mut self, key: RecordKey, record: Option<Record>) {
         if !self.entries.contains_key(&key) {
-            self.place(key, record, 0);
+            self.insert(key, record, 0);
         }
     }
 
     /// Takes in a blob from the store, for an execution at hand.
     pub fn loaded_blob(&mut self, key: BlobKey, blob: Option<Blob>) {
         if self.entries.contains_key(&RecordKey::Execution(key.execution)) && !self.blobs.contains_key(&key) {
-            self.place_blob(key, blob);
+            self.insert_blob(key, blob);
         }
     }
 
-    fn place_blob(&mut self, key: BlobKey, blob: Option<Blob>) {
+    fn insert_blob(&mut self, key: BlobKey, blob: Option<Blob>) {
         self.part.grow(weight::of_blob(blob.as_ref()));
         let old = self.blobs.insert(key, blob).flatten();
         self.part.shrink(weight::of_blob(old.as_ref()));
@@ -198,7 +198,7 @@ impl Hot {
         self.loaded(key, None);
     }
 
-    fn place(&mut self, key: RecordKey, record: Option<Record>, staged_in: u64) {
+    fn insert(&mut self, key: RecordKey, record: Option<Record>, staged_in: u64) {
         let bytes = weight::of_key(&key) + record.as_ref().map_or(0, weight::of_record);
         self.part.grow(bytes);
         match self.entries.get_mut(&key) {
@@ -221,13 +221,13 @@ impl Hot {
             if is_uncached(&change.key) && !self.entries.contains_key(&change.key) {
                 continue;
             }
-            if is_far(change.new.as_ref()) || is_cold(&change.key) {
-                self.far.push_back((commit, change.key.clone()));
+            if has_long_delay(change.new.as_ref()) || is_cold(&change.key) {
+                self.evict_early.push_back((commit, change.key.clone()));
             }
-            self.place(change.key.clone(), change.new.clone(), commit);
+            self.insert(change.key.clone(), change.new.clone(), commit);
         }
         for write in &changes.blobs {
-            self.place_blob(write.key, write.bytes.clone());
+            self.insert_blob(write.key, write.bytes.clone());
         }
     }
 
@@ -240,18 +240,18 @@ impl Hot {
     ///
     /// A cold record, or one over the bound, stays if it `is_needed`.
     pub fn evict(&mut self, durable: u64, is_needed: impl Fn(&RecordKey) -> bool) {
-        while let Some((_, key)) = self.far.pop_front_if(|(commit, _)| *commit <= durable) {
-            let unwanted = |entry: &Entry| is_far(entry.record.as_ref()) || (is_cold(&key) && !is_needed(&key));
+        while let Some((_, key)) = self.evict_early.pop_front_if(|(commit, _)| *commit <= durable) {
+            let unwanted = |entry: &Entry| has_long_delay(entry.record.as_ref()) || (is_cold(&key) && !is_needed(&key));
             if self.entries.get(&key).is_some_and(|entry| entry.staged_in <= durable && unwanted(entry)) {
                 self.drop_entry(&key);
             }
         }
-        if is_sparse(self.far.len() + 64, self.far.capacity()) {
-            self.far.shrink_to_fit();
+        if is_sparse(self.evict_early.len() + 64, self.evict_early.capacity()) {
+            self.evict_early.shrink_to_fit();
         }
-        let mut looks = self.order.len();
-        while self.part.is_over() && looks > 0 {
-            looks -= 1;
+        let mut remaining = self.order.len();
+        while self.part.is_over() && remaining > 0 {
+            remaining -= 1;
             let Some(key) = self.order.pop_front() else { return };
             let Some(entry) = self.entries.get_mut(&key) else { continue };
             if entry.used || entry.staged_in > durable || is_needed(&key) {
@@ -292,7 +292,7 @@ impl Hot {
     }
 }
 
-impl Source for Hot {
+impl Source for RecordCache {
     fn find(&self, key: &RecordKey) -> Option<Option<Record>> {
         let known = self.entries.get(key).map(|entry| entry.record.clone());
         known.or_else(|| self.lacks(key).then_some(None))
@@ -319,10 +319,10 @@ mod tests {
     }
 
     /// Holds so many copies of an execution.
-    fn hot(cache: &Arc<Cache>, count: u128, execution: &Arc<Execution>) -> Hot {
-        let mut hot = Hot::new(CachePart::new(cache.clone()));
-        (0..count).for_each(|number| hot.loaded(key(number), Some(Record::Execution(execution.clone()))));
-        hot
+    fn cache(memory: &Arc<Cache>, count: u128, execution: &Arc<Execution>) -> RecordCache {
+        let mut cache = RecordCache::new(CachePart::new(memory.clone()));
+        (0..count).for_each(|number| cache.loaded(key(number), Some(Record::Execution(execution.clone()))));
+        cache
     }
 
     /// Returns an execution with a text of 10,000 bytes in one of its fields.
@@ -334,24 +334,24 @@ mod tests {
 
     #[test]
     fn a_timer_leaves_once_it_is_durable_unless_a_load_of_it_is_under_way() {
-        let mut hot = Hot::of_nothing(CachePart::new(Arc::new(Cache::new(100_000, 256))));
+        let mut cache = RecordCache::for_empty_partition(CachePart::new(Arc::new(Cache::new(100_000, 256))));
         let keys = [b"a", b"b"].map(|name| Timer::key_of(AT_ONCE, name));
         let changes = keys.iter().map(|key| Change { key: key.clone(), old: None, new: None }).collect();
-        hot.stage(&ChangeSet { changes, ..ChangeSet::default() }, 1);
-        hot.evict(0, |_| false);
-        assert!(hot.knows(&keys[0]));
-        hot.evict(1, |key| *key == keys[1]);
-        assert_eq!(keys.map(|key| hot.knows(&key)), [false, true]);
-        assert!(hot.knows(&KeptKind::Horizon.key(&[])), "other kinds are still known to be absent");
+        cache.stage(&ChangeSet { changes, ..ChangeSet::default() }, 1);
+        cache.evict(0, |_| false);
+        assert!(cache.knows(&keys[0]));
+        cache.evict(1, |key| *key == keys[1]);
+        assert_eq!(keys.map(|key| cache.knows(&key)), [false, true]);
+        assert!(cache.knows(&KeptKind::Horizon.key(&[])), "other kinds are still known to be absent");
     }
 
     #[test]
     fn a_partition_at_rest_makes_room_once_another_needs_it() {
-        let (cache, execution) = (Arc::new(Cache::new(1 << 20, 256)), wordy(|one| &mut one.failure_reason));
-        let mut at_rest = hot(&cache, 60, &execution);
+        let (memory, execution) = (Arc::new(Cache::new(1 << 20, 256)), wordy(|one| &mut one.failure_reason));
+        let mut at_rest = cache(&memory, 60, &execution);
         at_rest.evict(0, |_| false);
         assert_eq!(at_rest.entries.len(), 60, "there is room");
-        let mut busy = hot(&cache, 25, &execution);
+        let mut busy = cache(&memory, 25, &execution);
         busy.evict(0, |_| false);
         assert_eq!(busy.entries.len(), 25, "it has little itself");
         at_rest.evict(0, |_| false);
@@ -363,21 +363,21 @@ mod tests {
     #[test]
     fn the_texts_of_a_record_count() {
         for execution in [wordy(|one| &mut one.progress.message), wordy(|one| &mut one.blocking_detail)] {
-            let mut hot = hot(&Arc::new(Cache::new(1 << 20, 256)), 500, &execution);
-            hot.evict(0, |_| false);
-            assert!((50..(1 << 20) / 10_000).contains(&hot.entries.len()), "{}", hot.entries.len());
+            let mut cache = cache(&Arc::new(Cache::new(1 << 20, 256)), 500, &execution);
+            cache.evict(0, |_| false);
+            assert!((50..(1 << 20) / 10_000).contains(&cache.entries.len()), "{}", cache.entries.len());
         }
     }
 
     #[test]
     fn tables_count_and_shrink() {
-        let cache = Arc::new(Cache::new(1 << 20, 256));
-        let mut hot = Hot::new(CachePart::new(cache.clone()));
-        (0..20_000).for_each(|number| hot.absent(key(number)));
-        assert!(cache.overflows());
-        hot.evict(0, |_| false);
-        let held =
-            hot.entries.capacity() * size_of::<(RecordKey, Entry)>() + hot.order.capacity() * size_of::<RecordKey>();
-        assert!(held <= 1 << 20 && hot.knows(&key(19_999)), "{held}");
+        let memory = Arc::new(Cache::new(1 << 20, 256));
+        let mut cache = RecordCache::new(CachePart::new(memory.clone()));
+        (0..20_000).for_each(|number| cache.absent(key(number)));
+        assert!(memory.overflows());
+        cache.evict(0, |_| false);
+        let held = cache.entries.capacity() * size_of::<(RecordKey, Entry)>()
+            + cache.order.capacity() * size_of::<RecordKey>();
+        assert!(held <= 1 << 20 && cache.knows(&key(19_999)), "{held}");
     }
 }

@@ -30,20 +30,20 @@ async fn paced<T>(env: &Env, result: EngineResult<T>) -> EngineResult<T> {
 }
 
 /// One piece of work for a reconciler. It may be cut off and repeated.
-enum Turn {
+enum Job {
     Deliver(Partition, Vec<Arc<Intent>>),
     /// Act on the alarms of limits up to this time.
-    Tend(TimestampMs),
+    CheckLimits(TimestampMs),
     ListQuotas,
     /// Fire the stored timers up to this time.
     Fire(TimestampMs),
 }
 
-impl Turn {
+impl Job {
     const fn kind(&self) -> Kind {
         match self {
             Self::Deliver(..) => Kind::Delivery,
-            Self::Tend(_) | Self::ListQuotas => Kind::Upkeep,
+            Self::CheckLimits(_) | Self::ListQuotas => Kind::Upkeep,
             Self::Fire(_) => Kind::Timers,
         }
     }
@@ -56,7 +56,7 @@ impl Turn {
                 let sent = failover::deliver(router, (home, epoch), target, &intents).await;
                 Report::Delivered(target, paced(env, sent.map(|()| intents.len())).await)
             }
-            Self::Tend(until) => Report::Tended(paced(env, upkeep.turn(until).await).await),
+            Self::CheckLimits(until) => Report::Tended(paced(env, upkeep.turn(until).await).await),
             Self::ListQuotas => Report::Listed(paced(env, upkeep.quota_ids(NAMES_MAX).await).await),
             Self::Fire(until) => {
                 let (next, failure) = deferred::fire_due(router, home, until).await;
@@ -72,40 +72,41 @@ impl State {
         if !self.serves() {
             return;
         }
-        while let Some(turn) = self.next_turn() {
-            self.assign(turn);
+        while let Some(job) = self.next_job() {
+            self.assign(job);
         }
         let reconcilers = &mut self.reconcilers;
         if let Some(outbox) = self.generation.work.outbox.if_changed() {
-            crate::shared::meters::lock(&self.commit.ledger.tally).oldest_post = outbox.oldest_post();
+            crate::shared::meters::lock(&self.commit.metrics.tally).oldest_post = outbox.oldest_post();
         }
         if self.generation.admissions.running > 0 || reconcilers.is_pending(&self.generation.work, self.commit.durable)
         {
             reconcilers.busy.get_or_insert_with(|| self.env.outbound.subscribe());
-        } else if reconcilers.busy.is_some() && !self.parked.iter().any(|parked| matches!(parked, Parked::Own(_))) {
+        } else if reconcilers.busy.is_some() && !self.parked.iter().any(|parked| matches!(parked, Parked::Internal(_)))
+        {
             reconcilers.busy = None;
         }
     }
 
-    fn next_turn(&mut self) -> Option<Turn> {
+    fn next_job(&mut self) -> Option<Job> {
         let durable = self.commit.durable;
         let until = || if self.env.options.automatic { self.env.time.now() } else { AT_ONCE };
         let delivery = self.generation.work.outbox.begin(durable);
         delivery
-            .map(|(target, intents)| Turn::Deliver(target, intents))
-            .or_else(|| self.generation.work.alarms.begin_turn(durable, until).map(Turn::Tend))
-            .or_else(|| self.generation.work.timers.begin_turn(durable, until).map(Turn::Fire))
-            .or_else(|| self.generation.hot.quota_names.begin_listing().then_some(Turn::ListQuotas))
+            .map(|(target, intents)| Job::Deliver(target, intents))
+            .or_else(|| self.generation.work.alarms.begin_job(durable, until).map(Job::CheckLimits))
+            .or_else(|| self.generation.work.timers.begin_job(durable, until).map(Job::Fire))
+            .or_else(|| self.generation.cache.quota_names.begin_listing().then_some(Job::ListQuotas))
     }
 
-    fn assign(&mut self, turn: Turn) {
+    fn assign(&mut self, job: Job) {
         let (router, myself, home) = (self.router.clone(), self.myself.clone(), self.partition);
         let epoch = self.commit.slot.epoch();
-        let reconciler = &mut self.reconcilers.children[turn.kind() as usize];
-        reconciler.turns += 1;
+        let reconciler = &mut self.reconcilers.children[job.kind() as usize];
+        reconciler.jobs += 1;
         reconciler.child.run(|child| {
             Box::pin(async move {
-                let report = Box::new(turn.run(&router, home, epoch).await);
+                let report = Box::new(job.run(&router, home, epoch).await);
                 // The successor of an actor that has ended starts from the records.
                 drop(myself.cast(PartitionMsg::Reconciled { report, child }));
             })
@@ -113,9 +114,9 @@ impl State {
     }
 
     /// Takes in the report of a turn.
-    pub(crate) fn turn_ended(&mut self, report: Report, child: ActorId) {
+    pub(crate) fn job_ended(&mut self, report: Report, child: ActorId) {
         let Some((_, reconciler)) = self.reconcilers.find(child) else { return };
-        reconciler.turns -= 1;
+        reconciler.jobs -= 1;
         match report {
             Report::Delivered(target, Ok(count)) => {
                 if !self.generation.work.outbox.end(target, count) {
@@ -128,17 +129,17 @@ impl State {
             }
             Report::Tended(next) => {
                 let next = next.inspect_err(|error| self.request_failed("upkeep", error));
-                self.generation.work.alarms.end_turn(next.unwrap_or(Some(AT_ONCE)));
+                self.generation.work.alarms.end_job(next.unwrap_or(Some(AT_ONCE)));
             }
             Report::Fired(next, failure) => {
-                self.generation.work.timers.end_turn(next);
+                self.generation.work.timers.end_job(next);
                 if let Some(error) = failure {
                     self.request_failed("timer", &error);
                 }
             }
             Report::Listed(ids) => {
                 let ids = ids.inspect_err(|error| self.request_failed("list of quotas", error));
-                self.generation.hot.quota_names.end_listing(ids.ok());
+                self.generation.cache.quota_names.end_listing(ids.ok());
             }
         }
     }
@@ -146,7 +147,7 @@ impl State {
     /// Hands the turns of a failed child to its successor. Past the bound, the partition restarts instead.
     pub(crate) fn reconciler_ended(&mut self, child: ActorId, cause: &str) {
         let Some((kind, reconciler)) = self.reconcilers.find(child) else { return };
-        reconciler.turns = 0;
+        reconciler.jobs = 0;
         reconciler.child.fail();
         if reconciler.child.is_past_bound() {
             return self.lose(format!("too many failures of {cause}"));
@@ -155,11 +156,11 @@ impl State {
             Kind::Delivery => self.generation.work.outbox.abandon(),
             Kind::Upkeep => {
                 self.generation.work.alarms.abandon();
-                self.generation.hot.quota_names.end_listing(None);
+                self.generation.cache.quota_names.end_listing(None);
             }
             Kind::Timers => self.generation.work.timers.abandon(),
         }
-        self.go_on();
+        self.make_progress();
     }
 
     /// Deletes the delivered intents that no commit has taken along.
