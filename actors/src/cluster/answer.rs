@@ -20,12 +20,14 @@ use leasehold_core::wire::{self, Outcome};
 use leasehold_link::{Answer, Handler};
 use std::sync::Arc;
 
+/// Returns the handler for incoming requests, which checks that the caller is a member of the cluster.
 pub(super) fn handler(member: Arc<Member>) -> Handler {
     Arc::new(move |from, route: &str, body: Bytes| {
-        // `leasehold cluster` asks for reports, and is no member.
+        // `leasehold cluster` requests reports without being a member.
         if route == Report::ROUTE || member.cluster.lists(from) {
             return answer(member.clone(), from, route, &body).unwrap_or_else(failure);
         }
+
         let has_many = [Listen::ROUTE, FollowLog::ROUTE, OpenFeed::ROUTE].contains(&route);
         let answers = answer_unknown(member.clone(), from, route.to_owned(), body).flatten_stream().boxed();
         if has_many {
@@ -60,7 +62,7 @@ async fn answer_unknown(
     }
 }
 
-/// Refuses a request in the form that every program reads as "not decided, try again".
+/// Rejects a request in a form that every release understands as "not decided, try again".
 fn refusal(route: &str, body: &[u8]) -> EngineResult<Answer> {
     let refusal = if matches!(route, COMMANDS_ROUTE | CAUSED_ROUTE) {
         let commands = caused::decode(route, body)?.0.commands;
@@ -71,16 +73,18 @@ fn refusal(route: &str, body: &[u8]) -> EngineResult<Answer> {
     Ok(Answer::One(ready(Ok(refusal)).boxed()))
 }
 
+/// Serves a request that has a single response.
 fn one<R: Request, F>(body: &[u8], answer: impl FnOnce(R) -> F) -> EngineResult<Answer>
 where
     F: Future<Output = EngineResult<R::Answer>> + Send + 'static,
 {
     let answer = answer(wire::decode_request(body)?);
-    // An answer that cannot be encoded leaves the outcome open.
+    // The request has already run, so a response that cannot be encoded becomes an unknown outcome.
     let unknown = |_| wire::encode(&EngineResult::<()>::Err(EngineError::OutcomeUnknown { op: R::ROUTE }));
     Ok(Answer::One(answer.map(move |answer| wire::encode(&answer).or_else(unknown).map_err(text)).boxed()))
 }
 
+/// Serves a request with a stream of responses, which ends at the first one that cannot be encoded.
 fn many<R: Request, S>(body: &[u8], answers: impl FnOnce(R) -> S) -> EngineResult<Answer>
 where
     S: Stream<Item = EngineResult<R::Answer>> + Send + 'static,
@@ -98,13 +102,15 @@ fn text(error: EngineError) -> String {
 }
 
 fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> EngineResult<Answer> {
-    let (engine, router) = (&member.engine, member.engine.router.clone());
+    let engine = &member.engine;
+    let router = member.engine.router.clone();
+
     match route {
         COMMANDS_ROUTE | CAUSED_ROUTE => {
             let (commands, cause) = caused::decode(route, body)?;
             let router = cause.map(|cause| router.caused_by(cause)).unwrap_or(router);
             let decide = async move {
-                // A refusal would count as "not decided". An unreadable answer leaves the outcome open.
+                // The caller would take an error as "not decided". It takes an empty response as an unknown outcome.
                 let outcomes = router.decide_forwarded(&member.cluster, commands).await;
                 Ok(outcomes.inspect_err(|error| tracing::error!(%error, "an answer has no form")).unwrap_or_default())
             };

@@ -1,4 +1,7 @@
-//! Carries commands and questions to the owner of their partition, and holds callers while it has none.
+//! Forwards commands and queries to the node that owns their partition. While a partition has no reachable owner,
+//! callers wait for a limited time.
+//!
+//! A command is sent again only if it was certainly not decided. Otherwise its caller gets `outcome_unknown`.
 
 use super::patience::Patience;
 use super::peer::{Peer, unanswered};
@@ -22,7 +25,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::futures::Notified;
 
-/// The longest wait of a caller for an owner. It covers the last commits of a giver, and the takeover.
+/// The longest that a caller waits for an owner. It covers the previous owner's last commits and the takeover.
 const HOLD: Patience = Patience { least: Duration::from_secs(2), calls: 12 };
 /// The most callers that wait at once.
 const HELD_MAX: usize = 10_000;
@@ -33,7 +36,7 @@ const REQUEST_BYTES: usize = 8 << 20;
 /// The difference that the partition times of two nodes may have.
 const TOLERANCE_MS: u64 = 1000;
 
-/// The wait of one caller.
+/// One caller's wait for an owner. From the first wait until it is dropped, it counts toward [`HELD_MAX`].
 pub(super) struct Holding<'a> {
     cluster: &'a Cluster,
     env: &'a Env,
@@ -57,7 +60,7 @@ impl<'a> Holding<'a> {
             biased;
             () = changed => {}
             () = self.env.clock.sleep(RETRY_EVERY) => {
-                // The owner that this node knows answers, and does not have the partition.
+                // The recorded owner is reachable but did not serve the partition, so the directory may be stale.
                 if self.cluster.way_to(partition).is_some() {
                     self.cluster.doubt_owners();
                 }
@@ -83,7 +86,7 @@ fn fail(submits: Vec<Submit>, error: impl Fn(&Command) -> EngineError) {
 fn count_for_request(submits: &[Submit]) -> usize {
     let mut bytes = 0;
     let leaves_room = |submit: &&Submit| {
-        // The request that holds a command without a form reports it.
+        // An encoding error is reported later, when `exchange` encodes the request.
         bytes +=
             leasehold_protocol::encode_commands(TimestampMs(0), &[&submit.command]).map_or(0, |encoded| encoded.len());
         bytes < REQUEST_BYTES
@@ -102,41 +105,45 @@ impl Router {
         self.env().tasks.spawn(Role::Request, async move { router.carry(submits).await });
     }
 
-    /// Takes commands to their owners. Each is answered, or lies with an actor of this node, when this returns.
-    pub(crate) async fn carry(&self, mut left: Vec<Submit>) {
+    /// Routes commands to their owners. On return, each has been answered or handed to a local actor.
+    pub(crate) async fn carry(&self, mut undecided: Vec<Submit>) {
         let env = self.env();
         if let Some(cluster) = env.cluster.as_deref() {
             let mut holding = Holding::new(cluster, env);
             loop {
+                // Subscribe first, so that a change of owner during the attempt is not missed.
                 let changed = cluster.changed.notified();
-                left = self.carry_once(cluster, left).await;
-                let Some(first) = left.first() else { return };
+                undecided = self.carry_once(cluster, undecided).await;
+                let Some(first) = undecided.first() else { return };
                 if !holding.wait(changed, self.partition_of(&first.command)).await {
                     break;
                 }
             }
         }
-        fail(left, |command| unserved(self.partition_of(command)));
+        fail(undecided, |command| unserved(self.partition_of(command)));
     }
 
-    /// Returns the commands that are certainly undecided.
+    /// Tries once to route each command. Returns those that were certainly not decided.
     async fn carry_once(&self, cluster: &Cluster, submits: Vec<Submit>) -> Vec<Submit> {
-        let (mut here, mut there, mut left) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new(), Vec::new());
+        let mut local = BTreeMap::<_, Vec<_>>::new();
+        let mut remote = BTreeMap::new();
+        let mut undecided = Vec::new();
         for submit in submits {
             let partition = self.partition_of(&submit.command);
             if self.routes().get(partition).is_some() {
-                here.entry(partition).or_default().push(submit);
+                local.entry(partition).or_default().push(submit);
             } else if let Some(peer) = cluster.way_to(partition) {
-                there.entry(peer.node).or_insert_with(|| (peer, Vec::new())).1.push(submit);
+                remote.entry(peer.node).or_insert_with(|| (peer, Vec::new())).1.push(submit);
             } else {
-                left.push(submit);
+                undecided.push(submit);
             }
         }
-        let here = join_all(here.into_values().map(|submits| self.deliver(submits)));
-        let there = join_all(there.into_values().map(|(peer, submits)| self.forward(cluster, peer, submits)));
-        let (here, there) = join(here, there).await;
-        left.extend(here.into_iter().chain(there).flatten());
-        left
+
+        let local = join_all(local.into_values().map(|submits| self.deliver(submits)));
+        let remote = join_all(remote.into_values().map(|(peer, submits)| self.forward(cluster, peer, submits)));
+        let (local, remote) = join(local, remote).await;
+        undecided.extend(local.into_iter().chain(remote).flatten());
+        undecided
     }
 
     /// Gives the commands of one partition to its actor on this node. Returns them if it has gone.
@@ -161,16 +168,19 @@ impl Router {
 
     /// Sends commands to a peer, in requests of bounded size. Returns those that it has not decided.
     async fn forward(&self, cluster: &Cluster, peer: Arc<Peer>, mut submits: Vec<Submit>) -> Vec<Submit> {
-        let mut left = Vec::new();
+        let mut undecided = Vec::new();
         while !submits.is_empty() {
             let rest = submits.split_off(count_for_request(&submits));
-            left.extend(self.exchange(cluster, &peer, std::mem::replace(&mut submits, rest)).await);
+            undecided.extend(self.exchange(cluster, &peer, std::mem::replace(&mut submits, rest)).await);
         }
-        left
+        undecided
     }
 
+    /// Sends one request and passes the outcomes to the callers. Returns the commands that are safe to send again.
     async fn exchange(&self, cluster: &Cluster, peer: &Peer, mut submits: Vec<Submit>) -> Vec<Submit> {
-        let (env, sent, op) = (self.env(), self.env().clock.monotonic(), submits[0].command.name());
+        let env = self.env();
+        let sent = self.env().clock.monotonic();
+        let op = submits[0].command.name();
         let time_left = submits[0].deadline.saturating_sub(sent);
         let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
         let renews = commands.iter().all(|command| matches!(command, Command::RenewLease(_)));
@@ -179,6 +189,7 @@ impl Router {
             Ok(body) => caused::request(env, body, submits[0].cause.as_deref()).await,
             Err(error) => Err(error),
         };
+
         let answer = match request {
             Ok((route, body)) => tokio::select! {
                 biased;
@@ -193,6 +204,7 @@ impl Router {
             Ok(outcomes) if outcomes.len() == submits.len() => Ok(outcomes),
             other => Err(Failure::Broken(format!("the answer cannot be read: {:?}", other.err()))),
         });
+
         let result = match &outcomes {
             Ok(outcomes) if outcomes.iter().all(|outcome| matches!(outcome, Outcome::Elsewhere(_))) => "moved",
             Ok(_) => "answered",
@@ -200,6 +212,7 @@ impl Router {
             Err(_) => "unsent",
         };
         cluster.meters().forwarded(op, result, submits.len(), env.clock.monotonic().saturating_sub(sent));
+
         match outcomes {
             Ok(outcomes) => {
                 for (submit, outcome) in std::mem::take(&mut submits).into_iter().zip(outcomes) {
@@ -228,7 +241,9 @@ impl Router {
     pub(super) async fn decide_forwarded(&self, cluster: &Cluster, request: Commands) -> EngineResult<Bytes> {
         let env = self.env();
         let time_left = Duration::from_millis(request.deadline.plus(TOLERANCE_MS).since(env.time.now()));
-        let (mut outcomes, mut here) = (Vec::with_capacity(request.commands.len()), Vec::new());
+
+        let mut outcomes = Vec::with_capacity(request.commands.len());
+        let mut local = Vec::new();
         for command in request.commands {
             let partition = self.partition_of(&command);
             outcomes.push(if time_left.is_zero() {
@@ -236,13 +251,14 @@ impl Router {
             } else if self.routes().get(partition).is_none() {
                 Some(Outcome::Elsewhere(cluster.directory().owners.get(&partition).map(|at| (at.node, at.epoch))))
             } else {
-                // A repeat may have overtaken this request, so its ids count as used.
-                here.push((command, false));
+                // A retry may have overtaken this request, so its ids cannot be assumed to be unused.
+                local.push((command, false));
                 None
             });
         }
+
         let deadline = env.clock.monotonic() + time_left.min(env.options.command_deadline);
-        let replies = self.submit_bulk_by(here, Some(deadline)).await;
+        let replies = self.submit_bulk_by(local, Some(deadline)).await;
         let mut replies = replies.into_iter().map(|reply| reply.map_or_else(Outcome::Failed, Outcome::Decided));
         leasehold_protocol::encode_outcomes(
             &outcomes.into_iter().filter_map(|one| one.or_else(|| replies.next())).collect::<Vec<_>>(),
@@ -261,9 +277,11 @@ impl Router {
         let Some(cluster) = env.cluster.as_deref().filter(|_| env.options.partitions.contains(partition)) else {
             return ask(None).await;
         };
+
         let mut holding = Holding::new(cluster, env);
         loop {
-            let (changed, began) = (cluster.changed.notified(), env.clock.monotonic());
+            let changed = cluster.changed.notified();
+            let began = env.clock.monotonic();
             let way = self.routes().get(partition).map(|_| None).or_else(|| cluster.way_to(partition).map(Some));
             if let Some(peer) = way {
                 match ask(peer).await {
@@ -271,10 +289,12 @@ impl Router {
                     answer => return answer,
                 }
             }
+
             if env.clock.monotonic() > began + HOLD.now(env) {
-                // A standing request was served until now.
+                // A long-running request, such as a watch, was served until now. It gets a new time limit.
                 holding = Holding::new(cluster, env);
             } else if let Some(until) = &mut holding.until {
+                // Time spent in the request does not count as waiting for an owner.
                 *until += env.clock.monotonic().saturating_sub(began);
             }
             if !holding.wait(changed, partition).await {

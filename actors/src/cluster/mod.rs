@@ -3,8 +3,8 @@
 //! # Model
 //!
 //! ```text
-//! heartbeat ── roster ──▶ steward ── placement ──▶ takes free partitions, starts moves
-//!                            └── one task per peer ◀── news: owners, ready work, signs of life
+//! heartbeat ── roster ──▶ rebalancer ── placement ──▶ takes free partitions, starts moves
+//!                             └── one task per peer ◀── news: owners, ready work, signs of life
 //! Router ── no local route ──▶ directory ──▶ peer ──▶ the owner's Router
 //! ```
 //!
@@ -18,7 +18,7 @@
 //! # Failures
 //!
 //! A peer that misses three pings is *doubtful*: its callers wait, and nothing is taken from it. Its partitions
-//! are free once its lease has lapsed. A request is sent again only if it was certainly not decided.
+//! are free once its lease has expired. A request is sent again only if it was certainly not decided.
 
 mod answer;
 mod callers;
@@ -112,20 +112,20 @@ impl std::fmt::Debug for ClusterOptions {
     }
 }
 
-/// One life of the node, as its actor announces it.
+/// One incarnation of the node, as published by the node actor.
 #[derive(Clone)]
 pub(crate) struct Life {
     pub node: NodeId,
     pub nonce: u64,
     pub ended: CancellationToken,
-    /// A panic in one of these ends the life.
+    /// A panic in one of these tasks ends the incarnation.
     pub tasks: crate::supervision::Scope,
 }
 
 /// The state that the parts of a node share about their cluster.
 pub(crate) struct Cluster {
     options: ClusterOptions,
-    /// Names the process over all its lives.
+    /// Identifies the process across its incarnations.
     process: Uuid,
     secret: OnceLock<Arc<[u8]>>,
     /// The flow partitions in which new ids are placed.
@@ -134,25 +134,26 @@ pub(crate) struct Cluster {
     directory: Mutex<Directory>,
     /// Wakes all who wait for an owner or a peer.
     changed: Notify,
-    /// Wakes the steward.
+    /// Wakes the rebalancer.
     wake: Notify,
     /// Wakes the unknown callers that wait for a roster.
     roster_read: Notify,
-    /// Wakes the streams of news.
+    /// Wakes the streams that send updates to peers.
     pub news: Changes,
     /// The last heartbeat's roster, with the monotonic times of request and answer.
     heard: Mutex<Option<(Roster, Duration, Duration)>>,
-    /// True if the steward is to read the roster, or the owners.
+    /// True if the rebalancer should read the roster again.
     doubts_roster: AtomicBool,
+    /// True if the rebalancer should read the partition owners again.
     doubts_owners: AtomicBool,
     is_leaving: AtomicBool,
-    /// Cancelled after the steward's first round, whatever its result.
+    /// Cancelled after the rebalancer's first round, whatever its result.
     has_begun: CancellationToken,
     /// True once the node has registered and read the owners.
     knows_owners: AtomicBool,
-    /// True from a verdict that the node is ready until one that it is isolated.
+    /// Set when the node becomes ready, and cleared when it is found to be isolated.
     is_ready: AtomicBool,
-    /// The nodes that were buried without leaving, each with the monotonic time of that. The oldest comes first.
+    /// The nodes that were declared dead without a graceful shutdown, with the monotonic time of that, oldest first.
     lost: Mutex<VecDeque<(LostNode, Duration)>>,
     /// The callers that wait for an owner.
     held: AtomicUsize,
@@ -197,13 +198,13 @@ impl Cluster {
         lock(&self.directory)
     }
 
-    /// Passes the roster of a heartbeat to the steward.
+    /// Passes the roster of a heartbeat to the rebalancer.
     pub fn hear(&self, roster: Roster, sent: Duration, received: Duration) {
         *lock(&self.heard) = Some((roster, sent, received));
         self.wake();
     }
 
-    /// Starts a round of the steward.
+    /// Starts a round of the rebalancer.
     pub fn wake(&self) {
         self.wake.notify_one();
     }

@@ -1,4 +1,4 @@
-//! Lists the kinds of actors and tasks, each with its place beneath the node.
+//! Lists the kinds of actors and tasks, each with its path in the node's supervision tree.
 
 macro_rules! roles {
     ($($(#[$doc:meta])* $role:ident $path:literal)*) => {
@@ -9,7 +9,7 @@ macro_rules! roles {
         }
 
         impl Role {
-            /// All roles, each behind its supervisor.
+            /// All roles, each listed after its supervisor.
             pub const ALL: &[Self] = &[$(Self::$role),*];
 
             /// Returns its name in the API.
@@ -31,7 +31,7 @@ roles! {
     Delivery "partition/reconciler/delivery"
     Upkeep "partition/reconciler/limits"
     Timers "partition/reconciler/timers"
-    /// Asks the limits of a claim.
+    /// Checks a claim against its budgets and quotas.
     Admission "partition/worker/admission"
     /// A leased execution, wherever its worker runs.
     Attempt "partition/worker/attempt"
@@ -53,7 +53,7 @@ roles! {
     /// Waits for entries of the inbox, reads them or submits them.
     Intake "inbox/intake"
     Fleet "fleet"
-    /// Registers the node, takes partitions, or buries the node.
+    /// Registers the node, takes partitions, or marks the node as dead.
     Ownership "task/ownership"
     /// A load or a joint call.
     Read "task/read"

@@ -36,10 +36,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Tries of a busy batch before its commands are told to come back later.
+/// The most attempts to commit to a busy store, or to resolve an unknown outcome.
 const BUSY_TRIES: u32 = 8;
 
-/// A busy batch is retried for this part of a command's deadline: others wait behind it.
+/// Retries stop after the command deadline divided by this number, because other batches are waiting.
 const BUSY_SHARE: u32 = 6;
 
 /// The first pause after a busy store; doubled each time.
@@ -63,17 +63,19 @@ struct Round {
 /// Records whether a batch has already advanced the committer's sequence number.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Count {
-    /// The store answered for other parts of it.
+    /// It has, because the store reported outcomes for other parts of the batch.
     Done,
-    /// Only if it landed.
+    /// It has not. The number advances only if the batch turns out to have been applied.
     Open,
 }
 
+/// One partition's part of a batch.
 struct Job {
     partition: Partition,
     commit: u64,
     client: Client,
     part: Part,
+    /// Earlier commits that the store must still have for this part to be applied.
     causes: Vec<Acknowledged>,
 }
 
@@ -88,13 +90,16 @@ impl Committer {
         let env = self.env.clone();
         while queue.wait(self.index).await {
             gather.wait().await;
-            let (mut jobs, mut partitions) = (BTreeMap::new(), Vec::new());
+
+            let mut jobs = BTreeMap::new();
+            let mut partitions = Vec::new();
             let allowance = self.env.commit_allowance.size();
             for (partition, client) in queue.take(self.index, self.env.options.commit_parts.max(1), allowance) {
                 partitions.push(partition);
                 let Some((commit, part, causes)) = client.slot.take(client.turn) else { continue };
                 jobs.insert(partition, Job { partition, commit, client, part, causes });
             }
+
             if !jobs.is_empty() {
                 let in_flight = env.stalls.begin(env.clock.monotonic(), env.pace.call_time());
                 self.commit(jobs.into_values().collect()).await;
@@ -106,23 +111,25 @@ impl Committer {
     }
 
     async fn commit(&mut self, jobs: Vec<Job>) {
-        // What is left of a batch waits on the stack rather than in nested
-        // calls.
+        // Retries and the halves of a split batch go on a stack, which avoids async recursion.
         let mut stack = vec![Round { jobs, tries: 1 }];
         let give_up_at = self.env.clock.monotonic() + self.env.options.command_deadline / BUSY_SHARE;
         while let Some(Round { mut jobs, tries }) = stack.pop() {
             let parts = jobs.iter_mut().map(Job::lend).collect();
             let batch = Batch { node: self.node, seq: self.seq, parts };
             let prerequisites: Vec<_> = jobs.iter().flat_map(Job::prerequisites).collect();
+
             let sent = self.env.clock.monotonic();
             let answer = self.env.backend.commit_if(self.index, &batch, &prerequisites).await;
             let took = self.env.clock.monotonic().saturating_sub(sent);
+
             self.env.meters.totals().committed(&answer, batch.parts.iter().map(|part| part.changes.rows()).sum(), took);
             let size = batch.parts.iter().map(|part| size_of(&part.changes)).sum();
             self.env.commit_allowance.note(size, took, failure_of(&answer));
             for (job, part) in jobs.iter_mut().zip(batch.parts) {
                 job.part = part;
             }
+
             match answer {
                 Ok(outcomes) => {
                     self.seq += 1;
@@ -140,7 +147,7 @@ impl Committer {
                     }
                 }
                 Err(cause @ StoreError::Busy { .. }) => {
-                    // Its partitions stage a batch that was too large again in smaller ones, without its stale claims.
+                    // Do not retry an oversized batch. Its partitions stage smaller ones, without the stale claims.
                     let is_too_large = is_timeout(&cause, took) && size > self.env.commit_allowance.size();
                     let tries = if is_too_large { BUSY_TRIES } else { tries };
                     stack.extend(self.pause(Round { jobs, tries }, &cause, give_up_at).await);
@@ -174,10 +181,11 @@ impl Committer {
         }
     }
 
-    /// Tells partitions what became of their parts; those whose part found
-    /// the store busy, and those of whose part nobody knows, come back.
+    /// Reports final outcomes to the partitions. Returns the jobs that found the store busy, and the jobs whose outcome
+    /// is unknown.
     fn tell(&self, jobs: Vec<Job>, outcomes: Vec<PartOutcome>, seq: u64) -> (Vec<Job>, Vec<Job>) {
-        let (mut busy, mut unknown) = (Vec::new(), Vec::new());
+        let mut busy = Vec::new();
+        let mut unknown = Vec::new();
         for (job, outcome) in jobs.into_iter().zip(outcomes) {
             match outcome {
                 PartOutcome::Applied => {
@@ -203,8 +211,7 @@ impl Committer {
         self.env.note_acknowledged(acknowledged, part.time);
     }
 
-    /// Lets a busy store rest before the same is sent again; nothing is left
-    /// to send once it has been busy too often.
+    /// Backs off and returns the round to retry. Once attempts or time run out, fails its jobs and returns `None`.
     async fn pause(&self, round: Round, cause: &StoreError, give_up_at: Duration) -> Option<Round> {
         let Round { jobs, tries } = round;
         tracing::debug!(%cause, tries, "the store is busy");
@@ -220,7 +227,7 @@ impl Committer {
         Some(Round { jobs, tries: tries + 1 })
     }
 
-    /// Ends a commit that the store refuses for a reason of its own.
+    /// Fails a job that the store has rejected.
     fn refuse(&self, job: &Job, error: StoreError) {
         self.env.store_health.note(&error);
         let blame =
@@ -228,12 +235,14 @@ impl Committer {
         job.fail(engine_error("commit", self.env.backend.tag(), error), blame);
     }
 
-    /// Shuts out the commit of that number, which may still be on its way, and
-    /// finds out what landed of these parts of it.
+    /// Finds out which parts of batch `seq` were applied, after an unknown outcome.
+    ///
+    /// The batch may still be in transit. Taking a new epoch first fences it out, so that the result stays true.
     async fn resolve(&mut self, jobs: &[Job], seq: u64, count: Count) {
         let batch = Batch { node: self.node, seq, parts: jobs.iter().map(|job| job.part.clone()).collect() };
         let partitions: Vec<_> = jobs.iter().map(|job| job.partition).collect();
         let floor = u64::try_from(self.env.time.now().0).unwrap_or(0);
+
         let mut pause = BUSY_PAUSE;
         for _ in 0..BUSY_TRIES {
             let taken = self.env.backend.take_partitions(self.node, self.nonce, &partitions, floor).await;
@@ -241,6 +250,7 @@ impl Committer {
                 Ok(taken) => self.env.backend.landed_as(self.index, &batch).await.map(|landed| (taken, landed)),
                 Err(error) => Err(error),
             };
+
             match answer {
                 Ok((taken, landed)) => {
                     if count == Count::Open && landed.iter().any(|landed| *landed) {
@@ -274,8 +284,8 @@ impl Committer {
                 }
             }
         }
-        // The node cannot tell what it owns. Its partitions stop; a takeover
-        // sorts it out.
+
+        // The node cannot tell what it owns. These partitions stop, and their next owner reads the stored state.
         for job in jobs {
             job.tell(Settled::Lost);
         }
@@ -296,8 +306,7 @@ impl Job {
         self.causes.iter().map(|commit| Prerequisite { of: self.partition, commit: *commit })
     }
 
-    /// The part, to be sent. What it changes is too much to be copied for
-    /// every commit; it comes back with the answer.
+    /// Moves the changes into a part to send, to avoid copying them. The caller puts the part back afterwards.
     fn lend(&mut self) -> Part {
         let changes = std::mem::take(&mut self.part.changes);
         Part { changes, ..self.part }

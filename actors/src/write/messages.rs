@@ -21,17 +21,17 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-/// A command on its way, with whoever waits for the answer.
+/// A command with the channel for its response.
 pub struct Submit {
     /// The command to decide.
     pub command: Command,
-    /// Its ids were minted for it, so nothing can be stored under them.
+    /// True if its ids were just generated, so that nothing can be stored under them yet.
     pub minted: bool,
     /// Not decided after this monotonic time.
     pub deadline: Duration,
     /// Receives the answer.
     pub port: oneshot::Sender<EngineResult<Reply>>,
-    /// Its share of the bound on commands.
+    /// Counts toward the limit on pending commands until it is dropped.
     pub permit: Option<Permit>,
     /// For the delivery of an intent, a commit of its sender that the store must still have.
     pub(crate) cause: Option<Box<Acknowledged>>,
@@ -40,7 +40,7 @@ pub struct Submit {
 /// A claim for a worker: any work of these lanes that it can do.
 #[derive(Clone, Debug)]
 pub struct ClaimRequest {
-    /// From which lanes.
+    /// The lanes that the worker serves.
     pub lanes: Vec<LaneId>,
     /// The logical worker.
     pub worker_id: WorkerId,
@@ -52,11 +52,11 @@ pub struct ClaimRequest {
     pub capabilities: CapabilitySet,
     /// Duration of each lease.
     pub lease_ttl_ms: u64,
-    /// The request this answers.
+    /// The id of the poll request, if the worker polls.
     pub request_id: Option<RequestId>,
-    /// At most so many.
+    /// The most executions to claim.
     pub max: u32,
-    /// Only of this group, where the dispatcher has one in mind.
+    /// Restricts the claim to the group that the dispatcher chose.
     pub group: Option<Arc<ReadyGroup>>,
     /// The last [band](leasehold_core::record::band) that it may take. Other work waits ahead of any later one.
     pub floor: i64,
@@ -64,13 +64,13 @@ pub struct ClaimRequest {
     pub(crate) horizon: i64,
     /// The most that its executions may demand of the worker.
     pub(crate) allows: Demand,
-    /// Its place among the claims that may ask a quota.
+    /// Its position in the line of claims that may compete for a quota.
     pub place: Option<Arc<Place>>,
-    /// Its share in the matching that it came from, until it has reached its partition.
+    /// Makes a committer wait until this claim has reached its partition.
     pub(crate) round: Option<Round>,
-    /// Its place among the claims in flight, which a slow store bounds. Dropping it frees the place.
+    /// Counts toward the limit on claims in flight, which applies while the store is slow, until it is dropped.
     pub(crate) in_flight: Option<Arc<dyn std::fmt::Debug + Send + Sync>>,
-    /// The room in the answer to its poll.
+    /// The space left in the response to its poll.
     pub(crate) room: Option<crate::write::poll_room::PollRoom>,
 }
 
@@ -83,16 +83,15 @@ pub struct FullKey {
     pub(crate) refusal: leasehold_core::command::limits::Refusal,
 }
 
-/// Takes the tasks of a claim once they are durable; gives back what could
-/// not be delivered.
+/// Receives the tasks of a claim once they are durable. Returns those that it could not deliver.
 pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Assignment>>) -> Vec<Assignment> + Send>;
 
-/// Is told of an execution as it ended.
+/// Receives an execution when it has ended.
 pub type Watcher = oneshot::Sender<EngineResult<Arc<Execution>>>;
 
 /// The result of a reconciler's turn.
 pub enum Report {
-    /// A partition has stored so many intents.
+    /// The target partition, and the number of intents that it has stored.
     Delivered(Partition, EngineResult<usize>),
     /// A turn of upkeep has ended, with the time of the next one.
     Tended(EngineResult<Option<TimestampMs>>),
@@ -116,7 +115,7 @@ pub enum PartitionMsg {
         blobs: Vec<BlobKey>,
         /// The loaded records and blobs.
         result: StoreResult<Loaded>,
-        /// The incarnation that asked.
+        /// The partition's generation at the time of the request.
         life: u64,
     },
     /// Ready executions were read before their claims.
@@ -136,7 +135,7 @@ pub enum PartitionMsg {
         asked: usize,
         /// The executions found.
         result: StoreResult<Vec<Arc<Execution>>>,
-        /// The incarnation that asked.
+        /// The partition's generation at the time of the request.
         life: u64,
     },
     /// The due window's scan has ended.
@@ -145,14 +144,14 @@ pub enum PartitionMsg {
         asked: usize,
         /// The timers found.
         result: StoreResult<Vec<DueEntry>>,
-        /// The incarnation that asked.
+        /// The partition's generation at the time of the request.
         life: u64,
     },
-    /// Active leases and ready groups were read at the start of a life.
+    /// Active leases and ready groups were read at the start of a generation.
     Recovered {
         /// The recovered state.
         result: StoreResult<Recovered>,
-        /// The incarnation that asked.
+        /// The partition's generation at the time of the request.
         life: u64,
     },
     /// A commit has ended.
@@ -161,7 +160,7 @@ pub enum PartitionMsg {
         commit: u64,
         /// The commit's outcome.
         settled: Settled,
-        /// The incarnation whose slot it was.
+        /// The generation that staged the commit.
         life: u64,
     },
     /// A page of timers came for the sweep after a step of the clock.
@@ -192,7 +191,7 @@ pub enum PartitionMsg {
     Errand {
         /// Its result.
         news: Box<crate::write::limits::News>,
-        /// The incarnation that started it.
+        /// The partition's generation at the time of the request.
         life: u64,
     },
     /// A reconciler has ended a turn.
@@ -204,23 +203,23 @@ pub enum PartitionMsg {
     },
     /// The next timer may be due.
     Tick,
-    /// The next turn of what flows have left to do.
+    /// Continues the unfinished work on flows.
     Advance,
-    /// Until when a lease is promised.
+    /// Requests the expiry time that was promised to a lease's holder.
     LeaseExpiresAt(Uuid, oneshot::Sender<Option<TimestampMs>>),
     /// Which executions a request has claimed and still holds.
     ClaimedBefore(RequestId, oneshot::Sender<Vec<Uuid>>),
-    /// Tell when an execution has ended.
+    /// Subscribes to the end of an execution.
     Watch(Uuid, Watcher),
     /// Set aside the ready work of a quota key.
     SetAside(Arc<FullKey>),
-    /// The stored work of a group will be claimed soon. Its executions have about so many bytes each.
+    /// The stored work of a group will be claimed soon. Includes the approximate bytes per execution.
     Upcoming(Arc<ReadyGroup>, usize),
-    /// Say again what is ready, in full.
+    /// Sends all heads to the dispatcher again.
     Advertise,
-    /// The stored index was mended.
+    /// Reloads the partition, because the stored index was repaired.
     Reload,
-    /// Requests the tenure. The port is dropped if there is none.
+    /// Requests the ownership term. The reply channel is dropped if there is none.
     Tenure(oneshot::Sender<crate::apps::tenure::Tenure>),
     /// Hand the partition over. The port receives its epoch once all changes are durable.
     Give(oneshot::Sender<u64>),

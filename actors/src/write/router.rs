@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
-/// Returns the error for a partition that no actor in reach serves.
+/// Returns the error for a partition that has no reachable actor.
 pub(crate) const fn unserved(partition: Partition) -> EngineError {
     EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 }
 }
@@ -47,7 +47,7 @@ struct Inner {
     namespaces: NamespacePermits,
 }
 
-/// Counts a call as under way while it lives.
+/// Counts a call as in flight until it is dropped. [`Router::drain`] waits for these calls.
 pub(crate) struct UnderWay<'a>(&'a Inner);
 
 impl Drop for UnderWay<'_> {
@@ -126,12 +126,11 @@ impl Router {
         Ok(class)
     }
 
-    /// Carries an operation out; the answer is durable.
+    /// Runs an operation, and returns its outcome once that is durable.
     ///
     /// # Errors
     ///
-    /// A refusal by the rule of the operation, and the three retryable errors of
-    /// the machinery.
+    /// The operation's own rejection, or an error from overload, an unavailable partition or an unknown outcome.
     pub async fn submit<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
         let reply = self.submit_command(operation.into_command(), O::MINTED).await?;
         O::outcome(reply).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
@@ -139,7 +138,10 @@ impl Router {
 
     /// As [`Router::submit`], untyped. `minted` is [`Operation::MINTED`].
     pub async fn submit_command(&self, command: Command, minted: bool) -> EngineResult<Reply> {
-        let (_under_way, op, (port, reply)) = (self.enter(), command.name(), oneshot::channel());
+        let _under_way = self.enter();
+        let op = command.name();
+        let (port, reply) = oneshot::channel();
+
         {
             let cleared = self.clear(&command, std::iter::once(&command)).await?;
             let submit =
@@ -161,15 +163,14 @@ impl Router {
         if self.inner.draining.load(Ordering::Acquire) {
             return Err(EngineError::ResourceExhausted { pool: "draining", max: 0, retry_after_ms: Some(1000) });
         }
-        // An answer without a task would keep the worker at this address.
+        // Fail instead of returning no tasks, so that the worker tries another node.
         if self.env().cluster.as_ref().is_some_and(|cluster| cluster.isolation(self.env()).is_some()) {
             return Err(unserved(Partition::flow(0)));
         }
         Ok(())
     }
 
-    /// Sends a command and does not wait for its answer: at most once, and
-    /// nobody learns whether it was carried out. Takes a permit.
+    /// Sends a command at most once, without reporting its outcome. It still needs a permit.
     ///
     /// # Errors
     ///
@@ -178,13 +179,13 @@ impl Router {
         let mut away = Vec::new();
         let _waiting = self.send(vec![(command, false)], None, &mut away).await?;
         if !away.is_empty() {
-            // Only the answer bounds what a caller can pile up for another node.
+            // A forwarded command holds no permit here, so waiting for the response is the only backpressure.
             Box::pin(self.carry(away)).await;
         }
         Ok(())
     }
 
-    /// Gives commands to an actor. If it has gone meanwhile, they follow their partition.
+    /// Sends commands to an actor. If it has stopped, they are routed again in a cluster, and fail otherwise.
     fn hand(&self, handle: &PartitionHandle, submits: Vec<Submit>) {
         match handle.hand(submits) {
             Ok(()) => {}
@@ -201,24 +202,26 @@ impl Router {
         commands: impl ExactSizeIterator<Item = &'c Command> + Clone,
     ) -> EngineResult<Option<(PartitionHandle, Option<Permit>)>> {
         let class = self.admit(first)?;
-        let (partition, count) = (self.partition_of(first), self.flow_count());
+        let partition = self.partition_of(first);
+        let count = self.flow_count();
         if partition.index >= count && matches!(first, Command::CreateExecution(_)) {
             let detail = format!("execution_id: no partition {}, there are {count}", partition.index);
             return Err(EngineError::invalid_input(detail));
         }
+
         let env = &self.inner.env;
         let handle = match self.handle(partition) {
             Ok(handle) => handle,
-            // A store without room may also refuse to give a partition back.
+            // A full store may be the reason why the partition could not be taken again.
             Err(_) if first.grows() && matches!(env.store_health.cause(), Some(StoreError::Full { .. })) => {
                 return Err(full());
             }
             Err(EngineError::PartitionUnavailable { .. }) if env.cluster.is_some() => return Ok(None),
             Err(error) => return Err(error),
         };
+
         let clock = env.clock.as_ref();
-        // The namespace's first: while a tenant waits for its own bound it
-        // holds nothing that others wait for.
+        // Take the namespace's permits first, so that a tenant at its own limit holds none that others need.
         let count = commands.len();
         let size = if env.commit_allowance.is_reduced() { commands.clone().map(new_work).sum() } else { 0 };
         let share = self.inner.namespaces.acquire(commands, clock).await?;
@@ -247,7 +250,9 @@ impl Router {
         let Some((first, _)) = commands.first() else { return Ok(Vec::new()) };
         let all: Vec<_> = commands.iter().map(|(command, _)| command).collect();
         let (handle, permit) = self.clear(first, all.into_iter()).await?.unzip();
-        let (mut permit, deadline) = (permit.flatten(), deadline.unwrap_or_else(|| self.deadline()));
+        let mut permit = permit.flatten();
+        let deadline = deadline.unwrap_or_else(|| self.deadline());
+
         let mut submits = Vec::with_capacity(commands.len());
         let mut waiting = Vec::with_capacity(commands.len());
         for ((command, minted), under_way) in commands.into_iter().zip(under_way) {
@@ -257,6 +262,7 @@ impl Router {
             submits.push(Submit { command, minted, deadline, port, permit: permit.take(), cause: self.cause.clone() });
             waiting.push(Waiting { op, reply, under_way });
         }
+
         match handle {
             Some(handle) => self.hand(&handle, submits),
             None => away.extend(submits),
@@ -264,13 +270,14 @@ impl Router {
         Ok(waiting)
     }
 
-    /// Carries many operations out, those of one partition together; answers
-    /// in the order of the commands.
+    /// Runs many commands, batched by partition, and returns their results in the original order.
+    ///
+    /// The flag beside each command is [`Operation::MINTED`].
     pub async fn submit_bulk(&self, commands: Vec<(Command, bool)>) -> Vec<EngineResult<Reply>> {
         self.submit_bulk_by(commands, None).await
     }
 
-    /// The same under the monotonic deadline of another node's caller.
+    /// Like [`Self::submit_bulk`], with the monotonic deadline of a forwarded request.
     pub(crate) async fn submit_bulk_by(
         &self,
         commands: Vec<(Command, bool)>,
@@ -281,8 +288,10 @@ impl Router {
         for (index, command) in commands.into_iter().enumerate() {
             by_partition.entry(self.partition_of(&command.0)).or_default().push((index, command));
         }
+
         let mut answers: Vec<Option<EngineResult<Reply>>> = (0..count).map(|_| None).collect();
-        let (mut waiting, mut away) = (Vec::with_capacity(count), Vec::new());
+        let mut waiting = Vec::with_capacity(count);
+        let mut away = Vec::new();
         for (_, group) in by_partition {
             let (indexes, commands): (Vec<_>, Vec<_>) = group.into_iter().unzip();
             match self.send(commands, deadline, &mut away).await {
@@ -297,6 +306,7 @@ impl Router {
         if !away.is_empty() {
             Box::pin(self.carry(away)).await;
         }
+
         for (index, Waiting { op, reply, under_way }) in waiting {
             answers[index] = Some(receive(op, reply).await);
             drop(under_way);
@@ -304,7 +314,7 @@ impl Router {
         answers.into_iter().map(|answer| answer.unwrap_or(Err(EngineError::OutcomeUnknown { op: "submit" }))).collect()
     }
 
-    /// Has all partitions read the lanes that no worker has wanted before.
+    /// Asks all local partitions to read the ready work of those lanes that had no worker before.
     pub(crate) fn read_lanes(&self, lanes: &[LaneId]) -> LaneReads {
         let (reads, tickets) = self.inner.env.read_order.want(lanes);
         if !tickets.is_empty() {
@@ -316,8 +326,7 @@ impl Router {
         reads
     }
 
-    /// Takes nothing new from callers without a lease, and waits for what is
-    /// under way.
+    /// Starts rejecting new calls from callers without a lease, and waits for the calls in flight.
     ///
     /// # Errors
     ///
@@ -344,7 +353,7 @@ impl Router {
         }
     }
 
-    /// Takes everything again, after a drain.
+    /// Accepts all calls again after a drain.
     pub fn undrain(&self) {
         self.inner.draining.store(false, Ordering::Release);
     }
@@ -357,6 +366,6 @@ struct Waiting<'a> {
 }
 
 async fn receive(op: &'static str, reply: oneshot::Receiver<EngineResult<Reply>>) -> EngineResult<Reply> {
-    // An actor that died with the command in hand leaves its outcome open.
+    // If the actor stopped while it held the command, the command may or may not have been committed.
     reply.await.map_err(|_| EngineError::OutcomeUnknown { op })?
 }

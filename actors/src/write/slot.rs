@@ -106,6 +106,7 @@ impl Slot {
         inner.staged.absorb(changes);
         let cause = inner.current_cause;
         inner.causes.extend(cause);
+
         let announce = !inner.queued;
         inner.queued = true;
         Staged { commit: inner.commit, announce, turn: inner.turn, rows: inner.staged.rows() }
@@ -137,9 +138,10 @@ impl Slot {
         self.lock().epoch
     }
 
-    /// Takes what is staged, with its number and its causes. Nothing after a failure, and
-    /// nothing for whoever was told before the slot was started over: the one
-    /// who listens there is not the one who waits for what is staged now.
+    /// Takes the staged changes, with their commit number and their causes.
+    ///
+    /// Returns `None` if nothing is staged, the slot is poisoned, or `turn` is from before a reset. In the last case
+    /// the committer would report the outcome to an earlier generation of the partition.
     pub fn take(&self, turn: u64) -> Option<(u64, Part, Vec<Acknowledged>)> {
         let mut inner = self.lock();
         if inner.turn != turn {
@@ -149,6 +151,7 @@ impl Slot {
         if inner.poisoned || !was_queued {
             return None;
         }
+
         let changes = inner.staged.take();
         inner.blob_bytes = 0;
         let commit = inner.commit;
@@ -158,19 +161,19 @@ impl Slot {
             first_event: inner.next_event,
             changes,
         };
+
         inner.commit += 1;
         inner.seq += 1;
         inner.next_event += part.changes.events.len() as u64;
         Some((commit, part, std::mem::take(&mut inner.causes)))
     }
 
-    /// A commit failed: nothing leaves any more.
+    /// Blocks further commits after a failed one, until [`Self::reset`].
     pub fn poison(&self) {
         self.lock().poisoned = true;
     }
 
-    /// The partition was taken anew and its last commit had landed: what is
-    /// staged goes on under the new epoch.
+    /// Moves to a new epoch and keeps the staged changes, after a commit with an unknown outcome proved to be applied.
     pub fn renew(&self, epoch: u64) {
         let mut inner = self.lock();
         inner.epoch = epoch;
@@ -178,7 +181,7 @@ impl Slot {
         inner.next_event = 1;
     }
 
-    /// The partition starts over under a new epoch.
+    /// Moves to a new epoch and discards the staged changes.
     pub fn reset(&self, epoch: u64) {
         let mut inner = self.lock();
         inner.epoch = epoch;

@@ -1,18 +1,15 @@
 //! Defines the contract between the engine and a store.
 //!
-//! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
+//! This crate is internal to `leasehold`. Applications should use only the items that the stable crates expose.
 //!
-//! A [`Backend`] loads records, applies change sets behind a partition's head
-//! and scans indexes. It knows no rule of the engine: nothing here speaks of
-//! leases, retries or joins. Time and randomness are parameters of the engine
-//! and are defined here too, since stores are asked for their time.
+//! A [`Backend`] loads records, commits change sets and scans indexes. It implements none of the engine's rules, such
+//! as retries or joins. The engine's sources of time and randomness are also defined here.
 //!
 //! # Authority
 //!
-//! Exactly one node owns a partition. Ownership is the pair *(epoch, nonce)*
-//! stored with the partition; every commit carries the pair it believes in,
-//! and a store refuses the part whose pair differs. Nothing else protects the
-//! data: a late writer, a thawed process or a second node cannot get past it.
+//! Exactly one node owns a partition. Ownership is the pair *(epoch, nonce)* stored with the partition. Every commit
+//! carries the pair that its node expects, and the store rejects each part whose pair differs. This check alone
+//! protects the data from a delayed write, a process that resumes after a pause, or a second node.
 
 mod audit;
 #[doc(hidden)]
@@ -101,7 +98,7 @@ pub mod prelude {
 /// Opens, describes and closes a store.
 #[async_trait]
 pub trait Lifecycle {
-    /// Which store it is; part of every handle.
+    /// Returns the type of the store, which is encoded in every handle.
     fn tag(&self) -> BackendTag;
 
     /// Returns true if having the store open proves that no other node runs, as a local lock file does.
@@ -120,28 +117,27 @@ pub trait Lifecycle {
 
     /// Reads the format of a prepared store, at most [`upgrade::FORMAT`].
     ///
-    /// The default suits a store that cannot bar older programs. It is never switched.
+    /// The default suits a store that cannot lock out older releases. Its format is never switched.
     async fn format(&self) -> StoreResult<u32> {
         Ok(upgrade::FORMAT_BEFORE_SWITCH)
     }
 
-    /// Gives a prepared store [`upgrade::FORMAT`], buries the nodes of older programs and bars those programs,
-    /// atomically. Nodes of this program keep their leases, cards and partitions.
+    /// Atomically sets a prepared store to [`upgrade::FORMAT`], marks the nodes of older releases as dead and locks
+    /// those releases out. Nodes of this release keep their leases, node info and partitions.
     ///
-    /// Returns no nodes once that is done. If an unburied older node differs from every row of `gone`, it changes
-    /// nothing and returns all unburied older nodes.
+    /// Returns an empty list on success. If an older node is not marked as dead and matches no row of `gone`, this
+    /// changes nothing and returns all older nodes that are not marked as dead.
     async fn switch_format(&self, _gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
         Ok(Vec::new())
     }
 
-    /// One round trip.
+    /// Checks that the store responds, in one round trip.
     async fn ping(&self) -> StoreResult<()>;
 
     /// The store's clock.
     async fn now(&self) -> StoreResult<TimestampMs>;
 
-    /// Gives back everything the store holds outside its data: connections,
-    /// locks, threads.
+    /// Releases the store's connections, locks and threads.
     async fn close(&self);
 }
 
@@ -151,29 +147,28 @@ pub trait Ownership {
     /// Adds a live node whose lease runs `ttl_ms` from now.
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()>;
 
-    /// Renews a node's lease and tells the store's time. None when the lease
-    /// had lapsed or the node was buried, and where the store may have less
-    /// than it had when the node was registered (its server was started again
-    /// or replaced), in which case the node is buried by this: it must stop at
-    /// once, come back under a new identity and read everything afresh.
+    /// Renews a node's lease and returns the store's time.
     ///
-    /// An [exclusive](Lifecycle::exclusive) store may renew a lapsed lease, because no other node can have acted on it.
+    /// Returns `None` if the lease has expired or the node is marked as dead. It also returns `None`, and marks the
+    /// node as dead, if the store may have lost data since the node registered, because its server was restarted or
+    /// replaced. The node must then stop at once, register under a new id and read everything again.
+    ///
+    /// An [exclusive](Lifecycle::exclusive) store may renew an expired lease, because no other node can have acted on
+    /// it.
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>>;
 
-    /// Marks a node as dead by compare-and-set on its lapsed lease. With
-    /// `proven_gone` the lapse is not required: the caller knows by other
-    /// means (the lock file of the same machine, or the node itself leaving).
-    /// True when the node is dead afterwards.
+    /// Atomically marks a node as dead if its lease has expired. Returns true if the node is dead afterwards.
+    ///
+    /// With `proven_gone` the lease need not have expired: the caller holds the local lock file, or is the node itself.
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool>;
 
     /// All nodes not yet forgotten, live and dead.
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>>;
 
-    /// Takes partitions for `node` under a new epoch: greater than the stored
-    /// one and at least `epoch_floor`. A partition of a live other node is
-    /// left alone and missing in the answer; one this node owns already gets a
-    /// new epoch, which shuts out a commit of its own that is still on its
-    /// way. A node that is not registered, or buried, gets nothing.
+    /// Takes partitions for `node` under a new epoch, which is greater than the stored one and at least `epoch_floor`.
+    ///
+    /// A partition of another live node is left alone and omitted from the result. A partition that `node` already owns
+    /// also gets a new epoch, which fences out its own commits in transit. An unregistered or dead node gets nothing.
     async fn take_partitions(
         &self,
         node: NodeId,
@@ -218,7 +213,7 @@ pub trait Queues {
         limit: usize,
     ) -> StoreResult<Vec<ReadyGroup>>;
 
-    /// Ready executions of one group by (rank, id), after a place.
+    /// Returns a page of one group's ready executions, ordered by (rank, id).
     async fn scan_ready(
         &self,
         partition: Partition,
@@ -234,7 +229,7 @@ pub trait Queues {
 /// Reads the timers, active executions and kept records of a partition.
 #[async_trait]
 pub trait Scans {
-    /// Timers by (time, id), after a place.
+    /// Returns a page of timers, ordered by (time, id).
     async fn scan_due(
         &self,
         partition: Partition,
@@ -242,7 +237,7 @@ pub trait Scans {
         limit: usize,
     ) -> StoreResult<Vec<DueEntry>>;
 
-    /// Active executions by id, after a place.
+    /// Returns a page of active executions, ordered by id.
     async fn scan_active(
         &self,
         partition: Partition,
@@ -293,7 +288,7 @@ pub trait Scans {
 /// Reads lists for callers and for the checker.
 #[async_trait]
 pub trait Lists {
-    /// Executions of a partition by id, after a place, with their records.
+    /// Returns a page of a partition's executions, ordered by id.
     async fn list_executions(
         &self,
         partition: Partition,
@@ -301,10 +296,10 @@ pub trait Lists {
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>>;
 
-    /// Returns ended executions of all partitions by time of completion, then id, after a place.
+    /// Returns a page of the ended executions of all partitions, ordered by (completion time, id).
     async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>>;
 
-    /// Returns the ended or the other executions of all partitions by descending [`newest_place`], below a place.
+    /// Returns a page of the ended or the unfinished executions of all partitions, by descending [`newest_place`].
     async fn list_newest(
         &self,
         ended: bool,
@@ -321,8 +316,7 @@ pub trait Lists {
         limit: usize,
     ) -> StoreResult<Vec<ExpiredLease>>;
 
-    /// Attempts of an execution that others followed, by index, after a
-    /// place. The live or last one is part of the execution's record.
+    /// Returns a page of an execution's earlier attempts, ordered by index. The latest is in the execution's record.
     async fn list_attempts(
         &self,
         execution: ExecutionId,
@@ -330,10 +324,10 @@ pub trait Lists {
         limit: usize,
     ) -> StoreResult<Vec<Arc<Attempt>>>;
 
-    /// Lanes seen by any partition, by name, after a place.
+    /// Returns a page of the lanes that any partition has seen, ordered by name.
     async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>>;
 
-    /// Events of a partition in commit order, after a place.
+    /// Returns a page of a partition's events, in commit order.
     async fn read_events(
         &self,
         partition: Partition,
@@ -341,7 +335,7 @@ pub trait Lists {
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>>;
 
-    /// Returns the place of the last stored event whose epoch is lower than `epoch`.
+    /// Returns the id of the last stored event whose epoch is lower than `epoch`.
     async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>>;
 
     /// Returns an execution's queue name, score and due time, for the checker. They are read from the
@@ -352,10 +346,10 @@ pub trait Lists {
 /// Compares derived data with the records, while commits go on.
 #[async_trait]
 pub trait Audits {
-    /// Checks a bounded share of the store. A walk begins at the default place.
+    /// Checks one page of the store. A full audit starts at the default [`AuditPlace`].
     async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage>;
 
-    /// Mends a flaw, atomically and only if its record is as the audit saw it. Returns true if anything was written.
+    /// Repairs a flaw atomically, if its record has not changed since the audit. Returns true if anything was written.
     ///
     /// The partition's actor must reload afterwards, because it caches index entries.
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool>;
@@ -369,7 +363,7 @@ pub trait Audits {
     }
 }
 
-/// Reads the creates of outside writers.
+/// Reads the submissions that applications write directly to the store.
 #[async_trait]
 pub trait Inbox {
     /// Returns committed inbox entries of all partitions, in order of number, after `after`.
@@ -381,14 +375,13 @@ pub trait Inbox {
     /// The first entry of the inbox that is about an execution.
     async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>>;
 
-    /// Word that an outside writer may have written, from now on. None where
-    /// there are no outside writers: the inbox stays empty and nobody has to
-    /// look into it.
+    /// Subscribes to hints that the inbox may have new entries. Returns `None` if applications cannot write to this
+    /// store, so that its inbox needs no polling.
     fn watch(&self) -> Option<Hints>;
 
-    /// Passes word on that an outside writer has written, to whoever
-    /// [watches](Self::watch) this store on other nodes. Returns at once; the
-    /// word may be lost, and several may arrive as one.
+    /// Sends a hint about new inbox entries to the other nodes that [watch](Self::watch) this store.
+    ///
+    /// Returns immediately. A hint may be lost, and several may be merged into one.
     fn announce(&self);
 }
 

@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Renewals that may fail in a row before a lease counts as unhealthy.
-const FAILURES_BORNE: u32 = 3;
+/// The number of consecutive failed renewals at which a lease counts as unhealthy.
+const UNHEALTHY_AFTER_FAILURES: u32 = 3;
 
-/// The moment at which a handler has returned.
+/// The circumstances in which a handler returned, which determine whether its outcome is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Returned {
     InTime,
@@ -51,7 +51,7 @@ pub(crate) struct Lease {
     pub(crate) pausing: Pausing,
     /// Its handler has a slot.
     pub(crate) has_slot: AtomicBool,
-    /// Its handler has ended for good.
+    /// Its handler has ended, and the outcome is being reported.
     pub(crate) settling: AtomicBool,
     /// The sequence number of the last append. Its lock keeps appends in order.
     pub(crate) appends: tokio::sync::Mutex<u64>,
@@ -61,13 +61,13 @@ pub(crate) struct Lease {
     pub(crate) steps: Option<TaskSteps>,
     /// The sequence number of the last write of steps. Its lock keeps writes in order.
     pub(crate) writes: tokio::sync::Mutex<u64>,
-    /// The limits of the execution, unless the server is too old to name them.
+    /// The limits of the execution, unless the server is too old to send them.
     pub(crate) terms: Option<TaskTerms>,
     /// The mailbox and the actor's state, if the task is a message.
     pub(crate) actor: Option<Box<ActorTask>>,
     /// Its lane takes fair turns.
     pub(crate) is_fair: bool,
-    /// It may wait in an earned prefetch.
+    /// The task may wait in an automatically sized prefetch.
     pub(crate) may_be_prefetched: bool,
     /// The size of its payload.
     pub(crate) bytes: usize,
@@ -77,7 +77,7 @@ pub(crate) struct Lease {
     pub(crate) arrived_at: TimestampMs,
     /// Set if it has used half its reclaims.
     pub(crate) suspect: Option<Suspect>,
-    /// An outage has outlasted it, and a call of the handler has failed for that.
+    /// One of the handler's calls failed because an outage lasted longer than the lease.
     pub(crate) is_cut_off: AtomicBool,
     /// The execution was cancelled or has expired.
     ended: AtomicBool,
@@ -91,7 +91,7 @@ pub(crate) struct Lease {
     renewing: AtomicBool,
     failures: AtomicU32,
     lost: AtomicBool,
-    /// Only the worker's clock has ended it. The engine may still accept its finished work.
+    /// It has expired only by the worker's clock. The engine may still accept its finished work.
     presumed_lost: AtomicBool,
     pub(crate) limits: Limits,
     timing: Mutex<Timing>,
@@ -105,6 +105,7 @@ impl Lease {
         let expires_at = claimed.lease_expires_at;
         let ttl_ms = claimed.lease_ttl_ms;
         let begun = host.steady(expires_at.minus(ttl_ms)).unwrap_or_else(|| host.steady_now());
+
         Self {
             may_be_prefetched: assignment.may_be_prefetched(),
             bytes: assignment.payload.len(),
@@ -166,12 +167,12 @@ impl Lease {
         timeout.into_iter().chain(deadline).min()
     }
 
-    /// When it lapses, as last promised.
+    /// Returns the expiry time that the engine last promised, on the engine's clock.
     pub(crate) fn expires_at(&self) -> TimestampMs {
         TimestampMs(self.expires_at_ms.load(Ordering::Acquire))
     }
 
-    /// Returns the same in steady time.
+    /// Returns the expiry time in steady time.
     pub(crate) fn lapses_at(&self) -> TimestampMs {
         TimestampMs(self.lapses_at_ms.load(Ordering::Acquire))
     }
@@ -192,7 +193,7 @@ impl Lease {
         let stage = self.timing().stage;
         match stage {
             Stage::Started => true,
-            // Whatever holds up its return may hold up a renewal too.
+            // Whatever delays giving the task back may also delay a renewal.
             Stage::Withdrawn => self.limits.halfway().is_none_or(|at| by < at),
             Stage::Waiting | Stage::Scheduled { .. } => !self.limits.has_reached_timeout(by),
         }
@@ -237,7 +238,7 @@ impl Lease {
         self.renewing.store(false, Ordering::Release);
     }
 
-    /// The renewal was not answered, or not now; the next round tries again.
+    /// Records a failed renewal. The next round retries it.
     pub(crate) fn renewal_failed(&self) {
         self.failures.fetch_add(1, Ordering::AcqRel);
         self.renewing.store(false, Ordering::Release);
@@ -256,7 +257,7 @@ impl Lease {
 
     /// Returns true unless the lease is lost or too many renewals in a row have failed.
     pub(crate) fn is_healthy(&self) -> bool {
-        self.renewal_failures() < FAILURES_BORNE && !self.is_lost()
+        self.renewal_failures() < UNHEALTHY_AFTER_FAILURES && !self.is_lost()
     }
 
     /// Cancels the token because the fleet stops.
@@ -272,7 +273,7 @@ impl Lease {
             && !self.is_lingering()
     }
 
-    /// It is lost; the handler is told.
+    /// Marks the lease as definitely lost, and cancels the handler's token.
     pub(crate) fn lose(&self) {
         self.presumed_lost.store(false, Ordering::Release);
         self.lost.store(true, Ordering::Release);
@@ -303,6 +304,7 @@ impl Lease {
             if self.may_have_stopped_early() {
                 return Returned::Interrupted;
             }
+
             match self.passed_limit(host.steady_now()) {
                 Some(_) if self.is_presumed_lost() => Returned::Lapsed,
                 Some(limit) => Returned::Overdue(limit),
@@ -327,7 +329,7 @@ impl Lease {
         self.returned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes what an error of the engine says of it.
+    /// Updates the lease's state from an engine error, which may show that it is lost or that its execution has ended.
     pub(crate) fn learn(&self, error: &EngineError) {
         if let EngineError::Contention { kind: ContentionKind::ExecutionNotActive(state) } = error.root() {
             let can_time_out = self.terms.as_ref().is_some_and(|terms| terms.attempt_timeout_at.is_some());
@@ -339,6 +341,7 @@ impl Lease {
                 _ => {}
             }
         }
+
         if means_lost(error) && (!self.is_lost() || self.is_presumed_lost()) {
             tracing::debug!(execution = %self.claimed.execution_id, %error, "a lease is lost");
             self.lose();

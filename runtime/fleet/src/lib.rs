@@ -1,6 +1,6 @@
 //! Runs handlers with bounded concurrency, on an engine in this process or on a server.
 //!
-//! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
+//! This crate is internal to `leasehold`. Applications should use only the items that the stable crates expose.
 //!
 //! # Model
 //!
@@ -17,11 +17,11 @@
 //! The fleet calls its engine through `dyn Engine`. A [`Host`] adds time and an [`Intake`] of tasks.
 //!
 //! Handlers run on the runtime that has started the fleet. The loops and the reports run on the host's background
-//! runtime if it has one, so a handler that blocks its thread costs no lease.
+//! runtime if it has one, so a handler that blocks its thread does not stop renewals.
 //!
 //! A fleet has `slots + prefetch` *places*. Each credit at the intake, task in transit, waiting task and running
-//! handler occupies one. A finished handler frees its place while its outcome is being committed. As many
-//! outcomes as places may be pending that way; further ones keep their place.
+//! handler occupies one. A finished handler frees its place while its outcome is being committed. Once the pending
+//! outcomes outnumber the places, each further one keeps its place, which slows down claiming.
 //!
 //! A task waits while all slots run handlers. It is renewed meanwhile, and goes back when the fleet stops claiming.
 //!
@@ -114,7 +114,7 @@ use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// An engine, with all that depends on its distance from the fleet.
+/// Gives a fleet access to an engine, and hides whether that runs in this process or on a server.
 #[async_trait]
 pub trait Host: Send + Sync + 'static {
     /// Returns the engine.
@@ -217,11 +217,11 @@ pub trait Intake: Send + Sync {
 /// The cause of a failed call, which determines the fleet's next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The call may succeed later. The fleet repeats it.
+    /// The call may succeed later. The fleet retries it.
     Outage,
     /// The arguments are refused. The fleet fails the attempt.
     Content,
-    /// The caller is refused. The fleet lets the lease lapse.
+    /// The caller is rejected. The fleet lets the lease expire.
     Caller,
     /// The state of the execution or of the engine forbids the call.
     State,
@@ -231,7 +231,7 @@ impl Fault {
     /// Classifies an error that the engine itself returned.
     pub fn of(error: &EngineError) -> Self {
         match error.root() {
-            // A timeout says nothing about the call, and the engine recognises a repeat under a lease.
+            // A timeout says nothing about the call, and the engine recognises a retry under the same lease.
             EngineError::Timeout { .. } | EngineError::Contention { kind: ContentionKind::RetryExhausted } => {
                 Self::Outage
             }
@@ -243,7 +243,7 @@ impl Fault {
     }
 }
 
-/// Returns true for a lasting fault of the store or the engine. It says nothing about the call that met it.
+/// Returns true for a permanent failure of the store or the engine, for which the call itself is not to blame.
 #[doc(hidden)]
 pub fn is_breakdown(error: &EngineError) -> bool {
     match error.root() {

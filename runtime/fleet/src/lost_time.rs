@@ -20,6 +20,7 @@ impl HandlerContext {
     }
 }
 
+/// Counts the time until it is dropped as lost, even if the wait is cancelled.
 struct Loss<'a>(&'a HandlerContext);
 
 impl<'a> Loss<'a> {

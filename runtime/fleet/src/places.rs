@@ -1,4 +1,4 @@
-//! Counts the places of a fleet, and grants the intake a credit for each free one.
+//! Tracks a fleet's capacity, and grants the intake a credit for each free *place*: a slot or room in the prefetch.
 
 use crate::Intake;
 use crate::earned::{Ahead, Earned, PREFETCH_BYTES_MAX};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The time without prefetch after a task that must not wait. More of its sort would only be claimed and given back.
+/// The pause in prefetching after a task that must not wait. More such tasks would only be claimed and given back.
 const PREFETCH_PAUSE_MS: u64 = 60_000;
 
 /// The health of a fleet.
@@ -53,7 +53,7 @@ pub(crate) struct Halts {
     pub missing_actors: usize,
 }
 
-/// The state of a fleet that lies behind its lock.
+/// The mutable state of a fleet, protected by the pool's lock.
 pub(crate) struct State {
     pub health: FleetHealth,
     pub halts: Halts,
@@ -62,17 +62,18 @@ pub(crate) struct State {
     pub slots: u32,
     /// The prefetch that is in force.
     pub prefetch: u32,
-    /// Sets the prefetch of a fleet that was given none.
+    /// Sizes the prefetch automatically from finished tasks, if none was configured.
     pub earned: Option<Earned>,
-    /// The credits without a slot that the intake of such a fleet knows of.
+    /// The prefetch credits that such a fleet last reported to its intake.
     pub ahead: Ahead,
-    /// The steady time until which it is 0.
+    /// The steady time until which the prefetch is 0.
     pub prefetch_from: TimestampMs,
-    /// The steady time until which it is at most the slots, because a longer one would undo a lane's fair turns.
+    /// The steady time until which the prefetch is at most `slots`, because a larger one would defeat a lane's
+    /// fairness.
     pub fair_until: Option<TimestampMs>,
-    /// A task that must not wait has arrived since the last turns.
+    /// A task that must not wait has arrived since the last call of [`Self::take_unfit`].
     pub has_limited: bool,
-    /// A suspect has just arrived or started, so the fleet claims nothing.
+    /// A task that is suspected of crashing workers has just arrived or started, so the fleet claims nothing.
     pub isolates: bool,
     /// The suspects that have gone back since claims last resumed. They are at the front of their queue again.
     pub returned_suspects: u32,
@@ -96,6 +97,7 @@ pub(crate) struct State {
     /// Number of leases whose handler has ended and whose outcome is still in flight.
     pub settling: u32,
     pub panics: Intensity,
+    /// Counts the requests to reopen the intake.
     pub openings: u64,
 }
 
@@ -120,23 +122,27 @@ impl State {
         self.offered > 0 || (self.taking && self.intake.is_none())
     }
 
-    /// Sets the prefetch by the tasks that have just arrived.
+    /// Reduces the prefetch below `most` if the tasks that have just arrived must not wait, or come from a fair lane.
     pub fn limit_prefetch(&mut self, tasks: &[Held], most: u32, now: TimestampMs) {
         if tasks.iter().any(|held| !held.lease.may_wait()) {
-            (self.has_limited, self.prefetch_from) = (true, now.plus(PREFETCH_PAUSE_MS));
+            self.has_limited = true;
+            self.prefetch_from = now.plus(PREFETCH_PAUSE_MS);
         }
+
         if most > self.slots
             && let Some(held) = tasks.iter().find(|held| held.lease.is_fair)
             && self.fair_until.replace(now.plus(PREFETCH_PAUSE_MS)).is_none()
         {
-            let (lane, slots) = (&held.lease.claimed.lane_id, self.slots);
+            let lane = &held.lease.claimed.lane_id;
+            let slots = self.slots;
             tracing::warn!(%lane, prefetch = most, slots, "the lane is fair, so the prefetch is cut to the slots");
         }
+
         let most = if Some(now) < self.fair_until { most.min(self.slots) } else { most };
         self.prefetch = if now < self.prefetch_from { 0 } else { most };
     }
 
-    /// Begins to earn the prefetch anew.
+    /// Resets an automatically sized prefetch to 0.
     pub fn forfeit(&mut self) {
         if let Some(earned) = &mut self.earned {
             *earned = Earned::default();
@@ -144,7 +150,7 @@ impl State {
         }
     }
 
-    /// Counts a task that leaves its slot at this monotonic time.
+    /// Updates the automatic prefetch for a task that leaves its slot at this monotonic time.
     fn earn(&mut self, lease: &Lease, now: Duration) {
         let (Some(earned), Some(started_at)) = (&mut self.earned, lease.started_at.get()) else { return };
         if lease.may_be_prefetched {
@@ -165,6 +171,7 @@ impl State {
         if self.earned.is_some() {
             return self.waiting.remove(|lease| !lease.may_be_prefetched);
         }
+
         let mut fair = 0;
         self.waiting.remove(|lease| {
             fair += u32::from(lease.is_fair);
@@ -176,7 +183,8 @@ impl State {
     pub fn retake(&mut self, lease: &Lease) -> bool {
         if self.handlers < self.slots && lease.settling.swap(false, Ordering::Relaxed) {
             lease.has_slot.store(true, Ordering::Relaxed);
-            (self.handlers, self.settling) = (self.handlers + 1, self.settling - 1);
+            self.handlers += 1;
+            self.settling -= 1;
         }
         lease.has_slot.load(Ordering::Relaxed)
     }
@@ -209,7 +217,7 @@ impl State {
         }
     }
 
-    /// Does the same, and offers the free places to the intake.
+    /// Frees the slot of a lease, and offers the free places to the intake.
     pub fn vacate(&mut self, lease: &Lease, now: Duration) {
         self.free_slot(lease, now);
         self.offer();
@@ -220,16 +228,18 @@ impl State {
         self.offer_beyond(0);
     }
 
-    /// Does the same, with extra credits for so many tasks at the front of the queue that will go back.
+    /// Like [`Self::offer`], with extra credits for `returning` tasks at the front of the queue that will be given
+    /// back.
     pub fn offer_beyond(&mut self, returning: u32) {
         let room = self.claimable().saturating_sub(self.offered);
         let extra = if room > 0 { returning } else { 0 };
         let room = room + extra;
+
         let Some(intake) = &self.intake else { return };
         self.offered += room;
         if self.earned.is_some() {
             let count = (self.taken() + self.offered).saturating_sub(self.slots + extra);
-            // The mean shows large payloads only after their end.
+            // The average size covers only finished tasks, so also check the bytes that are waiting.
             let is_wanted = self.prefetch > 0 && self.waiting.bytes() < PREFETCH_BYTES_MAX;
             let ahead = Ahead { count, is_wanted };
             if std::mem::replace(&mut self.ahead, ahead) != ahead || room > 0 {

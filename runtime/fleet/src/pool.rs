@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 /// The requested mode of the intake loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
-    /// Claim; a new number asks for opening anew.
+    /// Claim tasks. A changed number asks the loop to reopen the intake.
     Claim(u64),
     /// Claim nothing.
     Rest,
@@ -58,11 +58,11 @@ pub(crate) struct Pool {
     pub(crate) resized: Notify,
     /// Cancelled when the fleet is to leave the registry.
     pub(crate) leaving: CancellationToken,
-    /// Cancelled once it has tried to.
+    /// Cancelled once the fleet has tried to leave the registry.
     pub(crate) left: CancellationToken,
     /// Workflows finish their running steps, and leave the next ones to other workers.
     pub(crate) is_handing_over: AtomicBool,
-    /// Futures of handlers are dropped from here on.
+    /// Cancelled to drop the futures of all handlers.
     pub(crate) abandon: CancellationToken,
     /// There is a lease to renew.
     pub(crate) busy: Notify,
@@ -167,7 +167,9 @@ impl Pool {
 
     /// Describes the fleet for the registry.
     pub(crate) fn registration(&self) -> RegisterWorker {
-        let (options, profile, status) = (&self.options, &self.profile, self.status());
+        let options = &self.options;
+        let profile = &self.profile;
+        let status = self.status();
         RegisterWorker {
             capabilities: options.capabilities.iter().map(str::to_owned).collect(),
             kinds: if profile.kinds.len() > WORKER_KINDS_MAX { Vec::new() } else { profile.kinds.clone() },
@@ -185,6 +187,7 @@ impl Pool {
         state.forfeit();
         state.ahead = Ahead::default();
         state.offered = state.claimable();
+
         // A test kit skips from one timer of the engine to the next, so the timeout must stay such a timer.
         let enforcing = self.options.enforcing_timeouts().filter(|_| !self.host.clock().skips());
         let intake = self.host.open(enforcing.as_ref().unwrap_or(&self.options), state.offered, sink);
@@ -208,16 +211,18 @@ impl Pool {
         self.idle.notify_waiters();
     }
 
-    /// Takes tasks in. The first `wanted` wait for a slot, and the leases of the others are returned.
+    /// Registers claimed tasks, and queues the first `wanted` for a slot. Returns the leases that must be given back.
     pub(crate) fn admit(&self, tasks: Vec<Assignment>, wanted: usize) -> Vec<Arc<Lease>> {
         let hold = |mut one: Assignment| Held { lease: Arc::new(Lease::new(&mut one, &*self.host)), task: one.task };
         let mut tasks: Vec<_> = tasks.into_iter().map(hold).collect();
+
         let mut state = self.lock();
         if state.leases.is_empty() {
             self.busy.notify_one();
         }
         state.offered = state.offered.saturating_sub(count(tasks.len()));
         state.leases.extend(tasks.iter().map(|held| (held.lease.claimed.lease_id, held.lease.clone())));
+
         if self.profile.prefetch > 0 {
             state.limit_prefetch(&tasks, self.profile.prefetch, self.host.steady_now());
             self.fit_credits(&mut state);
@@ -231,10 +236,11 @@ impl Pool {
         for held in surplus.iter().filter(|held| held.lease.suspect.is_some()) {
             self.suspects.set_aside(&held.lease);
         }
+
         for held in tasks {
             if held.lease.suspect.is_some() {
                 state.isolates = true;
-                self.open_anew(&mut state);
+                self.reopen_intake(&mut state);
             }
             if self.suspects.admit(&held.lease) {
                 self.check_limits_at(&mut state, late_at(&held.lease));
@@ -250,7 +256,8 @@ impl Pool {
     /// Returns the waiting tasks that get a slot now, and the leases of those that must go back.
     pub(crate) fn turns(&self) -> (Vec<Held>, Vec<Arc<Lease>>) {
         let mut state = self.lock();
-        let (mut started, mut unwanted) = (Vec::new(), Vec::new());
+        let mut started = Vec::new();
+        let mut unwanted = Vec::new();
         while (state.handlers < state.slots || !state.claims())
             && let Some(held) = state.waiting.pop()
         {
@@ -267,6 +274,7 @@ impl Pool {
                 started.push(held);
             }
         }
+
         unwanted.extend(state.take_unfit());
         if state.waiting.len() > 0 {
             self.queued.notify_one();
@@ -284,7 +292,7 @@ impl Pool {
         lease.is_lost() || stale_at.is_some_and(|at| self.host.steady_now() >= at)
     }
 
-    /// Removes all waiting tasks, and earns the prefetch anew.
+    /// Removes all waiting tasks, and resets the automatic prefetch.
     pub(crate) fn take_waiting(&self) -> Vec<Arc<Lease>> {
         let mut state = self.lock();
         state.forfeit();
@@ -292,20 +300,21 @@ impl Pool {
         state.waiting.remove(|_| true)
     }
 
-    /// A handler has ended for good, and its slot is free. What it gets next can
-    /// be claimed by the commit that carries the handler's word.
+    /// Frees the slot of a finished handler. This precedes its report, so that one commit can store the outcome and
+    /// claim the next task.
     pub(crate) fn ended(&self, lease: &Lease) {
         let mut state = self.lock();
         state.settling += u32::from(!lease.settling.swap(true, Ordering::Relaxed));
         state.vacate(lease, self.host.clock().monotonic());
     }
 
-    /// Everything about an execution has ended.
+    /// Removes a lease that needs no further work, and frees its place.
     pub(crate) fn release(&self, lease: &Lease) {
         let mut state = self.lock();
         state.leases.remove(&lease.claimed.lease_id);
         state.settling -= u32::from(lease.settling.load(Ordering::Relaxed));
         state.vacate(lease, self.host.clock().monotonic());
+
         let idle = state.leases.is_empty();
         drop(state);
         if idle {
@@ -322,16 +331,17 @@ impl Pool {
         self.fit_credits(&mut state);
     }
 
+    /// Adjusts the intake's credits to the current capacity.
     pub(crate) fn fit_credits(&self, state: &mut State) {
         if state.offered > state.claimable() {
             // Credits cannot be taken back one by one.
-            self.open_anew(state);
+            self.reopen_intake(state);
         } else {
             state.offer();
         }
     }
 
-    fn open_anew(&self, state: &mut State) {
+    fn reopen_intake(&self, state: &mut State) {
         if state.claims() {
             state.openings += 1;
             self.wanted.send_replace(Wanted::Claim(state.openings));
@@ -350,15 +360,16 @@ impl Pool {
         if state.claims() == claimed || self.is_over() {
             return;
         }
+
         self.resized.notify_one();
         if claimed {
             self.wanted.send_replace(Wanted::Rest);
         } else {
-            self.open_anew(&mut state);
+            self.reopen_intake(&mut state);
         }
     }
 
-    /// A handler has panicked.
+    /// Counts a handler's panic, and stops claiming if there have been too many.
     pub(crate) fn panicked(&self) {
         self.panics.fetch_add(1, Ordering::Relaxed);
         let now = self.host.clock().monotonic();
@@ -371,7 +382,7 @@ impl Pool {
         }
     }
 
-    /// The fleet's own loops have failed too often.
+    /// Stops claiming because the fleet's own loops have failed too often.
     pub(crate) fn give_up(&self) {
         let mut state = self.lock();
         if state.health == FleetHealth::Claiming {
@@ -390,11 +401,11 @@ impl Pool {
         if state.health == FleetHealth::Unhealthy {
             state.health = FleetHealth::Claiming;
             state.panics.reset();
-            self.open_anew(&mut state);
+            self.reopen_intake(&mut state);
         }
     }
 
-    /// Claims nothing any more.
+    /// Stops claiming permanently, for a graceful shutdown.
     pub(crate) fn begin_drain(&self) {
         let mut state = self.lock();
         state.health = FleetHealth::Draining;
@@ -412,7 +423,7 @@ impl Pool {
         if state.claims() && !self.is_over() { state.free() as usize } else { 0 }
     }
 
-    /// Ends when no handler runs and no task can come.
+    /// Waits until no handler is running and no more tasks can arrive.
     pub(crate) async fn until_idle(&self) {
         loop {
             let ended = self.idle.notified();
@@ -428,8 +439,8 @@ impl Pool {
         self.lock().leases.is_empty()
     }
 
-    /// The leases whose renewal is to be sent by `by`; those whose time has
-    /// passed at `now` are lost.
+    /// Returns the leases whose renewal is due by `by`, and marks those renewals as started. Leases that have expired
+    /// at `now` without a successful renewal are presumed lost.
     pub(crate) fn to_renew(&self, now: TimestampMs, by: TimestampMs) -> Vec<Arc<Lease>> {
         let state = self.lock();
         let mut due = Vec::new();
@@ -467,12 +478,14 @@ impl Pool {
         self.leaving.cancel();
         self.wanted.send_replace(Wanted::Stop);
         self.close();
+
         let mut state = self.lock();
-        // Nobody is left to give them back, so their leases lapse.
+        // No loop is left to give the waiting tasks back, so their leases expire.
         for lease in state.waiting.remove(|_| true) {
             state.leases.remove(&lease.claimed.lease_id);
         }
         drop(state);
+
         self.cancel_all();
         self.abandon.cancel();
     }

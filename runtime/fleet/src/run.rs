@@ -25,7 +25,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tracing::Instrument;
 
-/// The time between two looks at a handler that has used its grace period, but is still storing finished work.
+/// The interval between checks of a handler that has used its grace period, but is still storing finished work.
 const STORING_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest that a report waits for those of the next handlers, which may block or take long.
@@ -34,8 +34,7 @@ const BATCH_WAIT: Duration = Duration::from_millis(1);
 /// A longer grace period, such as `Duration::MAX`, would overflow the clock.
 pub(crate) const GRACE_MAX: Duration = Duration::from_hours(24 * 365);
 
-/// Frees the slot at the latest when everything about an execution has ended,
-/// in whatever way.
+/// Removes a lease from the pool when dropped, however its task ended, and starts the next waiting task.
 struct Slot {
     pool: Arc<Pool>,
     lease: Arc<Lease>,
@@ -84,7 +83,7 @@ fn spawn_runs(pool: &Arc<Pool>, started: Vec<Held>) {
     }
 }
 
-/// Gives an earned prefetch back whenever its tasks have waited too long behind slow handlers. It never returns.
+/// Gives back automatically prefetched tasks that have waited too long behind slow handlers. Never returns.
 pub(crate) async fn bound_waits(pool: Arc<Pool>) {
     loop {
         let since = pool.lock().waiting.since();
@@ -96,8 +95,7 @@ pub(crate) async fn bound_waits(pool: Arc<Pool>) {
     }
 }
 
-/// Runs the handler and settles what it says; again on the same lease, when
-/// what it wanted to wait for is there already.
+/// Runs the handler and reports its outcome. Repeats under the same lease while its suspension is already satisfied.
 async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
     match starts::begin(&pool, &lease).await {
         Turn::Start => {}
@@ -109,13 +107,13 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
     lease.pausing.enter();
     let span = run_span(&task, &lease);
     loop {
-        let ended = once(&pool, &lease, task.clone()).instrument(span.clone()).await;
+        let ended = run_once(&pool, &lease, task.clone()).instrument(span.clone()).await;
         if let Ended::Panicked(message) = &ended {
             tracing::warn!(execution = %lease.claimed.execution_id, message, "a handler panicked");
             pool.panicked();
         }
 
-        let ended = if counts(&pool, &lease, &ended) { ended } else { Ended::Abandoned };
+        let ended = if is_outcome_valid(&pool, &lease, &ended) { ended } else { Ended::Abandoned };
         let outcome = match (lease.pausing.take(), ended) {
             (Pause::Done, ended) => {
                 if matches!(ended, Ended::Outcome(_)) {
@@ -139,13 +137,13 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
         let Some(kept) = pool.background.run(Box::pin(report(slot, outcome))).await.flatten() else { return };
         slot = kept;
         task.claimed.kind = HandleKind::Resumed;
-        // The one that came with the claim is no longer the last.
+        // The suspension that came with the claim is no longer the latest.
         task.suspension = None;
     }
 }
 
 /// Returns false if an outage or a stop may have caused this end, so that the task must run again.
-fn counts(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
+fn is_outcome_valid(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
     let has_failed = matches!(ended, Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_));
     match lease.note_return(&*pool.host) {
         Returned::Lapsed => false,
@@ -194,8 +192,8 @@ async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
     None
 }
 
-/// One run of the handler. Its future is gone when this ends.
-async fn once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
+/// Runs the handler once. Its future has been dropped when this returns.
+async fn run_once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
     let handler = AssertUnwindSafe(async { (pool.handler)(task, pool.clone(), lease.clone()).await }).catch_unwind();
     let handler = pin!(handler);
     tokio::select! {

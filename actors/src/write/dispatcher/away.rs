@@ -1,4 +1,4 @@
-//! Holds the ready work of other nodes, and spends credits on it.
+//! Tracks the ready work that other nodes advertise, so that this node's workers can claim it.
 
 use super::needs::{Floors, Need, Needs};
 use super::{WorkerKey, WorkerSpec};
@@ -14,30 +14,30 @@ use tokio::sync::mpsc;
 
 /// The most credits of one claim at another node.
 pub(super) const FETCH_MAX: u32 = 128;
-/// Work elsewhere competes with work at home once its rank is ahead by so many milliseconds.
+/// Remote work competes with local work of the same priority once it is this many milliseconds older.
 pub(super) const AHEAD_MS: i64 = 1000;
 
-/// Another node is to claim for a worker. Its credits are subtracted already.
+/// A claim to send to another node for a local worker. The worker's credits are already subtracted.
 pub(crate) struct Fetch {
     pub node: NodeId,
     pub worker: WorkerKey,
     pub spec: WorkerSpec,
     pub credits: u32,
     pub floors: Floors,
-    /// If the work may have a quota: the claim's place, and the rank whose betters it follows.
+    /// Set if the work may have a quota: the claim's position in line, and its rank. It waits for better ranks.
     pub place: Option<(Place, i64)>,
     pub sink: mpsc::Sender<Vec<Assignment>>,
 }
 
-/// The board's part in a cluster.
+/// The state that the board has only in a cluster.
 pub(super) struct Away {
     /// The needs of each node, and true if it is in another zone.
     pub needs: BTreeMap<NodeId, (Needs, bool)>,
-    /// Counts the lists of this node's own needs.
+    /// The serial number of the last list of ready work that this node advertised.
     pub serial: u64,
-    /// It holds at most one entry for each credit.
+    /// Outgoing claims. Each costs at least one credit, which bounds the channel.
     pub fetches: mpsc::UnboundedSender<Fetch>,
-    /// Wakes the streams of news.
+    /// Wakes the streams that send this node's ready work to its peers.
     pub news: Changes,
 }
 
@@ -60,7 +60,7 @@ impl Away {
         }
     }
 
-    /// Returns the best need that a worker can meet. One in another zone must be ahead by [`AHEAD_MS`].
+    /// Returns the best remote work that a worker can run. Work in another zone has a penalty of [`AHEAD_MS`].
     pub fn best(&mut self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<(NodeId, &mut Need)> {
         let all = self.needs.iter_mut().flat_map(|(node, (needs, is_far))| {
             let handicap = if *is_far { AHEAD_MS } else { 0 };

@@ -1,4 +1,6 @@
-//! Holds the heads of partitions and the credits of workers, and matches them.
+//! Matches the ready work of partitions (heads) with the free capacity of workers (credits).
+//!
+//! The board only plans claims; the partitions decide them. The parent module defines the terms.
 
 mod prefetch;
 
@@ -35,8 +37,9 @@ struct Worker {
     spec: Box<WorkerSpec>,
     sink: mpsc::Sender<Vec<Assignment>>,
     credits: u32,
-    /// The number of its last credits for which it has no slot.
+    /// The number of its credits that are for prefetching and have no free slot. These are spent last.
     prefetch: u32,
+    /// For a poll, the space left in its response.
     room: Option<PollRoom>,
     /// The most free slots that it has had.
     size: u32,
@@ -55,7 +58,7 @@ impl Worker {
     }
 }
 
-/// A partition is to claim for a worker.
+/// A claim to send to a local partition for a worker.
 pub(super) struct Match {
     pub(super) partition: Partition,
     pub(super) worker: WorkerKey,
@@ -66,7 +69,7 @@ pub(super) struct Match {
     pub(super) is_counted: bool,
 }
 
-/// The place of a worker's next claim.
+/// The destination of a worker's next claim.
 enum Choice {
     /// A head of this node, and the best band that other nodes have.
     Home(Turn, i64),
@@ -74,7 +77,7 @@ enum Choice {
     Away(LaneId, u32),
 }
 
-/// Heads and credits.
+/// The dispatcher's state, which partitions and workers update under one lock.
 pub(super) struct Board {
     pub(super) heads: Heads,
     /// The work of other nodes, in a cluster.
@@ -82,14 +85,16 @@ pub(super) struct Board {
     pub(super) fair: FairLanes,
     /// The claims that each quota key has refused since its work was last set aside everywhere.
     refusals: BTreeMap<LimitId, usize>,
-    /// Counts the claims at other nodes.
+    /// Counts the claims at other nodes, to rotate among the lanes in [`Self::lane_behind`].
     fetched: usize,
     /// The fair lanes of the workers whose last claim went to another node. A poll does not remember that itself.
     were_away: BTreeSet<LaneId>,
+    /// Orders the claims that may compete for a quota.
     line: Arc<Line>,
     workers: BTreeMap<WorkerKey, Worker>,
     open_lanes: OpenLanes,
-    /// The bytes that each worker's prefetch may still bring. It has none from the end of a backlog to its next offer.
+    /// The bytes that each worker may still prefetch. Once its backlog ends, a worker has no entry until it offers
+    /// credits again.
     prefetching: BTreeMap<WorkerKey, PollRoom>,
     /// True if the store's format lets a worker take a timeout off its timer.
     pub(super) has_timeouts_on_call: bool,
@@ -97,13 +102,13 @@ pub(super) struct Board {
     turn: WorkerKey,
     /// The dispatcher has been told to match.
     pub(super) match_queued: bool,
-    /// That matching, if a committer waits for it. Each of its claims gets a share.
+    /// Set if a committer waits for the queued matching pass. Each claim of that pass holds a clone.
     pub(super) round: Option<Round>,
     /// The executions of the claims that are not durable yet. They count only while there is a bound.
     pub(super) in_flight: usize,
     pub(super) in_flight_max: Option<usize>,
-    /// Nobody matches here any more.
-    over: bool,
+    /// True once the dispatcher has stopped.
+    is_stopped: bool,
 }
 
 impl Default for Board {
@@ -125,7 +130,7 @@ impl Default for Board {
             round: None,
             in_flight: 0,
             in_flight_max: None,
-            over: false,
+            is_stopped: false,
         }
     }
 }
@@ -179,17 +184,20 @@ impl Board {
         self.fair.forget(partition);
     }
 
-    /// Counts a refused claim. Once a key has refused several, returns the partitions that may have more of its work.
+    /// Counts a claim that a full quota key refused. Once the refusals cost more than a search for the key's work,
+    /// returns the partitions that should set that work aside.
     pub(super) fn refused(&mut self, full: &FullKey) -> Vec<Partition> {
         if self.refusals.len() >= FULL_KEYS_MAX {
             self.refusals.clear();
         }
+
         let heads = || self.heads.of_group(&full.group).filter(|(_, head)| head.has_limit);
         let count = self.refusals.entry(full.refusal.limit).or_default();
         *count += 1;
         if *count < 3 + heads().map(|(_, head)| head.count()).sum::<usize>() / CHECKS_PER_REFUSAL {
             return Vec::new();
         }
+
         *count = 0;
         heads().map(|(partition, _)| *partition).collect()
     }
@@ -202,8 +210,8 @@ impl Board {
         credits: u32,
         room: Option<PollRoom>,
     ) {
-        if self.over {
-            // Whoever waits finds the sink closed.
+        if self.is_stopped {
+            // Dropping the sink tells the worker that this dispatcher has stopped.
             return;
         }
         self.workers.insert(key, Worker { spec, sink, room, credits: 0, prefetch: 0, size: 0, was_away: false });
@@ -236,13 +244,14 @@ impl Board {
         Some(left)
     }
 
-    /// The end: the sinks of all workers are let go.
+    /// Stops matching permanently, and closes the task channels of all workers.
     pub(super) fn end(&mut self) {
-        *self = Self { over: true, ..Self::default() };
+        *self = Self { is_stopped: true, ..Self::default() };
     }
 
-    /// Spends credits on the best heads, one worker after the other, until
-    /// either is used up.
+    /// Spends credits on the best heads, one worker at a time, until credits or work run out.
+    ///
+    /// Returns the local claims and sends the remote ones. All free slots are served before any prefetch.
     pub(super) fn match_all(&mut self, claim_batch: u32) -> Vec<Match> {
         let mut matches = Vec::new();
         if !self.is_open() {
@@ -295,46 +304,60 @@ impl Board {
             |lane: &LaneId| floors.iter().find(|(known, _)| known == lane).map_or(i64::MAX, |(_, floor)| *floor);
         let best = |lane: &LaneId| self.heads.best(std::slice::from_ref(lane), capabilities);
         lanes.retain(|lane| best(lane).is_some_and(|(rank, _)| band(rank) <= floor(lane)));
+
         let turn = self.heads.turn(lanes, capabilities)?;
         let floor = floor(&turn.group.lane_id);
         self.claim(key, &turn, floor, claim_batch)
     }
 
-    /// Chooses the place of a worker's next claim.
+    /// Chooses whether a worker's next claim goes to this node or to another.
     ///
-    /// A higher priority at another node goes first, but the lanes at home keep their turns. At equal priority work
-    /// at home comes first, and work that is far ahead of it gets every second claim.
+    /// Remote work of a higher priority goes first, unless a local lane has missed too many turns. At equal priority
+    /// local work goes first, but remote work that has waited much longer gets every second claim.
     fn choose(&mut self, key: WorkerKey) -> Option<Choice> {
         let worker = self.workers.get(&key)?;
-        let (lanes, offered) = (&worker.spec.lanes, &worker.spec.capabilities);
+        let lanes = &worker.spec.lanes;
+        let offered = &worker.spec.capabilities;
         let Some((_, need)) = self.away.as_mut().and_then(|away| away.best(lanes, offered)) else {
             return Some(Choice::Home(self.heads.turn(lanes, offered)?, i64::MAX));
         };
-        let (lane, rank) = (need.lane_id.clone(), need.rank);
-        let has_rounds = lanes.iter().any(|lane| self.fair.contains(lane));
-        let behind = has_rounds.then(|| self.lane_behind(&worker.spec, band(rank)));
-        let is_ahead =
-            |home: i64| behind.map_or(rank < home - AHEAD_MS, |found| found.is_some() && band(rank) == band(home));
-        let lane = behind.flatten().cloned().unwrap_or(lane);
+        let best_remote_lane = need.lane_id.clone();
+        let remote_rank = need.rank;
+        let remote_band = band(remote_rank);
+
+        // A fair lane ranks by round instead of by time, so its ranks cannot be compared with those of other lanes.
+        let has_fair_lane = lanes.iter().any(|lane| self.fair.contains(lane));
+        let lagging_lane = if has_fair_lane { self.lane_behind(&worker.spec, remote_band) } else { None };
+        let remote_lane = lagging_lane.cloned().unwrap_or(best_remote_lane);
+        let is_remote_overdue = |local_rank: i64| {
+            if has_fair_lane {
+                lagging_lane.is_some() && remote_band == band(local_rank)
+            } else {
+                remote_rank < local_rank - AHEAD_MS
+            }
+        };
         let was_away = worker.was_away || lanes.iter().any(|lane| self.were_away.contains(lane));
-        match self.heads.best(lanes, offered) {
-            _ if band(rank) > self.heads.read_until(&lane, offered) => {}
-            None => return Some(Choice::Away(lane, worker.free_slots())),
-            Some((home, _)) if band(rank) < band(home) => {
+
+        // The remote work must wait if a local partition may have a higher priority that it has not read yet.
+        if remote_band <= self.heads.read_until(&remote_lane, offered) {
+            let Some((local_rank, _)) = self.heads.best(lanes, offered) else {
+                return Some(Choice::Away(remote_lane, worker.free_slots()));
+            };
+            if remote_band < band(local_rank) {
                 if self.heads.miss_turn(lanes, offered) {
-                    return Some(Choice::Away(lane, worker.free_slots()));
+                    return Some(Choice::Away(remote_lane, worker.free_slots()));
                 }
+            } else if is_remote_overdue(local_rank) && !was_away {
+                return Some(Choice::Away(remote_lane, worker.free_slots().div_ceil(2)));
             }
-            Some((home, _)) if is_ahead(home) && !was_away => {
-                return Some(Choice::Away(lane, worker.free_slots().div_ceil(2)));
-            }
-            Some(_) => {}
         }
+
+        // A local lane gets the turn. Within that lane, a higher priority at another node still goes first.
         let turn = self.heads.turn(lanes, offered)?;
         let lane = &turn.group.lane_id;
         Some(match self.away.as_ref()?.rank(std::slice::from_ref(lane), offered, None) {
             Some(rank) if band(rank) < band(turn.rank) => Choice::Away(lane.clone(), worker.free_slots()),
-            _ => Choice::Home(turn, band(rank)),
+            _ => Choice::Home(turn, remote_band),
         })
     }
 
@@ -342,22 +365,27 @@ impl Board {
     ///
     /// Rounds do not compare with the ranks of other lanes. So each lane is judged alone, and the lanes take turns.
     fn lane_behind<'a>(&self, spec: &'a WorkerSpec, within: i64) -> Option<&'a LaneId> {
-        let (away, offered) = (self.away.as_ref()?, &spec.capabilities);
+        let away = self.away.as_ref()?;
+        let offered = &spec.capabilities;
         let is_behind = |lane: &&LaneId| {
-            let (lanes, lead) = (std::slice::from_ref(*lane), if self.fair.contains(lane) { 1 } else { AHEAD_MS });
+            let lanes = std::slice::from_ref(*lane);
+            let lead = if self.fair.contains(lane) { 1 } else { AHEAD_MS };
             let home = self.heads.best(lanes, offered).map_or(i64::MAX, |(rank, _)| rank);
             away.rank(lanes, offered, None).is_some_and(|rank| band(rank) == within && rank < home - lead)
         };
+
         let behind: Vec<_> = spec.lanes.iter().filter(is_behind).collect();
         behind.get(self.fetched.checked_rem(behind.len())?).copied()
     }
 
-    /// Spends credits of a worker on a head of this node. The claim stops before a priority that would pass other work.
-    fn claim(&mut self, key: WorkerKey, turn: &Turn, elsewhere: i64, claim_batch: u32) -> Option<Vec<Match>> {
+    /// Spends a worker's credits on a local head, without overtaking work of a higher priority.
+    fn claim(&mut self, key: WorkerKey, turn: &Turn, remote_band: i64, claim_batch: u32) -> Option<Vec<Match>> {
         let prefetch_allows = self.prefetch_allows(self.workers.get(&key)?);
         let worker = self.workers.get_mut(&key)?;
-        let (spec, head) = (&worker.spec, self.heads.head(turn)?);
-        let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(elsewhere).max(band(turn.rank));
+        let spec = &worker.spec;
+        let head = self.heads.head(turn)?;
+        let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(remote_band).max(band(turn.rank));
+
         // A prefetched task could arrive first, and take the slot that this claim is for.
         if head.demand > prefetch_allows {
             self.prefetching.remove(&key);
@@ -405,44 +433,51 @@ impl Board {
 
     /// Spends credits of a worker on the best work that other nodes have in a lane.
     ///
-    /// They join an earlier claim at the same node, unless they could then pass other work at a quota.
+    /// The credits are added to an earlier claim for the same node, unless they could then overtake work at a quota.
     fn fetch(&mut self, key: WorkerKey, lane: &LaneId, most: u32, fetches: &mut Vec<Fetch>) {
         let (Some(away), Some(worker)) = (&mut self.away, self.workers.get_mut(&key)) else { return };
         let Some((node, need)) = away.best(std::slice::from_ref(lane), &worker.spec.capabilities) else { return };
         let credits = need.spend(most);
         self.were_away.extend(worker.spec.lanes.iter().filter(|lane| self.fair.contains(lane)).cloned());
-        let joins = |fetch: &&mut Fetch| {
+
+        let can_merge = |fetch: &&mut Fetch| {
             // A claim does not wait for those of its own priority, so a lower one must not join it behind them.
             let is_in_order = fetch.place.as_ref().map_or(!need.has_limit, |(place, rank)| {
                 place.is_last() && (band(*rank) == band(need.rank) || place.is_first())
             });
             fetch.node == node && fetch.credits + credits <= FETCH_MAX && is_in_order
         };
-        if let Some(fetch) = fetches.iter_mut().rfind(joins) {
+        if let Some(fetch) = fetches.iter_mut().rfind(can_merge) {
             fetch.credits += credits;
         } else {
             // Claims of the same priority do not wait for it.
             let place = need.has_limit.then(|| (self.line.enter(last_of_band(need.rank)), need.rank));
-            let (spec, sink) = ((*worker.spec).clone(), worker.sink.clone());
+            let spec = (*worker.spec).clone();
+            let sink = worker.sink.clone();
             fetches.push(Fetch { node, worker: key, spec, credits, floors: Floors::new(), place, sink });
         }
-        (worker.was_away, self.fetched) = (true, self.fetched.wrapping_add(1));
+
+        worker.was_away = true;
+        self.fetched = self.fetched.wrapping_add(1);
         let left = worker.credits - credits;
         self.set_credits(key, left);
     }
 
-    /// Sends claims to other nodes, each with the priorities of the work that stays behind.
+    /// Sends claims to other nodes. Each gets a floor per lane: the best priority that is waiting at any other node.
     fn send(&mut self, fetches: Vec<Fetch>) {
         for mut fetch in fetches {
-            let (Some(away), offered) = (&self.away, &fetch.spec.capabilities) else {
+            let Some(away) = &self.away else {
                 self.credit(fetch.worker, fetch.credits);
                 continue;
             };
+
+            let offered = &fetch.spec.capabilities;
             for lane in fetch.spec.lanes.chunks(1) {
                 let home = self.heads.best(lane, offered).map(|(rank, _)| rank);
                 let best = home.into_iter().chain(away.rank(lane, offered, Some(fetch.node))).min();
                 fetch.floors.extend(best.map(|rank| (lane[0].clone(), band(rank))));
             }
+
             if let Err(unsent) = away.fetches.send(fetch) {
                 self.away = None;
                 self.credit(unsent.0.worker, unsent.0.credits);

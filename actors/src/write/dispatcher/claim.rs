@@ -8,13 +8,16 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 impl DispatcherHandle {
+    /// Returns the request for a partition, and the callback that passes the claimed tasks to the worker.
     pub(super) fn claim(&self, found: Match) -> (Box<ClaimRequest>, ClaimSink) {
         let Match { partition, worker, mut request, sink: deliver, is_counted } = found;
         request.in_flight =
             is_counted.then(|| Arc::new(InFlight { dispatcher: self.clone(), count: request.max }) as _);
-        let report = Report { dispatcher: self.clone(), worker, partition, asked: request.max, got: 0 };
+
+        let refund = CreditRefund { dispatcher: self.clone(), worker, partition, asked: request.max, got: 0 };
         let sink: ClaimSink = Box::new(move |result| {
-            let mut report = report;
+            // Moves the whole guard into the closure, which would otherwise capture only the field `got`.
+            let mut refund = refund;
             let tasks = match result {
                 Ok(tasks) => tasks,
                 Err(error) => {
@@ -22,7 +25,8 @@ impl DispatcherHandle {
                     Vec::new()
                 }
             };
-            report.got = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
+
+            refund.got = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
             if tasks.is_empty() {
                 return Vec::new();
             }
@@ -35,10 +39,9 @@ impl DispatcherHandle {
     }
 }
 
-/// Gives a worker back the credits of a claim that ended with less than it
-/// asked for. Dropped unanswered, because its partition has gone, it gives all
-/// of them back: a worker must not lose them with a partition.
-struct Report {
+/// Returns the unused credits of a claim to its worker when dropped. This also covers a partition that stops without
+/// responding.
+struct CreditRefund {
     dispatcher: DispatcherHandle,
     worker: WorkerKey,
     partition: Partition,
@@ -46,12 +49,12 @@ struct Report {
     got: u32,
 }
 
-impl Drop for Report {
+impl Drop for CreditRefund {
     fn drop(&mut self) {
         let left = self.asked.saturating_sub(self.got);
         if left > 0 {
             self.dispatcher.credit(self.worker, left);
-            // The head was wrong; the partition says it again.
+            // The head promised more than the claim got, so ask the partition for its current heads.
             self.dispatcher.tell(self.partition, PartitionMsg::Advertise);
         }
     }

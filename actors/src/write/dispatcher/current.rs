@@ -1,12 +1,12 @@
-//! Tracks the current dispatcher, which is replaced with each life of the node.
+//! Tracks the current dispatcher, which is replaced with each incarnation of the node.
 
 use super::DispatcherHandle;
 use tokio::sync::watch;
 
-/// The dispatcher of the node's present life.
+/// The dispatcher of the node's current incarnation.
 ///
-/// A new life has a new dispatcher; whoever stands open with the old one
-/// finds its sink closed, waits for the new one and opens again.
+/// When a dispatcher stops, it closes the task channels of its workers. They wait here for the next dispatcher, and
+/// register again.
 pub struct CurrentDispatcher {
     handle: watch::Sender<DispatcherHandle>,
 }
@@ -18,17 +18,17 @@ impl Default for CurrentDispatcher {
 }
 
 impl CurrentDispatcher {
-    /// The dispatcher of the present life.
+    /// Returns the current dispatcher.
     pub fn get(&self) -> DispatcherHandle {
         self.handle.borrow().clone()
     }
 
-    /// The dispatcher of the present life, and word of every later one.
+    /// Subscribes to the current dispatcher and its replacements.
     pub fn watch(&self) -> watch::Receiver<DispatcherHandle> {
         self.handle.subscribe()
     }
 
-    /// A new life.
+    /// Publishes the dispatcher of a new incarnation.
     pub fn set(&self, handle: DispatcherHandle) {
         self.handle.send_replace(handle);
     }

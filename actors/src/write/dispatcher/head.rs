@@ -3,7 +3,7 @@
 use leasehold_contract::CREDITS_MAX;
 use leasehold_core::record::band;
 
-/// The most ranks that a head names. One poll cannot take more.
+/// The most ranks that a head lists. One poll cannot take more.
 const RANKS_MAX: usize = CREDITS_MAX as usize;
 
 /// The demands of an execution on the worker that claims it, in ascending order.
@@ -14,7 +14,7 @@ pub(crate) enum Demand {
     Nothing,
     /// A worker that prefetches it must add the wait to its timeout.
     ExtendedTimeout,
-    /// It must start at its claim.
+    /// It needs a free slot, because it must start as soon as it is claimed.
     Slot,
 }
 
@@ -23,7 +23,7 @@ pub(crate) enum Demand {
 pub struct Head {
     /// The best rank and the number of executions of each priority, most urgent first.
     pub(crate) levels: Vec<(i64, usize)>,
-    /// The rank behind which the partition has yet to read. Lower priorities wait for that.
+    /// The rank after which the partition has not read the store yet. Lower priorities wait for that read.
     pub(crate) unread: Option<i64>,
     /// True if an execution may have a budget or a quota.
     pub(crate) has_limit: bool,
@@ -46,7 +46,7 @@ impl Head {
         }
     }
 
-    /// Sets the runs by the first ranks of some queues, each of which is in ascending order.
+    /// Sets `runs` from the lowest ranks of the queues, each of which must be in ascending order.
     pub(crate) fn name(&mut self, queues: impl Iterator<Item = impl Iterator<Item = i64>>) {
         let mut ranks: Vec<_> = queues.flat_map(|queue| queue.take(RANKS_MAX)).collect();
         ranks.sort_unstable();
@@ -54,7 +54,7 @@ impl Head {
         self.runs = ranks.chunk_by(i64::eq).map(|run| (run[0], run.len())).collect();
     }
 
-    /// Subtracts the first executions.
+    /// Subtracts the first `count` executions, and advances the best rank to the next run.
     pub(crate) fn take(&mut self, count: usize) {
         subtract(&mut self.levels, count);
         let Some(ended) = subtract(&mut self.runs, count) else { return };
@@ -79,7 +79,7 @@ impl Head {
         self.levels.iter().take_while(|(rank, _)| band(*rank) <= floor).map(|(_, count)| count).sum()
     }
 
-    /// Counts the executions up to and including a rank. Those behind the runs count with the last run.
+    /// Counts the executions up to and including a rank. Those that `runs` omits count as part of the last run.
     pub(crate) fn count_within(&self, horizon: i64) -> usize {
         if self.runs.last().is_none_or(|(rank, _)| *rank <= horizon) {
             return self.count();

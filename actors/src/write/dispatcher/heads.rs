@@ -16,17 +16,19 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The most entries that a node names to others.
+/// The most entries that a node advertises to its peers.
 const NEEDS_MAX: usize = 4096;
 
-/// The most priorities of one group that a node names to others. The answer to each claim names the next ones.
+/// The most priorities of one group that a node advertises. The response to each claim lists the next ones.
 const LEVELS_MAX: usize = 128;
 
+/// The heads of all partitions for one lane and one set of required capabilities.
 #[derive(Debug)]
 struct Group {
     shared: Arc<ReadyGroup>,
+    /// The best rank of each partition.
     ranked: BTreeSet<(i64, Partition)>,
-    /// The ranks behind which partitions have yet to read.
+    /// The rank after which each partition has not read the store yet.
     unread: BTreeSet<(i64, Partition)>,
     by_partition: BTreeMap<Partition, Head>,
     /// The number of its heads that have several priorities.
@@ -41,6 +43,7 @@ struct Group {
 }
 
 impl Group {
+    /// Gives this group the turn, and resets its count of missed turns.
     fn serve(&self, rank: i64, partition: Partition, most: usize) -> Turn {
         self.is_new.set(false);
         self.passed.set(0);
@@ -81,10 +84,10 @@ impl Group {
 
 /// Returns the last band that may be claimed before the groups are read further.
 fn read_until<'a>(groups: impl Iterator<Item = &'a Group>) -> i64 {
-    groups.filter_map(|slot| slot.unread.first()).map(|(rank, _)| band(*rank)).min().unwrap_or(i64::MAX)
+    groups.filter_map(|state| state.unread.first()).map(|(rank, _)| band(*rank)).min().unwrap_or(i64::MAX)
 }
 
-/// The best head of a lane for one worker.
+/// The best head of a lane for one worker: its rank, partition and group.
 type Entrant<'a> = (i64, Partition, &'a Group);
 
 /// The head whose turn it is.
@@ -115,11 +118,11 @@ pub struct Heads {
 }
 
 impl Heads {
-    /// Takes in what a partition says of a group.
+    /// Replaces a partition's head in a group. `None` or an empty head removes it.
     pub fn set(&mut self, partition: Partition, group: ReadyGroup, head: Option<Head>) {
         let Some(head) = head.filter(|head| !head.is_empty()) else { return self.took(partition, &group, None) };
         let groups = self.lanes.entry(group.lane_id.clone()).or_default();
-        let slot = groups.entry(group.requirements.clone()).or_insert_with(|| Group {
+        let state = groups.entry(group.requirements.clone()).or_insert_with(|| Group {
             shared: Arc::new(group),
             ranked: BTreeSet::new(),
             unread: BTreeSet::new(),
@@ -130,20 +133,22 @@ impl Heads {
             announced: Cell::new(i64::MAX),
             horizon: Cell::new(None),
         });
-        slot.take(partition);
-        slot.put(partition, head);
-        self.has_news |= slot.band() < slot.announced.get();
+
+        state.take(partition);
+        state.put(partition, head);
+        self.has_news |= state.band() < state.announced.get();
     }
 
-    /// Subtracts so many executions from a head, or drops it whole. The partition says later how it really stands.
+    /// Subtracts `taken` executions from a head, or removes the head for `None`. The result is an estimate until the
+    /// partition advertises again.
     pub fn took(&mut self, partition: Partition, group: &ReadyGroup, taken: Option<usize>) {
         let Some(groups) = self.lanes.get_mut(&group.lane_id) else { return };
-        if let Some(slot) = groups.get_mut(&group.requirements) {
-            if let Some((mut head, taken)) = slot.take(partition).zip(taken) {
+        if let Some(state) = groups.get_mut(&group.requirements) {
+            if let Some((mut head, taken)) = state.take(partition).zip(taken) {
                 head.take(taken);
-                slot.put(partition, head);
+                state.put(partition, head);
             }
-            if slot.by_partition.is_empty() {
+            if state.by_partition.is_empty() {
                 groups.remove(&group.requirements);
             }
         }
@@ -152,25 +157,25 @@ impl Heads {
         }
     }
 
-    /// Drops everything of a partition.
+    /// Removes all heads of a partition.
     pub fn forget(&mut self, partition: Partition) {
         for groups in self.lanes.values_mut() {
-            groups.retain(|_, slot| {
-                slot.take(partition);
-                !slot.by_partition.is_empty()
+            groups.retain(|_, state| {
+                state.take(partition);
+                !state.by_partition.is_empty()
             });
         }
         self.lanes.retain(|_, groups| !groups.is_empty());
     }
 
-    /// Iterates over the groups of a lane that a worker can do. Others never hide these.
+    /// Iterates over the groups of a lane whose requirements a worker meets.
     fn fitting<'a, 'o>(
         &'a self,
         lane: &LaneId,
         offered: &'o CapabilitySet,
     ) -> impl Iterator<Item = &'a Group> + use<'a, 'o> {
         let groups = self.lanes.get(lane).into_iter().flat_map(BTreeMap::values);
-        groups.filter(move |slot| slot.shared.requirements.is_subset_of(offered))
+        groups.filter(move |state| state.shared.requirements.is_subset_of(offered))
     }
 
     /// Returns the last band of a lane that a worker may get before the lane is read further.
@@ -181,7 +186,7 @@ impl Heads {
     /// Returns the best head of a lane that a worker can do, unless more urgent work may be unread.
     fn entrant(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<Entrant<'_>> {
         self.fitting(lane, offered)
-            .filter_map(|slot| slot.ranked.first().map(|(rank, partition)| (*rank, *partition, slot)))
+            .filter_map(|state| state.ranked.first().map(|(rank, partition)| (*rank, *partition, state)))
             .min_by_key(|(rank, partition, _)| (*rank, *partition))
             .filter(|(rank, ..)| band(*rank) <= self.read_until(lane, offered))
     }
@@ -192,9 +197,9 @@ impl Heads {
     /// So does a less urgent lane, whose tasks would never reach the front of the worker's queue.
     pub(crate) fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet, allows: Demand) -> Option<i64> {
         let best = band(self.best(lanes, offered)?.0);
-        let may_wait = |(rank, partition, slot): Entrant<'_>| {
-            let head = slot.by_partition.get(&partition);
-            let passes_unread = slot.unread.first().is_some_and(|(unread, _)| *unread < rank);
+        let may_wait = |(rank, partition, state): Entrant<'_>| {
+            let head = state.by_partition.get(&partition);
+            let passes_unread = state.unread.first().is_some_and(|(unread, _)| *unread < rank);
             band(rank) == best
                 && !passes_unread
                 && head.is_some_and(|head| head.demand <= allows && head.count_prefetchable() > 0)
@@ -204,13 +209,13 @@ impl Heads {
 
     /// Returns true unless a worker's backlog is known to have less urgent work than this band.
     pub fn ends_with(&self, lanes: &[LaneId], offered: &CapabilitySet, last: i64) -> bool {
-        lanes.iter().flat_map(|lane| self.fitting(lane, offered)).all(|slot| slot.ends_with(last))
+        lanes.iter().flat_map(|lane| self.fitting(lane, offered)).all(|state| state.ends_with(last))
     }
 
     /// Returns true if a worker's backlog has more than `count` executions up to and including a band.
     pub fn has_more_than(&self, count: usize, lanes: &[LaneId], offered: &CapabilitySet, last: i64) -> bool {
         let groups = lanes.iter().flat_map(|lane| self.fitting(lane, offered));
-        let mut heads = groups.flat_map(|slot| slot.in_order().take_while(|(rank, _)| band(*rank) <= last));
+        let mut heads = groups.flat_map(|state| state.in_order().take_while(|(rank, _)| band(*rank) <= last));
         heads.try_fold(count, |left, (_, head)| left.checked_sub(head.count_until(last))).is_none()
     }
 
@@ -223,17 +228,19 @@ impl Heads {
                 .entrant(lane, offered)
                 .map(|(rank, partition, group)| group.serve(rank, partition, usize::MAX));
         }
+
         let entrants = || lanes.iter().filter_map(|lane| self.entrant(lane, offered));
         let best = entrants().map(|(rank, ..)| rank).min()?;
         let is_urgent = |rank: i64| band(rank) == band(best);
         let (rank, partition, group) = entrants()
-            .filter(|(rank, _, slot)| is_urgent(*rank) || slot.passed.get() >= URGENT_TURNS)
-            .min_by_key(|(rank, partition, slot)| (Reverse(slot.passed.get()), *rank, *partition))?;
+            .filter(|(rank, _, state)| is_urgent(*rank) || state.passed.get() >= URGENT_TURNS)
+            .min_by_key(|(rank, partition, state)| (Reverse(state.passed.get()), *rank, *partition))?;
+
         group.is_new.set(false);
         let mut most = usize::MAX;
-        for (rank, _, slot) in entrants() {
-            slot.passed.set(slot.passed.get().saturating_add(1));
-            if is_urgent(rank) && slot.is_new.get() {
+        for (rank, _, state) in entrants() {
+            state.passed.set(state.passed.get().saturating_add(1));
+            if is_urgent(rank) && state.is_new.get() {
                 // A batch must not take all slots before each lane has had one.
                 most = 1;
             }
@@ -241,20 +248,26 @@ impl Heads {
         Some(group.serve(rank, partition, most))
     }
 
-    /// Lets a worker's lanes miss a turn that goes to another node. Returns false if one of them is owed this turn.
+    /// Records that a worker's local lanes lose a turn to another node. Returns false, and records nothing, if one of
+    /// them has already missed [`URGENT_TURNS`].
     pub fn miss_turn(&self, lanes: &[LaneId], offered: &CapabilitySet) -> bool {
-        let missed = || lanes.iter().filter_map(|lane| self.entrant(lane, offered)).map(|(.., slot)| &slot.passed);
-        let is_owed = missed().any(|passed| passed.get() >= URGENT_TURNS);
-        missed().filter(|_| !is_owed).for_each(|passed| passed.set(passed.get() + 1));
-        !is_owed
+        let missed = || lanes.iter().filter_map(|lane| self.entrant(lane, offered)).map(|(.., state)| &state.passed);
+        if missed().any(|passed| passed.get() >= URGENT_TURNS) {
+            return false;
+        }
+
+        for passed in missed() {
+            passed.set(passed.get() + 1);
+        }
+        true
     }
 
-    /// Returns the best band that a worker could get beside the head of a turn.
+    /// Returns the best band that a worker could get from any other head than the turn's, or from unread work.
     pub fn rival(&self, turn: &Turn, lanes: &[LaneId], offered: &CapabilitySet) -> i64 {
-        let best = |slot: &Group| {
-            let is_own = Arc::ptr_eq(&slot.shared, &turn.group);
-            let other = slot.ranked.iter().find(|(_, partition)| !is_own || *partition != turn.partition);
-            other.into_iter().chain(slot.unread.first()).map(|(rank, _)| band(*rank)).min()
+        let best = |state: &Group| {
+            let is_own = Arc::ptr_eq(&state.shared, &turn.group);
+            let other = state.ranked.iter().find(|(_, partition)| !is_own || *partition != turn.partition);
+            other.into_iter().chain(state.unread.first()).map(|(rank, _)| band(*rank)).min()
         };
         lanes.iter().flat_map(|lane| self.fitting(lane, offered)).filter_map(best).min().unwrap_or(i64::MAX)
     }
@@ -270,25 +283,27 @@ impl Heads {
 
     /// Iterates over the heads of a group.
     pub fn of_group(&self, group: &ReadyGroup) -> impl Iterator<Item = (&Partition, &Head)> {
-        self.group(group).into_iter().flat_map(|slot| &slot.by_partition)
+        self.group(group).into_iter().flat_map(|state| &state.by_partition)
     }
 
     /// Returns the lowest rank of a group in the band of `near`.
     pub fn lowest(&self, group: &ReadyGroup, near: i64) -> Option<i64> {
-        let (slot, from) = (self.group(group)?, (last_of_band(near) - RANK_PER_PRIORITY + 1, Partition::flow(0)));
-        let firsts = [&slot.ranked, &slot.unread].into_iter().filter_map(|ranks| ranks.range(from..).next());
+        let state = self.group(group)?;
+        let from = (last_of_band(near) - RANK_PER_PRIORITY + 1, Partition::flow(0));
+        let firsts = [&state.ranked, &state.unread].into_iter().filter_map(|ranks| ranks.range(from..).next());
         firsts.map(|(rank, _)| *rank).min().filter(|rank| band(*rank) == band(near))
     }
 
-    /// Subtracts the lowest ranks of a turn's queue, wherever they lie, and counts them by partition.
+    /// Subtracts up to `most` of the lowest ranks in a turn's group and band, and counts them by partition.
     pub fn take_lowest(&mut self, turn: &Turn, offered: &CapabilitySet, most: u32) -> Vec<Portion> {
         let mut portions: Vec<Portion> = Vec::new();
         for _ in 0..most {
-            let Some((rank, partition, slot)) = self.entrant(&turn.group.lane_id, offered) else { break };
-            if band(rank) != band(turn.rank) || slot.shared != turn.group {
+            let Some((rank, partition, state)) = self.entrant(&turn.group.lane_id, offered) else { break };
+            if band(rank) != band(turn.rank) || state.shared != turn.group {
                 break;
             }
-            let has_limit = slot.by_partition.get(&partition).is_some_and(|head| head.has_limit);
+
+            let has_limit = state.by_partition.get(&partition).is_some_and(|head| head.has_limit);
             match portions.iter_mut().find(|portion| portion.partition == partition) {
                 Some(portion) => portion.count += 1,
                 None => portions.push(Portion { partition, rank, count: 1, has_limit }),
@@ -301,9 +316,9 @@ impl Heads {
     /// Lists the queues of a lane whose head ranks after `rank`, in ascending order.
     pub fn queues(&self, lane: &LaneId, rank: i64) -> Vec<(Arc<ReadyGroup>, Partition)> {
         let mut queues = Vec::new();
-        for slot in self.lanes.get(lane).into_iter().flat_map(BTreeMap::values) {
-            let later = slot.by_partition.iter().filter(|(_, head)| head.rank() > Some(rank));
-            queues.extend(later.map(|(partition, _)| (slot.shared.clone(), *partition)));
+        for state in self.lanes.get(lane).into_iter().flat_map(BTreeMap::values) {
+            let later = state.by_partition.iter().filter(|(_, head)| head.rank() > Some(rank));
+            queues.extend(later.map(|(partition, _)| (state.shared.clone(), *partition)));
         }
         queues
     }
@@ -315,9 +330,16 @@ impl Heads {
 
     /// Returns true if a group has appeared or become more urgent since the last call, and still has that work.
     pub fn announce(&mut self) -> bool {
-        let groups = self.lanes.values().flat_map(BTreeMap::values);
-        std::mem::take(&mut self.has_news)
-            && groups.fold(false, |any, slot| any | (slot.band() < slot.announced.replace(slot.band())))
+        if !std::mem::take(&mut self.has_news) {
+            return false;
+        }
+
+        let mut is_more_urgent = false;
+        for group in self.lanes.values().flat_map(BTreeMap::values) {
+            let previous = group.announced.replace(group.band());
+            is_more_urgent |= group.band() < previous;
+        }
+        is_more_urgent
     }
 
     /// Lists each group's work by priority. The first priority of every group goes before the second of any.
@@ -325,21 +347,24 @@ impl Heads {
         let mut needs = Vec::new();
         for groups in self.lanes.values() {
             let floor = read_until(groups.values());
-            for slot in groups.values() {
-                slot.announced.set(slot.announced.get().max(slot.band()));
+            for state in groups.values() {
+                state.announced.set(state.announced.get().max(state.band()));
+
                 let mut all = Head::default();
-                for head in slot.by_partition.values() {
+                for head in state.by_partition.values() {
                     all.has_limit |= head.has_limit;
                     head.levels.iter().for_each(|(rank, count)| all.add(*rank, *count));
                     all.levels.truncate(LEVELS_MAX);
                 }
+
                 let need = |(rank, count): (i64, usize)| {
-                    let ReadyGroup { lane_id, requirements } = (*slot.shared).clone();
+                    let ReadyGroup { lane_id, requirements } = (*state.shared).clone();
                     Need { lane_id, requirements, rank, count: count as u32, has_limit: all.has_limit }
                 };
                 needs.extend(all.levels.iter().copied().filter(|(rank, _)| band(*rank) <= floor).map(need).enumerate());
             }
         }
+
         needs.sort_by_key(|(level, need)| (*level, need.rank));
         needs.into_iter().map(|(_, need)| need).take(NEEDS_MAX).collect()
     }

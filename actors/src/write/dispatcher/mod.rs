@@ -6,12 +6,15 @@
 //! as *credits*. Both write directly to a shared board. The actor sends a claim to the partition with the
 //! best head. That partition sends the tasks to the worker once the claim is durable.
 //!
-//! A head counts its executions by priority. A claim has a *floor*: it takes no priority below that of other known work.
-//! It also has a *horizon*: it takes only executions that are among the oldest of their lane.
+//! A *group* is a lane with a set of required capabilities. Its executions are ordered by *rank*, lowest first. A
+//! *band* is the range of ranks of one priority, so a lower band is more urgent.
 //!
-//! A worker may have no slot for its last credits, its *prefetch*. Those are spent after the slots of all workers, only
-//! on the highest priority of a backlog at this node, and only while the next head of each of its lanes may wait.
-//! They pass no other work.
+//! A head counts one partition's executions in a group, by priority. A claim has a *floor*: it takes no priority below
+//! that of other known work. It also has a *horizon*: it takes only executions that are among the oldest of their lane.
+//!
+//! A worker may offer more credits than it has free slots, to *prefetch* tasks. Those credits are spent after the slots
+//! of all workers, only on the highest priority of a local backlog, and only while the next head of each of the
+//! worker's lanes allows prefetching. A prefetch never overtakes other work.
 //!
 //! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
 //! A committer waits for the claims of a small worker. One commit can thus end an execution and claim the next.
@@ -25,7 +28,7 @@
 //!
 //! A claim that gets fewer tasks, or is dropped, returns the unused credits. Heads are absolute values and
 //! are sent again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is
-//! cleared and the node's life ends.
+//! cleared and the node's incarnation ends.
 
 mod away;
 mod board;
@@ -67,7 +70,7 @@ use tokio::sync::mpsc;
 /// A worker as the dispatcher sees it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct WorkerSpec {
-    /// From which lanes.
+    /// The lanes that the worker serves.
     pub lanes: Vec<LaneId>,
     /// The logical worker.
     pub worker_id: WorkerId,
@@ -79,7 +82,7 @@ pub struct WorkerSpec {
     pub capabilities: CapabilitySet,
     /// Duration of each lease.
     pub lease_ttl_ms: u64,
-    /// The request this answers, for one that polls.
+    /// The id of the poll request, if the worker polls.
     pub request_id: Option<RequestId>,
 }
 
@@ -109,7 +112,7 @@ impl WorkerSpec {
     }
 }
 
-/// Names a worker while it is known.
+/// Identifies a worker while it is registered on the board.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkerKey(u64);
 
@@ -120,9 +123,8 @@ impl WorkerKey {
 
 /// The message that makes the dispatcher match the board.
 ///
-/// Whoever changes the board says so at most once until it is done. What is
-/// written meanwhile is taken in: sixteen credits that arrive together make one
-/// claim of sixteen.
+/// At most one is queued at a time, and it covers all changes made until it is handled. Sixteen credits that arrive
+/// together therefore become one claim of sixteen.
 pub struct Gathered;
 
 /// A shared handle to the dispatcher.
@@ -156,25 +158,25 @@ impl DispatcherHandle {
         Self::gathering(routes, claim_batch, Gather::default())
     }
 
-    /// The same for a dispatcher whose claims the committers wait for.
+    /// Like [`Self::new`], but committers can wait for the dispatcher's claims through `gather`.
     pub(crate) fn gathering(routes: Arc<Routes>, claim_batch: u32, gather: Gather) -> Self {
         let matching = Matching { routes, claim_batch: claim_batch.max(1) };
         Self { inner: Arc::new(Inner { matching: matching.into(), gather, ..Inner::default() }) }
     }
 
-    /// Connects the handle to its actor; the first one stays.
+    /// Connects the handle to its actor. Only the first call has an effect.
     fn connect(&self, actor: ActorRef<Gathered>) {
         drop(self.inner.actor.set(actor));
     }
 
-    /// Has the lanes of every worker that comes read through this router; the first one stays.
+    /// Sets the router that asks partitions to read the lanes of each new worker. Only the first call has an effect.
     pub(crate) fn read_lanes_by(&self, router: Router) {
         drop(self.inner.router.set(router));
     }
 
     fn board(&self) -> MutexGuard<'_, Board> {
         self.inner.board.lock().unwrap_or_else(|poisoned| {
-            // Half a match is worth nothing; the next life begins with none.
+            // A panic may have left the board inconsistent. The next incarnation starts with an empty one.
             if let Some(actor) = self.inner.actor.get() {
                 actor.stop(Some("matching panicked".to_owned()));
             }
@@ -182,18 +184,19 @@ impl DispatcherHandle {
         })
     }
 
-    /// Changes the board, and has matched what can be.
+    /// Changes the board, and queues a matching pass if there are both credits and work.
     fn change(&self, change: impl FnOnce(&mut Board)) {
         self.change_for(WorkerKey::NONE, change);
     }
 
-    /// The same for a change of a worker's credits. The next commit waits for the claims of a small worker.
+    /// Like [`Self::change`], for a worker's credits. The next commit waits for the claims of a worker with few slots.
     fn change_for(&self, worker: WorkerKey, change: impl FnOnce(&mut Board)) {
         let mut board = self.board();
         change(&mut board);
         if !board.match_queued && !board.is_open() {
             return board.announce();
         }
+
         if board.round.is_none() {
             board.round = board.size(worker).and_then(|size| self.inner.gather.begin(size));
         }
@@ -201,7 +204,8 @@ impl DispatcherHandle {
             return;
         }
         drop(board);
-        // A dispatcher that is gone is replaced with its node's whole life.
+
+        // No retry is needed: if the dispatcher has stopped, the node starts a new incarnation.
         if self.inner.actor.get().is_none_or(|actor| actor.cast(Gathered).is_err()) {
             tracing::debug!("the dispatcher is gone");
         }
@@ -214,7 +218,7 @@ impl DispatcherHandle {
         board.has_timeouts_on_call = env.format.in_force() >= Format::SEVEN;
     }
 
-    /// Matches what has gathered.
+    /// Runs a matching pass. `queued` is true for the pass that the actor runs in response to [`Gathered`].
     fn match_all(&self, queued: bool) -> Vec<Match> {
         let Some(matching) = self.inner.matching.get() else { return Vec::new() };
         let mut board = self.board();
@@ -226,15 +230,16 @@ impl DispatcherHandle {
         matches
     }
 
-    /// A partition has, or no longer has, work of some groups.
+    /// Updates the ready work that a partition has in these groups.
     pub fn offer(&self, partition: Partition, heads: Vec<(ReadyGroup, Option<Head>)>) {
         if !heads.is_empty() {
             self.change(|board| set(board, partition, heads));
         }
     }
 
-    /// The same, matched at once where somebody takes work of these lanes; what
-    /// the partition itself is to claim comes back.
+    /// Like [`Self::offer`], but matches immediately if a worker of these lanes has credits.
+    ///
+    /// Returns the calling partition's own claims, so that it can include them in its next commit.
     pub fn offer_now(
         &self,
         partition: Partition,
@@ -248,24 +253,25 @@ impl DispatcherHandle {
             return Vec::new();
         }
         drop(board);
+
         let (own, others): (Vec<_>, Vec<_>) =
             self.match_all(false).into_iter().partition(|found| found.partition == partition);
         self.ask(others);
         own.into_iter().map(|found| self.claim(found)).collect()
     }
 
-    /// A partition is no longer here.
+    /// Removes the work of a partition that this node no longer serves.
     pub fn gone(&self, partition: Partition) {
         // Lower priorities may have waited for its scan.
         self.change(|board| board.forget(partition));
     }
 
-    /// A worker comes; tasks arrive on `sink`.
+    /// Registers a worker, which receives its tasks on `sink`.
     pub fn open(&self, spec: WorkerSpec, sink: mpsc::Sender<Vec<Assignment>>, credits: u32) -> WorkerKey {
         self.open_within(None, spec, sink, credits, 0)
     }
 
-    /// The same for a poll, which leaves the board when its room is closed.
+    /// Like [`Self::open`], with a prefetch and a limit on the response. A poll is removed when its `room` is closed.
     pub(crate) fn open_within(
         &self,
         room: Option<PollRoom>,
@@ -277,6 +283,7 @@ impl DispatcherHandle {
         if let Some(router) = self.inner.router.get() {
             router.read_lanes(&spec.lanes);
         }
+
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
         self.change_for(key, |board| {
             self.update_settings(board);
@@ -286,18 +293,17 @@ impl DispatcherHandle {
         key
     }
 
-    /// A worker can take more.
+    /// Adds credits to a worker.
     pub fn credit(&self, worker: WorkerKey, credits: u32) {
         self.change_for(worker, |board| board.credit(worker, credits));
     }
 
-    /// The same for a worker that has no slot for its last `prefetch` credits. They rest unless they are wanted.
+    /// Adds credits to a worker that has no slot for its last `prefetch` credits. Those are spent only if `is_wanted`.
     pub(crate) fn credit_ahead(&self, worker: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
         self.change_for(worker, |board| board.credit_ahead(worker, credits, prefetch, is_wanted));
     }
 
-    /// A worker leaves; tasks already claimed for it are given back when its
-    /// sink is closed.
+    /// Removes a worker. Tasks already claimed for it are released if its sink is closed.
     pub fn close(&self, worker: WorkerKey) {
         self.withdraw(worker);
     }
@@ -319,9 +325,11 @@ impl DispatcherHandle {
 
     /// Returns the best rank that a worker can get in a lane, and its partition if this node has it.
     pub(crate) fn best(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<(i64, Option<Partition>)> {
-        let (board, lanes) = (self.board(), std::slice::from_ref(lane));
+        let board = self.board();
+        let lanes = std::slice::from_ref(lane);
         let away = board.away.as_ref().and_then(|away| away.rank(lanes, offered, None)).map(|rank| (rank, None));
-        board.heads.best(lanes, offered).map(|(rank, partition)| (rank, Some(partition))).into_iter().chain(away).min()
+        let local = board.heads.best(lanes, offered).map(|(rank, partition)| (rank, Some(partition)));
+        local.into_iter().chain(away).min()
     }
 
     /// Lets a partition take and count the rounds of fair lanes.
@@ -330,7 +338,7 @@ impl DispatcherHandle {
         work(&mut Rounds { lanes: &mut board.fair, heads: &board.heads, away: board.away.as_ref(), partition });
     }
 
-    /// Stops counting the rounds of a partition that is loaded anew.
+    /// Stops counting the rounds of a partition that is reloading.
     pub(crate) fn forget_rounds(&self, partition: Partition) {
         self.board().fair.forget(partition);
     }
@@ -342,7 +350,8 @@ impl DispatcherHandle {
 
     /// Has all partitions set aside the work of a quota key that keeps refusing claims.
     pub(crate) fn refused(&self, full: FullKey) {
-        let (partitions, full) = (self.board().refused(&full), Arc::new(full));
+        let partitions = self.board().refused(&full);
+        let full = Arc::new(full);
         for partition in partitions {
             self.tell(partition, PartitionMsg::SetAside(full.clone()));
         }
@@ -365,7 +374,7 @@ impl DispatcherHandle {
         Needs { serial: away.serial, groups: board.heads.needs() }
     }
 
-    /// Takes in the ready work of another node. `is_far` is true if that node is in another zone.
+    /// Records the ready work of another node. `is_far` is true if that node is in another zone.
     pub(crate) fn set_needs(&self, node: NodeId, needs: Needs, is_far: bool) {
         self.change(|board| {
             if let Some(away) = &mut board.away {
@@ -374,7 +383,7 @@ impl DispatcherHandle {
         });
     }
 
-    /// Sends no more claims to a node until it names work again.
+    /// Stops sending claims to a node until it advertises work again.
     pub(crate) fn forget_needs(&self, node: NodeId) {
         if let Some(away) = &mut self.board().away {
             away.needs.remove(&node);
@@ -394,15 +403,17 @@ impl DispatcherHandle {
         let mut board = self.board();
         self.update_settings(&mut board);
         let mut matches = board.match_all(matching.claim_batch);
+
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
         board.open(key, Box::new(spec), sink, credits, Some(room));
-        // A guest cannot wait for room, so its first claim needs none.
+        // A remote worker cannot wait on this board, so its first claim ignores the limit on claims in flight.
         while let Some(found) = board.match_guest(key, floors, matching.claim_batch) {
             matches.extend(found);
             if !board.has_room() {
                 break;
             }
         }
+
         board.close(key);
         drop(board);
         self.ask(matches);
@@ -436,10 +447,10 @@ fn set(board: &mut Board, partition: Partition, heads: Vec<(ReadyGroup, Option<H
     }
 }
 
-/// The actor.
+/// The actor that runs the queued matching passes.
 pub struct DispatcherActor;
 
-/// The board while the actor lives.
+/// The actor's state. Dropping it clears the board, however the actor stops.
 pub struct Served(DispatcherHandle);
 
 impl Drop for Served {
@@ -468,9 +479,8 @@ impl Actor for DispatcherActor {
         Gathered: Self::Msg,
         Served(handle): &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        // Whoever can run now says first what it has: what ends with one commit
-        // frees many slots, and one claim of sixteen costs the store half of
-        // sixteen claims.
+        // Let other runnable tasks add their credits first. One commit often frees many slots, and one large claim
+        // costs the store less than many small ones.
         tokio::task::yield_now().await;
         let matches = handle.match_all(true);
         handle.ask(matches);

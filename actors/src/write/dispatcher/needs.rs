@@ -1,4 +1,4 @@
-//! Defines the form in which a node names its ready work to other nodes.
+//! Defines the messages in which a node advertises its ready work to other nodes.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -17,7 +17,7 @@ pub(crate) struct Need {
     pub has_limit: bool,
 }
 
-/// For each lane, the best band that the sender of a claim knows of elsewhere. The claim takes no later one.
+/// For each lane, the best band that the sender of a claim knows of elsewhere. The claim takes no lower priority.
 pub(crate) type Floors = Vec<(LaneId, i64)>;
 
 /// All needs of a node. The list with the higher serial is newer.

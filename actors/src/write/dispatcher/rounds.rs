@@ -1,9 +1,10 @@
 //! Numbers the rounds of fair lanes, over all partitions of a node.
 //!
-//! Each key puts as many executions into a round as it has weight, and claims take the lowest rounds. A flood thus
-//! fills rounds far ahead, while a newcomer enters the round after the *present* one.
+//! Each fair key puts as many executions into a round as its weight, and claims take the lowest rounds first. A key
+//! with a large backlog thus fills rounds far ahead, while a new key enters the round after the *present* one, which is
+//! the round being claimed.
 //!
-//! Only the rounds are stored. A key is known for as long as work waits that got its round here.
+//! Only each execution's round is stored. A key stays in memory while it has waiting work that got its round here.
 
 use super::away::Away;
 use super::heads::Heads;
@@ -24,8 +25,9 @@ type KeyId = (Arc<str>, bool);
 
 #[derive(Default)]
 struct Key {
-    /// Its last round, and the number of its executions in that.
+    /// The key's last round, and the number of its executions in that round.
     last: (i64, u32),
+    /// The number of the key's waiting executions in each partition.
     waiting: BTreeMap<Partition, u64>,
 }
 
@@ -90,20 +92,21 @@ pub(crate) struct Rounds<'a> {
 }
 
 impl Rounds<'_> {
-    /// Takes in the settings of a lane, unless newer ones are known.
+    /// Records the settings of a lane, unless newer ones are known.
     pub fn configure(&mut self, shares: Arc<LaneShares>) {
         if self.lanes.shares.get(&shares.lane_id).is_none_or(|known| known.version < shares.version) {
             self.lanes.shares.insert(shares.lane_id.clone(), shares);
         }
     }
 
-    /// Takes in the first stored execution of one of the partition's queues.
+    /// Accounts for a stored backlog, given the first execution of one of the partition's queues.
     pub fn inherit(&mut self, execution: &Execution, round: FairRound) {
         let queue = self.open(execution, round);
-        (queue.present, queue.has_backlog) = (queue.present.min(round.number), true);
+        queue.present = queue.present.min(round.number);
+        queue.has_backlog = true;
     }
 
-    /// Returns the queue of a round. An unknown one begins there.
+    /// Returns an execution's queue. A new queue starts at `round`.
     fn open(&mut self, execution: &Execution, round: FairRound) -> &mut Queue {
         let first = || Queue { present: round.number, ..Queue::default() };
         self.lanes.queues.entry(queue_id(execution, round)).or_insert_with(first)
@@ -114,25 +117,29 @@ impl Rounds<'_> {
         self.lanes.queues.get(&queue_id(execution, round)).is_some_and(|queue| round.number < queue.present)
     }
 
-    /// Returns the present of a queue. An empty one joins the other nodes, or else its lane, or else the clock.
+    /// Returns the present round of a queue. An empty queue takes it from other nodes, or else from the most recently
+    /// claimed queue of the same lane and priority, or else from the clock.
     fn present(&self, id: &QueueId, now: TimestampMs) -> i64 {
         let is_offered = || lowest(id, now.0, |group, near| self.heads.lowest(group, near)).is_some();
         if let Some(queue) = self.lanes.queues.get(id).filter(|queue| !queue.keys.is_empty() || is_offered()) {
             return queue.present;
         }
+
         let from_lane = self.lanes.queues.range((id.0.clone(), id.1, CapabilitySet::EMPTY)..);
         let siblings = from_lane.take_while(|(other, _)| (&other.0, other.1) == (&id.0, id.1));
         let last_claimed = siblings.map(|(_, queue)| (queue.claim, queue.present)).max().map(|(_, present)| present);
         lowest(id, now.0, |group, near| self.away?.lowest(group, near)).or(last_claimed).unwrap_or(now.0)
     }
 
-    /// Returns the number of the first round after the present in which an execution's key has room, and takes that.
+    /// Reserves a position in the first round after the present one in which the key has room. Returns that round.
     pub fn take(&mut self, execution: &Execution, round: FairRound, now: TimestampMs) -> i64 {
-        let (id, key) = (queue_id(execution, round), key_id(execution, round));
+        let id = queue_id(execution, round);
+        let key = key_id(execution, round);
         let weight = self.lanes.shares.get(&id.0).and_then(|shares| shares.fairness.weights.get(&*key.0).copied());
         let present = self.present(&id, now);
         let queue = self.lanes.queues.entry(id).or_default();
         queue.present = present;
+
         let key = queue.keys.entry(key).or_default();
         key.last = match key.last {
             (last, _) if last <= present => (present + 1, 1),
@@ -154,15 +161,20 @@ impl Rounds<'_> {
     pub fn advance(&mut self, execution: &Execution, round: FairRound, is_counted: bool) {
         let offered = lowest(&queue_id(execution, round), round.number, |group, near| self.heads.lowest(group, near));
         self.lanes.claims += 1;
-        let (claim, queue) = (self.lanes.claims, self.open(execution, round));
-        (queue.claim, queue.present) = (claim, offered.map_or(round.number, |offered| offered.min(round.number)));
+
+        let claim = self.lanes.claims;
+        let queue = self.open(execution, round);
+        queue.claim = claim;
+        queue.present = offered.map_or(round.number, |offered| offered.min(round.number));
         queue.has_backlog = !is_counted || queue.has_backlog && offered.is_some();
     }
 
-    /// Stops counting an execution. A key without work is forgotten, so rest earns nothing.
+    /// Stops counting an execution. A key without work is forgotten, so it cannot save up turns while idle.
     pub fn leave(&mut self, execution: &Execution, round: FairRound) {
-        let (id, key) = (queue_id(execution, round), key_id(execution, round));
+        let id = queue_id(execution, round);
+        let key = key_id(execution, round);
         let Some(queue) = self.lanes.queues.get_mut(&id) else { return };
+
         if let Some(Key { waiting, .. }) = queue.keys.get_mut(&key) {
             let left = waiting.remove(&self.partition).filter(|count| *count > 1);
             waiting.extend(left.map(|count| (self.partition, count - 1)));
@@ -170,6 +182,7 @@ impl Rounds<'_> {
                 queue.keys.remove(&key);
             }
         }
+
         if queue.keys.is_empty() && !queue.has_backlog {
             self.lanes.queues.remove(&id);
         }

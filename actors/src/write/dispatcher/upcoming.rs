@@ -9,7 +9,7 @@ use std::sync::Arc;
 const UPCOMING: usize = 8;
 
 impl DispatcherHandle {
-    /// Tells the partitions with the best heads of a group, whose executions have about so many bytes each.
+    /// Notifies the partitions with the best heads of a group. `bytes` is the approximate size of one execution.
     pub(crate) fn announce_upcoming(&self, group: ReadyGroup, bytes: usize) {
         let mut heads: Vec<_> = self
             .board()

@@ -1,4 +1,4 @@
-//! Turns rows into records and entries of pages. Each function names the columns that its statement must select.
+//! Parses SQL rows into records and page entries. Each function lists the columns that its query must select.
 //!
 //! Those that decode a record are generic, so that the large decoders are compiled with the stores and not here.
 

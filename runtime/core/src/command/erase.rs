@@ -16,12 +16,12 @@ use crate::view::View;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Takes one step of an erasure, and answers with its stage afterwards.
+/// Runs one step of an erasure, and returns the resulting stage.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Erase {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// Its creation. An id that was created again has another.
+    /// Its creation time, which distinguishes it from a later execution with the same id.
     pub created_at: TimestampMs,
     /// The step.
     pub part: ErasePart,
@@ -34,7 +34,7 @@ pub enum ErasePart {
     Look,
     /// Marks the execution, blanks its record and deletes its blobs.
     Begin,
-    /// Blanks or deletes further records. A stand-in serves for a large one.
+    /// Blanks or deletes further records. A large record is passed as a placeholder.
     Records(Vec<Record>),
     /// Notes that nothing is left.
     Finish,
@@ -86,7 +86,8 @@ fn begin(view: &mut View<'_>, mut next: Execution) -> Result<(), EngineError> {
     if next.has_waits() {
         blank_stored(view, next.id, &WaitKey::Waits(execution).into())?;
     }
-    // A hold that is kept for a replay has a reason.
+
+    // A hold that is kept for a replay includes a reason, which must be erased too.
     standing::write(view, &mut next, None)?;
     next.blank();
     Arc::make_mut(&mut next.tags).insert(ERASED_TAG.0.to_owned(), ERASED_TAG.1.to_owned());
@@ -113,9 +114,11 @@ impl Step for Erase {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<EraseStage, Halt> {
-        let (view, id) = (&mut view.view, self.execution_id);
+        let view = &mut view.view;
+        let id = self.execution_id;
         let found = view.execution(id).ok().filter(|found| found.spec.created_at == self.created_at);
         let Some(execution) = found else { return Ok(EraseStage::Absent) };
+
         Ok(match (&self.part, stage_of(view, &execution)?) {
             (ErasePart::Begin, EraseStage::Ready) => {
                 begin(view, Arc::unwrap_or_clone(execution))?;

@@ -1,9 +1,8 @@
-//! Commands: one per operation, each a pure decision over the records it
-//! names.
+//! Defines the engine's commands. Each is a pure function from stored records to changes and an outcome.
 //!
-//! [`decide`] is the only door. A command reads and stages through a
-//! [`View`], may refuse with a [`Rejection`], and never awaits, reads a clock
-//! or draws a number.
+//! Every command runs through [`decide`] or one of its variants. A command reads records and stages changes through a
+//! [`View`], and may fail with a [`Rejection`]. It never awaits, reads a clock or generates a random number. If it
+//! needs a record that is not in memory, the caller loads that record and runs the command again.
 
 mod admit;
 mod age;
@@ -228,7 +227,7 @@ use rule::{Decide, Yields};
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
 use step::Step;
 
-// A row has the arguments, the outcome, the operation, and the first format whose programs know the command.
+// Each row lists the command, its outcome, its operation's name, and the first store format that supports it.
 commands! {
     executions {
         CreateExecution => CreateOutcome, "create_execution", THREE;
@@ -382,7 +381,7 @@ impl Command {
         self.row().name
     }
 
-    /// Returns the bound that it counts against. A worker's cancellation is the operation `cancel`.
+    /// Returns the class of permits that the command needs. A worker's cancellation counts as the operation `cancel`.
     pub fn class(&self) -> Class {
         match self {
             Self::CancelExecution(args) if args.source.is_worker() => const { named("cancel").class },
@@ -404,7 +403,7 @@ impl Command {
         self.carried().row().mints
     }
 
-    /// Returns the command of a timer or an intent that it carries, or else itself.
+    /// Returns the command inside a [`RunDeferred`], or else the command itself.
     const fn carried(&self) -> &Self {
         match self {
             Self::RunDeferred(run) => &run.command,
@@ -415,10 +414,8 @@ impl Command {
 
 /// Decides a command over the records in `source`, for a store of the newest format.
 ///
-/// A refusal discards what the command staged, unless its rule keeps it. What
-/// the command changes takes along what rests on it: an execution that ends
-/// closes what it waits for and resolves what waits for it, and one that moves
-/// moves the counts of its flow.
+/// A rejection discards the staged changes, unless it asks to keep them. The decision includes the consequences of the
+/// changes. For example, an execution that ends also closes its waits and updates the counts of its flow.
 pub fn decide(command: &Command, source: &dyn Source, context: &Context) -> Verdict {
     decide_within(command, source, context, Limits::DEFAULT)
 }
@@ -441,8 +438,10 @@ pub fn decide_in(format: Format, command: &Command, source: &dyn Source, context
 
 /// Runs the rule of a command, and stages what follows from its changes.
 fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
-    let (context, result) = (on.context, command.rule(&mut view, on));
+    let context = on.context;
+    let result = command.rule(&mut view, on);
     let result = limits::follow_answer(&mut view.view, command, result);
+
     let kept = match &result {
         Ok(_) => true,
         Err(Halt::Refused(rejection)) => rejection.keeps_changes,
@@ -456,11 +455,13 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
     if kept {
         notices::follow(&mut view.view, command, result.as_ref().ok(), context.now);
     }
+
     let (changes, touched) = match view.view.finish() {
         Ok(staged) => staged,
         Err(needs) => return Verdict::Needs(needs),
     };
-    // What goes wrong while following outweighs what was decided.
+
+    // An error while staging the consequences overrides the command's own result.
     let (outcome, kept) = match followed.and(result) {
         Ok(reply) => (Ok(reply), true),
         Err(Halt::Refused(rejection)) => (Err(rejection.error), rejection.keeps_changes),
@@ -469,7 +470,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
     Verdict::Decided(Decision { changes: if kept { changes } else { ChangeSet::default() }, outcome, touched })
 }
 
-/// Stages the consequences of a command's changes: closes ended waits and updates the counts of flows.
+/// Stages the consequences of a command's changes for waits, journals, mailboxes, hooks, limits, flows and indexes.
 fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Result<(), Halt> {
     waiting::close_what_ended(&mut view.view, context.now);
     view.view.follow_waits();

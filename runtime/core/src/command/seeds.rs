@@ -1,4 +1,4 @@
-//! Derives the seed of each execution that the engine creates.
+//! Derives the seed of each execution that the engine creates. The idempotency keys of its steps come from that seed.
 //! See `docs/design/workflows.md#idempotency-keys-of-steps`.
 //!
 //! Work that is created again after a restore must get the same seed, so no new id, lease, current time or journal
@@ -67,7 +67,7 @@ fn with_content(origin: Seed, create: &CreateExecution) -> Result<Seed, EngineEr
     Ok(Seed { lacks_payload, ..seed })
 }
 
-/// Takes in a worker's entry. A restart replaces the seed, and any other `forget` is counted.
+/// Accounts for a journal entry from a worker. A restart replaces the seed, and any other `forget` is counted.
 pub(super) fn note_entry(view: &View<'_>, execution: &mut Execution, entry: &NewEntry) -> Result<(), EngineError> {
     if entry.kind != EntryKind::Forget || entry.of.is_some() || !has_seeds(view) {
         return Ok(());

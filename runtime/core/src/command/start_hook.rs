@@ -1,7 +1,7 @@
-//! Starts the hook of an execution that has failed or expired and has settled.
+//! Starts the `after_failure` hook of an execution once it has failed or expired and has settled.
 //!
-//! That commit only stores a timer, because a full store must still let work end. The timer holds all that the hook
-//! needs, so a replay or a removal in between changes nothing.
+//! The commit that settles the execution only stores a timer, because a full store must still let work end. The timer
+//! holds everything that the hook needs, so replaying or removing the execution in between has no effect on it.
 
 use super::flow::{FlowView, Halt, On};
 use super::{CreateExecution, Sender, Step, Subject, seeds};
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The members that a hook's own policy must not have, each with the remedy.
+/// The fields that a hook's own policy must not have, each with advice for the error message.
 const REFUSED: [(&str, &str); 2] =
     [("after_failure", "give it retries instead"), ("mailbox", "let its handler send the message")];
 
@@ -34,7 +34,7 @@ pub struct StartHook {
     pub seed: Option<Seed>,
 }
 
-/// Returns a fault, which keeps a timer. The hook was checked when it was stored, so no refusal is expected.
+/// Reports an error as corruption, so that the timer is kept. The hook was validated when it was stored.
 fn fault(error: &EngineError) -> EngineError {
     EngineError::corruption("execution", "after_failure", &error.to_string())
 }
@@ -51,7 +51,8 @@ impl Hook {
         create.map(drop).map_err(|error| refusal(&error))
     }
 
-    /// Returns its create, without id and payload. It inherits no lane or limit, since these may be the cause.
+    /// Builds the command that creates the hook, without id and payload. The hook inherits no lane or limit, because
+    /// those may have caused the failure.
     fn create(&self, sender: Sender<'_>, failed_id: String) -> Result<CreateExecution, EngineError> {
         let policy = self.policy.clone().unwrap_or_default();
         let mut tags = self.tags.clone().unwrap_or_default();
@@ -64,12 +65,13 @@ impl Hook {
             policy: JsonText::new(Value::Object(policy).to_string()),
             ..ChildRequest::new(&self.execution_kind)
         };
+
         let partitions = PartitionConfig::default();
         CreateExecution::requested_as(Role::Hook, &request, sender, OnFailure::Skip, Uuid::nil(), &partitions)
     }
 }
 
-/// Sets the timer of each changed execution that owes its hook.
+/// Sets a timer for each changed execution whose hook is now due.
 pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     let mut owing = Vec::new();
     for new in view.staged().filter_map(|change| change.new.as_ref().and_then(Record::as_execution)) {
@@ -77,15 +79,19 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
             owing.extend(new.hook()?.map(|hook| (Arc::clone(new), hook)));
         }
     }
+
     for (failed, hook) in owing {
         let mut failed = Arc::unwrap_or_clone(failed);
-        let (id, replays) = (failed.id, failed.replay_count);
+        let id = failed.id;
+        let replays = failed.replay_count;
         let mut create = hook.create(Sender::Execution(&failed), id.plain()).map_err(|error| fault(&error))?;
         create.execution_id = failed.hook_id(replays);
+
         let uuid = create.execution_id.uuid();
         let seed = seeds::of_hook(view, &mut failed, &create.execution_kind)?;
         let command = StoredCommand::of(&StartHook { create, failure: Failure::of(&failed)?, seed })?;
         view.set_timer(Timer::new(AT_ONCE, &[uuid.as_bytes(), b"hook".as_slice()].concat(), command));
+
         failed.set_extension(&HookStarted(replays))?;
         view.put_execution(Arc::new(failed));
     }
@@ -102,11 +108,13 @@ impl Step for StartHook {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, mut id) = (&mut view.view, self.create.execution_id);
-        // A client may choose any id.
+        let view = &mut view.view;
+        let mut id = self.create.execution_id;
+        // A client may choose any id, including this one, so rehash until one is free.
         while view.get(&RecordKey::Execution(id.uuid())).is_some() {
             id = ExecutionId::from_parts(id.home().index, digest(&[id.uuid().as_bytes()]));
         }
+
         let input_payload = json!(self.failure).to_string().into();
         let create = CreateExecution { execution_id: id, input_payload, ..self.create.clone() };
         create.create_seeded(view, on.context, self.seed).map_err(|refused| fault(&refused.error))?;

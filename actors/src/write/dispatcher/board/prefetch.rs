@@ -1,4 +1,4 @@
-//! Spends the credits for which a worker has no slot.
+//! Claims tasks ahead of time for workers whose slots are all busy, so that a freed slot does not wait for a commit.
 
 use super::{Board, Choice, Match, Worker};
 use crate::write::dispatcher::{Demand, WorkerKey};
@@ -7,7 +7,7 @@ use leasehold_contract::{PREFETCH_LEASE_MS_MIN, TIMEOUTS_CAPABILITY};
 use leasehold_core::record::band;
 use leasehold_fleet::PREFETCH_BYTES_MAX;
 
-/// About so many last executions of a priority go only to free slots, if less urgent work follows them.
+/// The last executions of a priority, about this many, go only to free slots if less urgent work follows them.
 ///
 /// That work could otherwise overtake them on their way to the worker, and take all of its slots.
 const PRIORITY_TAIL: usize = 128;
@@ -20,7 +20,7 @@ impl Worker {
 }
 
 impl Board {
-    /// Adds credits, and sets for how many of all its credits the worker has no slot.
+    /// Adds credits to a worker, and starts or stops its prefetch. `prefetch` of its total credits have no free slot.
     pub(in super::super) fn credit_ahead(&mut self, key: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
         let Some(worker) = self.workers.get_mut(&key) else { return };
         worker.prefetch = prefetch;

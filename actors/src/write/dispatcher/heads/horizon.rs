@@ -1,4 +1,4 @@
-//! Bounds how much older work a claim may pass.
+//! Limits how much older work a claim may overtake.
 //!
 //! A claim takes several executions from one partition, because that is cheaper than one from each of several. But
 //! the next execution of a partition may be thousands of places further back in its lane. So a claim stops at the
@@ -12,7 +12,7 @@ use std::collections::BinaryHeap;
 /// With the 512 tasks in a worker's prefetch, a task then starts fewer than 1,000 places early.
 const PASSED_MAX: usize = 400;
 
-/// The credits for which a horizon is reused. Claims only move the true one further back.
+/// A cached horizon is reused for this many credits. That is safe, because claims only move the true horizon back.
 const REUSED_FOR: u32 = 128;
 
 /// A horizon that has been computed.
@@ -25,7 +25,7 @@ pub(super) struct Horizon {
 }
 
 impl Heads {
-    /// Returns the last rank that a turn with so many credits may take.
+    /// Returns the last rank that a turn may take, and charges `credits` to the cached horizon.
     pub fn horizon(&self, turn: &Turn, offered: &CapabilitySet, credits: u32) -> i64 {
         let Some(group) = self.group(&turn.group) else { return i64::MAX };
 

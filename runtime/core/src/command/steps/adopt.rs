@@ -18,7 +18,7 @@ use crate::view::View;
 use bincode::{Decode, Encode};
 use std::sync::Arc;
 
-/// Returns the reason why an ended child must be replaced, wherever it lies.
+/// Returns the reason why an ended child, local or posted, must be replaced instead of resumed.
 const fn obstacle_after_end(remains: Remains, failed_with_other_options: bool) -> Option<&'static str> {
     match remains {
         Remains::Nothing => Some("could not be started"),
@@ -102,7 +102,8 @@ impl Ledger {
 
     /// Resumes the child of the spawn `of`, and returns it. Otherwise returns the reason why `wanted` must be created.
     ///
-    /// A posted child is judged by the tag of its spawn, and resumed when the post lands.
+    /// A posted child may be in another partition. It is checked against the [`PostedSpawn`] stored with its spawn, and
+    /// resumed when the post is delivered.
     pub(super) fn adopt(
         &mut self,
         view: &mut View<'_>,
@@ -110,46 +111,51 @@ impl Ledger {
         (name, of): (Option<&str>, u64),
         (wanted, posted): (&CreateExecution, Option<&PostedSpawn>),
     ) -> Result<Result<ExecutionId, String>, Rejection> {
-        // A miss must not end the rule, so that one load serves all spawns of a write.
+        // Do not fail on a record that is not loaded yet, so that one load fetches the spawns of the whole write.
         let spawn = view.named::<StoredStep>(&StoredStep::key_of(self.execution.id, of));
-        let fits =
+        let is_same_spawn =
             |entry: &&StepEntry| (entry.kind, entry.name.as_deref(), entry.undoes) == (EntryKind::Spawn, name, None);
-        let id = spawn.as_ref().map(|spawn| &spawn.entry).filter(fits).and_then(|entry| entry.child_id);
+        let id = spawn.as_ref().map(|spawn| &spawn.entry).filter(is_same_spawn).and_then(|entry| entry.child_id);
         let Some((spawn, id)) = spawn.zip(id) else {
             return Ok(Err(format!("entry {of} is no earlier spawn of this name")));
         };
-        let anew = |why: &str| Ok(Err(format!("its earlier child {id} {why}, so a new one runs under new keys")));
+
+        let replace = |why: &str| Ok(Err(format!("its earlier child {id} {why}, so a new one runs under new keys")));
         match (spawn.posted()?, posted) {
             (None, None) => {}
-            (Some(_), Some(_)) if of <= self.journal.restarted_at => return anew("is from before a restart"),
+            (Some(_), Some(_)) if of <= self.journal.restarted_at => return replace("is from before a restart"),
             (Some(earlier), Some(posted)) => {
                 if let Some(why) = obstacle(&earlier, posted, earlier.likeness(wanted)?) {
-                    return anew(why);
+                    return replace(why);
                 }
                 self.retag(view, &spawn, |tag| tag.is_superseded = true)?;
                 return Ok(Ok(id));
             }
-            _ => return anew("had other options"),
+            _ => return replace("had other options"),
         }
-        let Some(child) = self.own(view, id)? else { return anew("was removed") };
-        let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return anew("has a later spawn") };
+
+        let Some(child) = self.own(view, id)? else { return replace("was removed") };
+        let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return replace("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
         // Payloads that cannot be compared pass, because a new child would repeat the effects of the earlier one.
         let has_other_payload = !child.is_erased() && compare(&payload, &wanted.input_payload) == Likeness::Different;
         if child.spec.kind != wanted.execution_kind || has_other_payload {
-            return anew("had another kind or payload");
+            return replace("had another kind or payload");
         }
+
         if child.is_lost() && child.is_settled()? {
             let wanted = wanted.preview_in(view.format(), context.now)?;
             if let Some(why) = obstacle_after_end(Remains::of(&child)?, Policy::replaces_local(&child, &wanted)?) {
-                return anew(why);
+                return replace(why);
             }
             if child.flow_id.is_some() {
-                return anew("has joined a flow");
+                return replace("has joined a flow");
             }
             let child = renewed(view, &child, &wanted)?;
             resume(view, context, &child, self.execution.id, self.execution.keeps_steps())?;
         }
+
+        // The new spawn counts the child again.
         self.journal.open_children -= u64::from(!link.is_reported && link.role == ChildRole::Attached);
         Ok(Ok(id))
     }

@@ -1,4 +1,6 @@
-//! Deletes entries below the floor, cancels children and starts undos, a few entries at a time.
+//! Does a journal's background work: deletes obsolete entries, cancels children and starts undos.
+//!
+//! A timer runs [`AdvanceJournal`] repeatedly. Each turn handles a few entries, which keeps its commit small.
 
 use super::ledger::{self, Ledger};
 use super::{AdvanceJournal, adopt};
@@ -18,7 +20,7 @@ use uuid::Uuid;
 /// The most entries that one turn reads.
 const TURN_ENTRIES: usize = 64;
 
-/// The most forgotten names that the search for undos remembers. The undo of a further one runs.
+/// The most forgotten step names that the search for undos tracks. Beyond that, a forgotten step's undo still runs.
 const FORGOTTEN_MAX: usize = 1024;
 
 /// Stops the turn until all of these are in memory.
@@ -27,13 +29,14 @@ fn need(view: &mut View<'_>, needs: impl IntoIterator<Item = Need>) -> Result<()
     if view.is_missing_something() { Err(Halt::Missing) } else { Ok(()) }
 }
 
-/// Reads the first of some entries.
+/// Reads the entries with these sequence numbers, up to [`TURN_ENTRIES`] of them.
 fn page(view: &mut View<'_>, id: ExecutionId, seqs: impl Iterator<Item = u64>) -> Result<Vec<Arc<StoredStep>>, Halt> {
     let seqs: Vec<_> = seqs.take(TURN_ENTRIES).collect();
     need(view, seqs.iter().map(|seq| Need::Record(StoredStep::key_of(id, *seq))))?;
     seqs.into_iter().map(|seq| Ok(ledger::read(view, id, seq)?)).collect()
 }
 
+/// Deletes the next entries below the journal's floor.
 fn trim(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger) -> Result<(), Halt> {
     let journal = &mut ledger.journal;
     for stored in page(view, ledger.execution.id, journal.trimmed + 1..journal.floor)? {
@@ -59,20 +62,25 @@ pub(in crate::command) fn cancel_child(
     let Some(child) = child.filter(|child| !child.vector().is_terminal()) else { return Ok(false) };
     let is_own = |link: &Parent| (link.id, link.seq, link.role) == (parent, seq, ChildRole::Attached);
     let Some(link) = child.parent()?.filter(is_own) else { return Ok(false) };
+
     let mut marked = (*child).clone();
     marked.set_extension(&Parent { by_parent: true, ..link })?;
     view.view.put_execution(Arc::new(marked));
-    let (reason, source) = (reason.to_owned(), CommandSource::Custom("parent".to_owned()));
+
+    let reason = reason.to_owned();
+    let source = CommandSource::Custom("parent".to_owned());
     member_step::decide(&CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }, view, on)?;
     Ok(child.flow_id.is_some())
 }
 
+/// Cancels the children of the next page of `spawns`, and records how far it got.
 fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, ledger: &mut Ledger, spawns: Span) -> Result<(), Halt> {
     let parent = ledger.execution.id;
     let page = page(&mut view.view, parent, spawns.first..=spawns.last)?;
     let spawned = |stored: &Arc<StoredStep>| stored.entry.child_id.filter(|_| stored.kind() == EntryKind::Spawn);
-    let near = page.iter().filter_map(spawned).filter(|child| child.home() == parent.home());
-    need(&mut view.view, near.map(Need::execution))?;
+    let local = page.iter().filter_map(spawned).filter(|child| child.home() == parent.home());
+    need(&mut view.view, local.map(Need::execution))?;
+
     let reason = format!("its parent {parent} ended as {}", ledger.execution.vector().public_state());
     for stored in &page {
         let seq = stored.seq();
@@ -82,7 +90,7 @@ fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, ledger: &mut Ledger, sp
         if posted.is_some_and(|tag| tag.is_awaited()) {
             view.view.post(child, on.context.now, PostBody::Cancel { parent, seq, reason: reason.clone() });
         }
-        // A further decision would resolve the end of a flow's member again.
+        // Stop after cancelling a member of a flow, because another decision in this turn would resolve its end again.
         let ends_member = posted.is_none() && cancel_child(view, on, child, (parent, seq), &reason)?;
         if ends_member || view.view.staged_set().rows() >= on.limits.rows {
             break;
@@ -92,17 +100,20 @@ fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, ledger: &mut Ledger, sp
 }
 
 impl Unwinding {
-    /// Takes in the next older entry. Returns true if a later `forget` covers it, or a later step has reversed it.
+    /// Visits an entry, from newest to oldest. Returns true if a later `forget` covers it or a later step reversed it.
     fn has_forgotten(&mut self, entry: &StepEntry) -> bool {
         let hash = |name: &String| fnv1a64(name.as_bytes());
         let is_cut = self.from.is_some_and(|from| entry.seq >= from);
         self.from = self.from.into_iter().chain(entry.from).min();
+
         // A name is stored again only after a `forget`, so an earlier step of that name has its own.
-        let (known, name) = (self.names.len(), entry.name.as_ref().map(hash));
+        let known = self.names.len();
+        let name = entry.name.as_ref().map(hash);
         if entry.undoes.is_none() && entry.kind != EntryKind::GaveUp {
             self.names.retain(|forgotten| Some(*forgotten) != name);
         }
         let is_forgotten = is_cut || self.names.len() < known;
+
         // The names of a result are the steps that it has reversed. That counts only while the result does.
         if entry.kind == EntryKind::Forget || !is_forgotten {
             let room = FORGOTTEN_MAX.saturating_sub(self.names.len());
@@ -112,9 +123,10 @@ impl Unwinding {
     }
 }
 
-/// Returns an id that is free and the same in every try. A timer has no source of random ids.
+/// Derives an unused id for an undo. It is deterministic, because a timer has no source of random ids.
 fn undo_id(view: &mut View<'_>, ledger: &Ledger, seq: u64) -> Uuid {
-    let (parent, created_at) = (ledger.execution.id.uuid(), ledger.execution.spec.created_at.0);
+    let parent = ledger.execution.id.uuid();
+    let created_at = ledger.execution.spec.created_at.0;
     let mut seed = [parent.as_bytes(), &created_at.to_be_bytes()[..], &seq.to_be_bytes()].concat();
     loop {
         seed = Sha1::digest(&seed).to_vec();
@@ -133,20 +145,25 @@ fn start_undo(
     result: &StepEntry,
     earlier: Option<ExecutionId>,
 ) -> Result<(), Halt> {
-    // It was checked when it was stored. A plain refusal would delete the timer and strand the unwinding.
+    // The undo was validated when it was stored, so report a failure as corruption. An ordinary rejection would delete
+    // the timer, and the unwinding would never finish.
     let fault = |why: &str| EngineError::corruption("step", "undo", why);
     let undo = result.undo.as_deref().ok_or_else(|| fault("missing on a kept step"))?;
     let entry = StepEntry { name: result.name.clone(), undoes: Some(result.seq), ..StepEntry::new(EntryKind::Spawn) };
     let is_posted = undo.routing().is_ok_and(|routing| routing.is_posted());
+
     let earlier = match earlier {
         Some(id) if ledger.is_undo_erased(view, id, is_posted)? => None,
         other => other,
     };
-    let near = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| ledger.own(view, id))?;
-    let started = if let Some(near) = near.filter(|near| near.flow_id.is_none()) {
-        let (id, keeps_steps) = (ledger.execution.id, ledger.execution.keeps_steps());
-        let resumed = if near.is_settled()? { adopt::resume(view, on.context, &near, id, keeps_steps) } else { Ok(()) };
-        resumed.and_then(|()| Ok(ledger.link(view, entry, (near.id, ChildRole::Undo), on.context.now)?))
+
+    let local = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| ledger.own(view, id))?;
+    let started = if let Some(local) = local.filter(|local| local.flow_id.is_none()) {
+        let id = ledger.execution.id;
+        let keeps_steps = ledger.execution.keeps_steps();
+        let resumed =
+            if local.is_settled()? { adopt::resume(view, on.context, &local, id, keeps_steps) } else { Ok(()) };
+        resumed.and_then(|()| Ok(ledger.link(view, entry, (local.id, ChildRole::Undo), on.context.now)?))
     } else {
         // A post resumes the undo that has its id.
         let uuid = earlier.filter(|_| is_posted).map_or_else(|| undo_id(view, ledger, result.seq), |id| id.uuid());
@@ -155,15 +172,17 @@ fn start_undo(
     Ok(started.map_err(|refused| fault(&refused.error.to_string()))?)
 }
 
-/// Starts the next undo. Kept steps come last, because they are older than all others.
+/// Starts the next undo, newest step first. Kept steps, whose undo failed earlier, are the oldest and come last.
 fn next_undo(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger) -> Result<(), Halt> {
     let Some(undos) = ledger.journal.undos else {
         let Some(kept) = ledger.marks.next_due() else { return Ok(()) };
         let stored = ledger::read(view, ledger.execution.id, kept.seq)?;
         return start_undo(view, on, ledger, &stored.entry, Some(kept.undo_id));
     };
+
     for stored in page(view, ledger.execution.id, (undos.first..=undos.last).rev())? {
-        let (entry, journal) = (&stored.entry, &mut ledger.journal);
+        let entry = &stored.entry;
+        let journal = &mut ledger.journal;
         journal.undos = Span::of(undos.first, entry.seq - 1);
         let is_forgotten = journal.unwinding.as_mut().is_some_and(|unwinding| unwinding.has_forgotten(entry));
         if entry.undo.is_some() && !is_forgotten && stored.posted()?.is_none_or(|tag| tag.has_effect()) {
@@ -190,6 +209,7 @@ impl Step for AdvanceJournal {
         if !std::mem::take(&mut ledger.journal.has_timer) {
             return Ok(());
         }
+
         let has_undos = ledger.journal.undos.is_some() || ledger.marks.next_due().is_some();
         match ledger.journal.spawns {
             Some(spawns) if ledger.journal.is_unwinding() => cancel_children(view, on, &mut ledger, spawns)?,

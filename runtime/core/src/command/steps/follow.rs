@@ -1,4 +1,7 @@
-//! Stages what the states of changed executions mean for their journals and their parents.
+//! Updates journals and parents after a command has changed executions.
+//!
+//! It looks at the staged states and not at the command, so individual commands do not have to wake a waiting
+//! execution, start an unwinding or report a child's end.
 
 use super::ledger::{self, Ledger};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
@@ -22,7 +25,7 @@ use crate::view::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Returns the changed executions that the rules here concern, each with its earlier version.
+/// Returns the old and new versions of the changed executions that may need a follow-up.
 fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
     let changed = view.staged().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
     let concerned = changed.filter(|(old, new)| {
@@ -38,7 +41,7 @@ fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
     concerned.map(|(old, new)| (old.as_ref().and_then(Record::as_execution).cloned(), Arc::clone(new))).collect()
 }
 
-/// Stages all consequences of a decision, and tells of each end that leaves messages untaken.
+/// Stages all consequences of a decision, and logs a notice for each execution that ends with unread messages.
 pub(in crate::command) fn follow(view: &mut View<'_>, context: &Context) -> Result<(), EngineError> {
     for (old, new) in concerned(view) {
         if new.vector().is_terminal()
@@ -55,31 +58,37 @@ pub(in crate::command) fn follow(view: &mut View<'_>, context: &Context) -> Resu
 ///
 /// A rule may call it early, to answer with the final state. A second call changes nothing.
 pub(in crate::command) fn settle_all(view: &mut View<'_>, context: &Context) -> Result<(), EngineError> {
-    let (now, mut left) = (context.now, BTreeSet::new());
+    let now = context.now;
+    let mut pending = BTreeSet::new();
     for (old, new) in concerned(view) {
-        old.map_or(Ok(()), |old| linger::begin(view, context, &old, &new))?;
+        if let Some(old) = old {
+            linger::begin(view, context, &old, &new)?;
+        }
         linger::end_at_claim(view, &new)?;
-        left.insert(new.id);
+        pending.insert(new.id);
     }
-    while let Some(id) = left.pop_first() {
+
+    // A settled execution can change its successor and its parent, which then need the same checks.
+    while let Some(id) = pending.pop_first() {
         succession::follow(view, id, now)?;
         settle(view, id, now)?;
         if let Some(execution) = view.find_execution(id)
             && execution.is_settled()?
         {
-            left.extend(succession::release(view, &execution)?);
-            left.extend(report(view, id, now)?);
+            pending.extend(succession::release(view, &execution)?);
+            pending.extend(report(view, id, now)?);
         }
     }
     Ok(())
 }
 
-/// Brings the head of a journal in line with its execution.
+/// Updates a journal's park, unwinding and timer to match the state of its execution.
 fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), EngineError> {
     let Some(execution) = view.find_execution(id).filter(|found| found.has_journal()) else { return Ok(()) };
     let mut ledger = Ledger::open(execution)?;
     let before = (ledger.journal.clone(), ledger.marks.clone());
     let wakes = end_park(view, &mut ledger, now);
+
     let Ledger { execution, journal, marks } = &mut ledger;
     for kept in &mut marks.kept {
         kept.is_due |= !execution.vector().is_terminal();
@@ -89,6 +98,7 @@ fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), 
     if execution.has_work(journal) && !std::mem::replace(&mut journal.has_timer, true) {
         view.set_timer(Timer::new(AT_ONCE, &timer_name(id), StoredCommand::of(&AdvanceJournal { execution_id: id })?));
     }
+
     if *journal != before.0 || *marks != before.1 {
         ledger.close(view)?;
     }
@@ -99,15 +109,17 @@ fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), 
     Ok(())
 }
 
-/// Removes a park that is over. Returns true if the execution is still delayed by it.
+/// Removes a park (a wait for new entries or a time) that is over. Returns true if the execution must be woken.
 fn end_park(view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool {
-    let (vector, length) = (*ledger.execution.vector(), ledger.journal.length);
+    let vector = *ledger.execution.vector();
+    let length = ledger.journal.length;
     let is_delayed = vector.eligibility_state() == EligibilityState::NotEligibleUntilTime;
     let is_covered = succession::is_covered(&ledger.execution);
     let Some(park) = ledger.journal.park.take_if(|park| !is_covered && (!is_delayed || length >= park.until_length))
     else {
         return false;
     };
+
     if length < park.until_length && !vector.is_terminal() {
         ledger.append(view, StepEntry { until: park.wake_at, ..StepEntry::new(EntryKind::Woke) }, now);
     }
@@ -121,10 +133,12 @@ fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Opti
     let mut reported = (*child).clone();
     reported.set_extension(&Parent { is_reported: true, ..link })?;
     view.put_execution(Arc::new(reported));
+
     if child.is_posted() {
         post_end(view, &child, link, now)?;
         return Ok(None);
     }
+
     let Some(mut parent) = Ledger::of_parent(view, &link)? else { return Ok(None) };
     let entry = ended(view, &child, &link);
     append_end(view, &mut parent, &entry, link.role, now)?;
@@ -165,18 +179,22 @@ pub(super) fn append_end(
         && groups::cancel_of(view, &ledger.execution)?.is_some();
     let by_parent = end.by_parent || is_cancelled_along;
     ledger.append(view, StepEntry { by_parent, ..end.clone() }, now);
+
     if let Some(spawn) = end.of.filter(|_| by_parent) {
         occurrences::note_cancelled_child(view, &mut ledger.execution, spawn)?;
     }
     if role == ChildRole::Attached && end.category.as_deref() == Some(DEADLOCK) {
         yields::note_deadlock(view, &mut ledger.execution)?;
     }
+
     let keeps = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed) && view.format() >= Format::FIVE;
     let Some((spawn, undo_id)) = end.of.zip(end.child_id).filter(|_| keeps) else { return Ok(()) };
     let spawn = ledger::read(view, ledger.execution.id, spawn)?.entry.clone();
     let reason = fitted(end.reason.as_deref().map_or("", readable), NOTICE_REASON_BYTES);
-    let (name, outcome) = (spawn.name.clone().unwrap_or_default(), end.outcome);
+    let name = spawn.name.clone().unwrap_or_default();
+    let outcome = end.outcome;
     view.notify_of(ledger.execution.id, now, Notice::UndoFailed { name, undo_id, reason: reason.clone() });
+
     // A full list of capabilities must not keep the undo from ending. The step then stays forgotten.
     if ledger.require(STEPS_2_CAPABILITY).is_ok() {
         ledger.append(view, StepEntry { kind: EntryKind::Kept, reason: Some(reason), outcome, ..spawn }, now);
@@ -184,6 +202,7 @@ pub(super) fn append_end(
     Ok(())
 }
 
+/// Builds the entry that records a child's outcome in its parent's journal.
 fn ended(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
     let outcome = child.vector().public_state();
     let failed = child.attempt.as_ref().filter(|_| matches!(outcome, PublicState::Failed | PublicState::Expired));
@@ -196,6 +215,7 @@ fn ended(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
         by_parent: link.by_parent,
         ..StepEntry::new(EntryKind::Ended)
     };
+
     // Nobody reads the result of an undo.
     if child.is_result_erased() && link.role != ChildRole::Undo {
         return StepEntry {

@@ -1,4 +1,4 @@
-//! Appends entries and keeps the head in step with them.
+//! Appends entries to an execution's journal, and updates the journal's head: the summary stored on the execution.
 
 use crate::capability::CapabilitySet;
 use crate::command::occurrences;
@@ -11,7 +11,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// An execution whose journal is being changed.
+/// A working copy of an execution and its journal's head. [`Ledger::close`] stages the changes.
 pub(super) struct Ledger {
     pub execution: Execution,
     pub journal: Journal,
@@ -24,7 +24,7 @@ impl Ledger {
         Ok(Self { marks: execution.marks()?, execution: Arc::unwrap_or_clone(execution), journal })
     }
 
-    /// Opens the parent of a child, if it lies in this partition and still takes the child's end.
+    /// Opens the parent of a child, if it is in this partition and still accepts the child's outcome.
     pub fn of_parent(view: &mut View<'_>, link: &Parent) -> Result<Option<Self>, EngineError> {
         let parent = view.find_execution(link.id).map(Self::open).transpose()?;
         Ok(parent.filter(|parent| link.is_heard_by(&parent.execution, &parent.journal)))
@@ -37,13 +37,15 @@ impl Ledger {
         journal.spawns = journal.spawns.filter(|_| journal.open_children > 0);
     }
 
-    /// Numbers, dates and stages an entry. Returns its `seq`.
+    /// Stages an entry with the next sequence number and the time `now`. Returns its `seq`.
     pub fn append(&mut self, view: &mut View<'_>, entry: StepEntry, now: TimestampMs) -> u64 {
-        let (entry, before) = (StepEntry { seq: self.journal.length + 1, at: now, ..entry }, self.journal.sums());
+        let entry = StepEntry { seq: self.journal.length + 1, at: now, ..entry };
+        let before = self.journal.sums();
         self.journal.count(&entry);
         if view.format() >= Format::FIVE {
             self.marks.count(&entry);
         }
+
         for record in StoredStep::records(self.execution.id, entry, before) {
             view.put_new(record);
         }
@@ -86,7 +88,7 @@ impl Ledger {
     }
 }
 
-/// Reads an entry that the head proves to exist.
+/// Reads an entry that must exist according to the journal's head.
 pub(super) fn read(view: &mut View<'_>, id: ExecutionId, seq: u64) -> Result<Arc<StoredStep>, EngineError> {
     let lacks = || EngineError::corruption("step", "record", &format!("{id} lacks entry {seq}"));
     view.named(&StoredStep::key_of(id, seq)).ok_or_else(lacks)
@@ -103,6 +105,7 @@ pub(in crate::command) fn forget_from(
     if !execution.journal()?.is_some_and(|journal| journal.has_steps) {
         return Ok(());
     }
+
     let mut ledger = Ledger::open(execution)?;
     let forgotten = from.max(ledger.journal.restarted_at + 1)..=ledger.journal.length;
     occurrences::note_forgotten_range(view, &mut ledger.execution, forgotten)?;

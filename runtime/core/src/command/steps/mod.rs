@@ -1,4 +1,4 @@
-//! Holds the rules of journals.
+//! Implements the commands on journals, which record the durable steps of an execution.
 //!
 //! ```text
 //! a worker writes   ── result, error, sleep, spawn, forget ──▶  journal  ◀── message ── a client sends
@@ -7,8 +7,8 @@
 //! an end without success ── cancel the children, wait for them and for the worker, then start one undo after another
 //! ```
 //!
-//! Each of these is one commit, unless the child is [`posted`]. [`follow`] judges the states that any command leaves,
-//! so no path can lose a wake. Work of unbounded size is done by a timer, in bounded steps.
+//! Each of these is one commit, unless the child is [`posted`]. [`follow`] checks the changed executions after every
+//! command, so no command can miss a wake-up. Work of unbounded size is done by a timer, in bounded steps.
 
 mod adopt;
 mod advance;

@@ -1,4 +1,5 @@
-//! Keeps the rules of children where a child lies in any partition.
+//! Handles children that may be in another partition than their parent. The two communicate through posts, which are
+//! durable messages between partitions.
 //!
 //! ```text
 //! parent ── Spawn, Cancel, GrantReplay ──▶ child
@@ -6,7 +7,8 @@
 //! ```
 //!
 //! Posts keep their order, so a cancel never overtakes its spawn. Posts in opposite directions may cross, so each
-//! names its spawn. The parent decides by the tag of that spawn, and the child by its link.
+//! names its spawn. The parent checks a post against that spawn's *tag* ([`PostedSpawn`]), and the child checks it
+//! against its *link* ([`Parent`]).
 
 use super::ledger::{self, Ledger};
 use super::{adopt, follow, spawn};
@@ -27,42 +29,42 @@ use crate::view::View;
 use serde_json::Value;
 use std::sync::Arc;
 
-/// The half of an identity that stands for the payload.
-const PAYLOAD: u128 = u64::MAX as u128;
+/// The low 64 bits of a spawn's identity, which hold a digest of the payload.
+const PAYLOAD_MASK: u128 = u64::MAX as u128;
 
-/// Returns the other half: a digest of the child's kind and mailbox, and of the form of its payload.
-fn target(wanted: &CreateExecution, form: Form) -> Result<u128, EngineError> {
+/// Returns the high 64 bits of an identity: a digest of the child's kind, mailbox and payload form.
+fn target_bits(wanted: &CreateExecution, form: Form) -> Result<u128, EngineError> {
     let (name, key) = wanted.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
     let form = (form != Form::Empty).then_some(form as u8);
     Ok(digest(&[wanted.execution_kind.as_bytes(), name.as_bytes(), key.as_bytes(), form.as_slice()]).as_u128()
-        & !PAYLOAD)
+        & !PAYLOAD_MASK)
 }
 
-fn half(data: &[u8]) -> u128 {
-    digest(&[data]).as_u128() & PAYLOAD
+fn payload_bits(data: &[u8]) -> u128 {
+    digest(&[data]).as_u128() & PAYLOAD_MASK
 }
 
-/// Returns the half for a payload without keyed digests, as format 5 has it.
-fn half_of_format_5(payload: &[u8]) -> u128 {
+/// Returns the payload bits as store format 5 computes them for a payload without keyed digests.
+fn payload_bits_in_format_5(payload: &[u8]) -> u128 {
     let json = serde_json::from_slice::<Value>(payload).map(|value| value.to_string());
-    half(json.as_ref().map_or(payload, String::as_bytes))
+    payload_bits(json.as_ref().map_or(payload, String::as_bytes))
 }
 
 impl PostedSpawn {
     /// Compares the kind, the mailbox and the payload of a request with those of this spawn.
     pub(super) fn likeness(&self, wanted: &CreateExecution) -> Result<Likeness, EngineError> {
         let payload = &wanted.input_payload;
-        let own = self.identity & PAYLOAD;
+        let own = self.identity & PAYLOAD_MASK;
         for form in [Form::Plain, Form::Keyed, Form::Opaque, Form::Empty] {
-            if target(wanted, form)? != self.identity & !PAYLOAD {
+            if target_bits(wanted, form)? != self.identity & !PAYLOAD_MASK {
                 continue;
             }
-            if half_of_format_5(payload) == own {
+            if payload_bits_in_format_5(payload) == own {
                 return Ok(Likeness::Same);
             }
             // Format 5 notes a plain payload as opaque.
             let form = if form == Form::Opaque && !payload.starts_with(MARK) { Form::Plain } else { form };
-            return Ok(Fingerprint::of(payload).likeness(form, &|digest| half(digest.as_bytes()) == own));
+            return Ok(Fingerprint::of(payload).likeness(form, &|digest| payload_bits(digest.as_bytes()) == own));
         }
         Ok(Likeness::Different)
     }
@@ -76,11 +78,12 @@ impl PostedSpawn {
     ) -> Result<Self, EngineError> {
         let Fingerprint { form, digests } = Fingerprint::of(&wanted.input_payload);
         let identity = if format >= Format::SIX || form == Form::Keyed {
-            target(wanted, form)? | half(digests[0].as_bytes())
+            target_bits(wanted, form)? | payload_bits(digests[0].as_bytes())
         } else {
             let form = if form == Form::Plain { Form::Opaque } else { form };
-            target(wanted, form)? | half_of_format_5(&wanted.input_payload)
+            target_bits(wanted, form)? | payload_bits_in_format_5(&wanted.input_payload)
         };
+
         let child = wanted.preview(now)?;
         let options = Policy::of(&child)?.fixed_digest(&child.lane_id);
         Ok(Self { role, identity, options, end: None, is_superseded: false })
@@ -117,7 +120,7 @@ impl Ledger {
         Ok(Tie { is_posted: true, ..tie })
     }
 
-    /// Changes the tag of a posted spawn, and keeps the count of open children in step.
+    /// Changes the tag of a posted spawn, and updates the count of open children.
     pub(super) fn retag(
         &mut self,
         view: &mut View<'_>,
@@ -142,7 +145,8 @@ fn spawn_of(view: &mut View<'_>, link: &Parent) -> Result<Option<(Ledger, Arc<St
     Ok(spawn.posted()?.map(|tag| (parent, spawn, tag)))
 }
 
-/// Creates a child, or adopts it. One that retention has removed starts anew, and its steps get new keys.
+/// Handles a `Spawn` post: creates or adopts the child. If retention has removed the child, it starts from the
+/// beginning and its steps get new keys.
 pub(in crate::command) fn land(
     view: &mut View<'_>,
     context: &Context,
@@ -166,7 +170,7 @@ pub(in crate::command) fn land(
     Ok(tie.apply(view, id)?)
 }
 
-/// Creates a message with an idempotency key. A repeat is created too, so that its parent has a child that ends.
+/// Creates a message with an idempotency key. A duplicate also gets an execution, so that its parent sees an outcome.
 fn create_keyed(
     view: &mut View<'_>,
     context: &Context,
@@ -176,6 +180,7 @@ fn create_keyed(
     let CreateOutcome::Duplicate { execution_id: first } = wanted.create_seeded(view, context, seed)? else {
         return Ok(());
     };
+
     let repeat = CreateExecution { idempotency_key: None, ..wanted.clone() };
     let mut repeat = repeat.preview_in(view.format(), context.now)?;
     repeat.set_extension(&RepeatOf(first))?;
@@ -183,6 +188,7 @@ fn create_keyed(
     if view.get(&RecordKey::Execution(repeat.id.uuid())).is_some() {
         return Err(EngineError::invalid_input(format!("the id {} is taken", repeat.id)).into());
     }
+
     view.put_blob(payload, Some(wanted.input_payload.clone()));
     mailbox::join(view, repeat, context.now)?;
     Ok(seeds::assign(view, wanted.execution_id, seed)?)
@@ -207,7 +213,8 @@ pub(in crate::command) fn report_refusal(
     view.post(link.id, now, PostBody::Ended { link, entry, remains: Remains::Nothing });
 }
 
-/// Appends the end of a child, unless a later spawn has adopted it. That one gets an end of its own.
+/// Handles an `Ended` post: appends the child's outcome, unless a later spawn has adopted the child. That spawn gets
+/// its own post.
 pub(in crate::command) fn hear(
     view: &mut View<'_>,
     link: &Parent,
@@ -264,6 +271,7 @@ pub(in crate::command) fn grant_replay(
         )?);
         parent.close(view)?;
     }
+
     view.post(undo, now, PostBody::GrantReplay { link: *link, tie, replay: replay.clone() });
     Ok(())
 }

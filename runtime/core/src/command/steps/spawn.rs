@@ -1,4 +1,5 @@
-//! Creates children and undos in the commit of their entry, or posts them.
+//! Starts children and undos. A local child is created in the same commit as its `spawn` entry. A child that may belong
+//! to another partition is sent there in a post.
 
 use super::check;
 use super::ledger::Ledger;
@@ -24,7 +25,7 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Returns the policy of a child, with what it inherits. The create refuses one that is malformed.
+/// Adds inherited settings to a child's policy. A malformed policy is returned unchanged, for the create to reject.
 fn policy(parent: &Policy, given: Option<Bytes>, role: ChildRole) -> Option<Bytes> {
     let mut members: Map<String, Value> = match &given {
         None => Map::new(),
@@ -40,20 +41,21 @@ fn policy(parent: &Policy, given: Option<Bytes>, role: ChildRole) -> Option<Byte
     if members == own { given } else { Some(Value::Object(members).to_string().into()) }
 }
 
-/// Returns the default retries of an ask. Where nobody waits for the asker, they are as patient as its own.
+/// Returns the default retry policy of an ask. If nobody waits for the asker, the ask retries as long as a tell.
 fn retries_of_ask(view: &View<'_>, asker: &Execution) -> Result<RetryPolicy, EngineError> {
     let is_told = asker.message()?.is_some_and(|message| message.on_failure == OnFailure::Pause);
     Ok(if is_told && view.format() >= Format::SIX { patient_retries() } else { RetryPolicy::default() })
 }
 
-/// Returns the create of a child, and true if a post must carry it.
+/// Builds the command that creates a child. Also returns true if the command must be sent in a post.
 fn create(
     view: &View<'_>,
     parent: &Execution,
     (child, uuid): (&ChildRequest, Uuid),
     role: ChildRole,
 ) -> Result<(CreateExecution, bool), EngineError> {
-    let (routing, partitions) = (child.routing()?, view.partitions());
+    let routing = child.routing()?;
+    let partitions = view.partitions();
     let execution_id = match &routing.mailbox {
         Some(mailbox) if mailbox.actor => {
             let default = if role == ChildRole::Attached { OnFailure::Skip } else { OnFailure::Pause };
@@ -74,6 +76,7 @@ fn create(
         None if routing.spread => ExecutionId::spread(uuid, &partitions),
         None => ExecutionId::from_parts(parent.id.home().index, uuid),
     };
+
     let lane_id = match &child.lane_id {
         Some(own) => own.clone(),
         // The slots of an actor's lane run only methods.
@@ -85,6 +88,7 @@ fn create(
     if !(0..=PRIORITY_MAX).contains(&priority) {
         return Err(EngineError::invalid_input(format!("priority: {priority}, give 0 to {PRIORITY_MAX}")));
     }
+
     let payload_encoding = child.payload_encoding.as_deref().or(child.payload.as_ref().map(|_| "json"));
     let create = CreateExecution {
         execution_id,
@@ -128,12 +132,13 @@ pub(super) fn create_new(
 }
 
 impl Tie {
-    /// Stages the child with its tags.
+    /// Stages the child with its link to the parent and the properties that it inherits.
     pub(super) fn apply(&self, view: &mut View<'_>, child_id: ExecutionId) -> Result<(), EngineError> {
         let mut child = Arc::unwrap_or_clone(view.execution(child_id)?);
         if Remains::of(&child)? == Remains::Erased {
             child.check_not_erased()?;
         }
+
         child.set_extension(&self.link)?;
         child.remove_extension::<BlocksMailbox>();
         if self.blocks_mailbox {
@@ -153,7 +158,8 @@ impl Tie {
 impl Ledger {
     /// Creates or adopts a child, and appends its spawn.
     ///
-    /// `entry` has the name. With `undoes` the child is an undo, and with `of` it may be that of an earlier spawn.
+    /// `entry` has the step's name. If `entry.undoes` is set, the child is an undo. If `entry.of` is set, the child of
+    /// that earlier spawn is adopted where possible.
     pub(super) fn spawn(
         &mut self,
         view: &mut View<'_>,
@@ -166,12 +172,14 @@ impl Ledger {
             None if child.detached => ChildRole::Detached,
             None => ChildRole::Attached,
         };
+
         check_undo(view, &self.execution, entry.undo.as_deref())?;
         let (mut wanted, is_posted) = create(view, &self.execution, (child, uuid), role)?;
         if wanted.idempotency_key.is_some() && entry.undo.is_some() {
             let detail = "idempotency_key: other askers may rely on this ask, so it can have no undo; give only one";
             return Err(EngineError::invalid_input(detail).into());
         }
+
         // A message also gets the tag of its address.
         let has_room = wanted.tags.len() + usize::from(is_posted) < MAX_TAGS;
         if role == ChildRole::Undo && view.format() >= Format::FIVE && has_room {
@@ -217,7 +225,7 @@ impl Ledger {
         self.tie(view, entry, (child_id, role), now)?.apply(view, child_id)
     }
 
-    /// Appends a spawn, and returns the tags of its child.
+    /// Appends a spawn, and returns the [`Tie`] to apply to its child.
     pub(super) fn tie(
         &mut self,
         view: &mut View<'_>,
@@ -225,7 +233,8 @@ impl Ledger {
         (child_id, role): (ExecutionId, ChildRole),
         now: TimestampMs,
     ) -> Result<Tie, EngineError> {
-        let (id, created_at) = (self.execution.id, self.execution.spec.created_at);
+        let id = self.execution.id;
+        let created_at = self.execution.spec.created_at;
         let own_depth = self.execution.parent()?.map_or(0, |link| link.depth);
         let depth = match role {
             // Nothing waits for it, so a chain of such children may go on for ever.
@@ -237,11 +246,13 @@ impl Ledger {
             let detail = format!("children nest at most {DEPTH_MAX} deep; loop with a restart, or detach the child");
             return Err(EngineError::invalid_input(detail));
         }
+
         let seq = self.append(view, StepEntry { child_id: Some(child_id), ..entry }, now);
         self.journal.open_children += u64::from(role != ChildRole::Detached);
         if role == ChildRole::Attached {
             self.journal.spawns = Span::grown(self.journal.spawns, seq);
         }
+
         let blocks = self.execution.is_message() || self.execution.has_extension::<BlocksMailbox>();
         Ok(Tie {
             link: Parent { id, created_at, seq, role, depth, by_parent: false, is_reported: false },
