@@ -10,8 +10,8 @@
 //! |---|---|
 //! | `lifecycle/` | Loads, reloads, hands over and stops the partition |
 //! | `scanners/` | Reads the ready queues and the timers from the store, and fires due timers |
-//! | `leases/` | Supervises workers: attempts through their leases, keyed actors through the tenure |
-//! | `reconcilers/` | Supervises the linked children that deliver intents, keep limits up and fire stored timers |
+//! | `leases/` | Supervises workers: attempts through their leases, keyed actors through the ownership term |
+//! | `reconcilers/` | Supervises the linked children that deliver intents, maintain limits and fire stored timers |
 //! | `commit/` | Decides, stages and answers |
 //!
 //! # Authority
@@ -58,11 +58,11 @@ pub struct PartitionArgs {
     pub router: crate::write::router::Router,
     /// This node.
     pub node: NodeId,
-    /// Its lease.
+    /// This node's lease.
     pub node_lease: Arc<NodeLease>,
-    /// The nonce of its partitions.
+    /// The nonce under which this node owns its partitions.
     pub nonce: u64,
-    /// The partition as it was taken.
+    /// The partition, with its epoch and previous owner.
     pub taken: Taken,
     /// Commits the staged changes.
     pub committer: CommitterHandle,

@@ -7,6 +7,7 @@ use leasehold_core::record::RecordKey;
 use std::sync::Arc;
 
 impl State {
+    /// Reports whether the partition is busy, and when it next has something to do.
     pub(super) fn outlook(&mut self) -> Outlook {
         let ids: Vec<_> = self.generation.leases.ids().collect();
         let keys: Vec<_> = ids.iter().copied().map(RecordKey::Execution).collect();
@@ -18,6 +19,7 @@ impl State {
             || self.reconcilers.is_pending(&self.generation.work, self.commit.durable)
             || self.generation.flows.next().is_some()
             || self.generation.timers.is_reading();
+
         let leased =
             |id| Some((Arc::clone(self.generation.cache.execution(id)?), self.generation.leases.promised_until(id)?));
         let timers = [
@@ -25,6 +27,7 @@ impl State {
             self.generation.flows.next_due(),
             self.generation.work.next_due(),
         ];
+
         Outlook {
             is_busy,
             version: (self.generation.number, self.commit.last_staged),

@@ -1,4 +1,4 @@
-//! Defines the states of work that waits for records.
+//! Defines *parked* work, which waits for the partition to load, for missing records, or for room in a commit.
 
 use crate::write::messages::{ClaimRequest, ClaimSink, Submit, Watcher};
 use leasehold_contract::EngineResult;
@@ -7,25 +7,25 @@ use leasehold_core::ids::RequestId;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-/// Work that waits for records.
+/// Work that cannot run yet.
 pub(crate) enum Parked {
     /// A command.
     Command(Box<Submit>),
-    /// A claim, with the candidates it was waiting for.
+    /// A claim with its reserved candidates. The list is empty if it has not chosen any yet.
     Claim(Box<ClaimRequest>, ClaimSink, Vec<Uuid>),
-    /// Due executions.
+    /// Executions whose timers are due.
     Due(Vec<Uuid>),
-    /// A command of the partition's own.
+    /// A command that the partition issued itself. No caller waits for it.
     Internal(Box<Command>),
-    /// A watcher.
+    /// A caller that wants to know when an execution ends.
     Watch(Uuid, Watcher),
-    /// Whoever asks what a request has claimed.
+    /// A query for the executions that a request has already claimed.
     ClaimedBefore(RequestId, oneshot::Sender<Vec<Uuid>>),
 }
 
 /// The result of trying to decide a command.
 pub(crate) enum Tried {
-    /// It is decided; the answer waits for this commit.
+    /// The command is decided. Its response must wait for the commit with this number.
     Decided(EngineResult<Reply>, u64),
     /// Records were missing and have been asked for.
     Missing,

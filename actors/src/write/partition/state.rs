@@ -77,7 +77,7 @@ impl State {
         }
     }
 
-    /// Returns true while it decides commands.
+    /// Returns true while the partition decides commands.
     pub(super) fn serves(&self) -> bool {
         self.phase == Phase::Serving
     }
@@ -89,7 +89,7 @@ impl State {
 
     /// Handles one message.
     pub(super) fn handle(&mut self, mut message: PartitionMsg) {
-        // It is held until the committer knows of this claim.
+        // Hold the claim's round until `make_progress` has told the committer about the claim.
         let _round = if let PartitionMsg::Claim(request, _) = &mut message { request.round.take() } else { None };
 
         if self.generation.is_stale(&message) {
@@ -136,19 +136,19 @@ impl State {
             PartitionMsg::Advance => self.generation.flows.advance_received(),
             PartitionMsg::LeaseExpiresAt(id, port) => {
                 let promised = if self.serves() { self.generation.leases.promised_until(id) } else { None };
-                // Whoever asked may have gone.
+                // The caller may have stopped waiting.
                 port.send(promised).unwrap_or_default();
             }
             PartitionMsg::ClaimedBefore(request, port) => self.claimed_before(request, port),
             PartitionMsg::Watch(id, port) => self.watch(id, port),
             PartitionMsg::Advertise => {
-                // It follows each heartbeat, which may have found a step of the clock.
+                // This message follows each heartbeat, which may have detected a clock step.
                 self.moment();
                 self.scanners.rebasing.stall(false);
                 self.clear_delivered();
-                // A lost offer thus costs nothing for long.
+                // Repeat all offers, in case the dispatcher has lost one.
                 self.dispatcher.offer(self.partition, self.generation.ready.offered_heads());
-                // Others may need the room of a partition that is idle.
+                // An idle partition has no commits to trigger eviction, but others may need its memory.
                 self.make_room();
                 self.tidy_up();
             }
@@ -157,17 +157,25 @@ impl State {
         }
     }
 
-    /// Begins all that a message or the end of a child has made possible.
+    /// Starts all work that has become possible. Runs after every message, and after a reconciler fails.
     pub(super) fn make_progress(&mut self) {
         loop {
+            // Phase changes come first, because the steps below only act while the partition serves. The ownership term
+            // must end before a handover or a reload lets another epoch begin.
             self.review_tenure();
             self.hand_over();
             self.reload_if_asked();
+
+            // Run the decisions that need no message.
             self.sweep();
             self.run_alone();
             self.advance_flows();
+
+            // Reads come after decisions, so that one load covers all the records that they missed.
             self.load_wanted();
             self.refill();
+
+            // The dispatcher may answer with claims. They change the ready queues, so the loop repeats.
             let claims = self.offer();
             if claims.is_empty() {
                 break;
@@ -177,18 +185,26 @@ impl State {
                 self.claim_as_asked(request, sink);
             }
         }
+
+        // The dispatcher has the offers now, so the workers that waited for these lanes can continue.
         self.scanners.tickets_done.clear();
         self.generation.cache.count_backlog(self.generation.backlog.bytes());
-        if !(self.serves() || self.parked.is_empty() && self.commit.isolation.first_deadline().is_none()) {
+
+        // Prioritise the partition's recovery if anything is waiting for it.
+        let has_waiting_work = !self.parked.is_empty() || self.commit.isolation.first_deadline().is_some();
+        if !self.serves() && has_waiting_work {
             self.scanners.hurry.cancel();
         }
+
         self.leases.count_attempts(&self.generation.leases);
         self.reconcile();
+
+        // Notify the committer only now, so that a change and the claims it enabled can share a commit.
         self.announce();
         self.set_alarm();
     }
 
-    /// Drops and stores what has gathered since the last heartbeat.
+    /// Frees unused read-ahead buffers, and stages the bookkeeping that has accumulated since the last heartbeat.
     fn tidy_up(&mut self) {
         self.generation.backlog.drop_unused(self.env.clock.monotonic());
         let may_write = self.serves() && !self.commit.isolation.is_active() && !self.env.backend.is_full();
@@ -203,12 +219,12 @@ impl State {
         }
     }
 
-    /// Tells the dispatcher what became different about ready groups. While the
-    /// change that made more ready waits for its commit, it is matched at once:
-    /// the claims that come back go out with it.
+    /// Tells the dispatcher which ready groups have changed. If there is new work and a commit is still open, the
+    /// dispatcher matches it to workers at once. The returned claims can then share that commit.
     fn offer(&mut self) -> Vec<(Box<ClaimRequest>, ClaimSink)> {
         let (heads, more) =
             if self.is_lost() { (Vec::new(), false) } else { self.generation.ready.changed_heads(self.serves()) };
+
         if more && self.commit.slot.rows() > 0 {
             return self.dispatcher.offer_now(self.partition, heads);
         }

@@ -25,8 +25,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 impl State {
-    /// Takes a command in. While commands go one by one, it queues behind
-    /// them.
+    /// Accepts a command. While the commands of a failed commit are retried in isolation, it queues behind them.
     pub(crate) fn accept(&mut self, submit: Submit) {
         if self.commit.isolation.is_active() {
             self.commit.isolation.push(submit);
@@ -37,6 +36,7 @@ impl State {
 
     /// Decides a command, or parks it until its records are here.
     fn begin(&mut self, submit: Submit) {
+        // Freshly generated ids cannot be in the store, so they need no load.
         if submit.minted {
             for key in submit.command.minted() {
                 self.generation.cache.absent(key);
@@ -45,9 +45,10 @@ impl State {
         if let Subject::Execution(id) = submit.command.subject()
             && self.generation.cache.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
         {
-            // It would carry a mark of them.
+            // The execution would be marked if it had a record of waits, so no load is needed.
             self.generation.cache.absent(WaitKey::Waits(id.uuid()).into());
         }
+
         let awaits_room = self.generation.full_commit.is_some() && !matches!(submit.command, Command::RenewLease(_));
         if !self.serves() || awaits_room || self.want(&submit.command.keys()) {
             self.parked.push_back(Parked::Command(Box::new(submit)));
@@ -56,7 +57,7 @@ impl State {
         }
     }
 
-    /// Asks for records that are not at hand; whether any is missing.
+    /// Requests the records that are not cached. Returns true if any is missing.
     pub(crate) fn want(&mut self, keys: &[RecordKey]) -> bool {
         let mut missing = false;
         for key in keys {
@@ -80,32 +81,35 @@ impl State {
         }
     }
 
-    /// Starts a load of everything wanted, unless one is under way: what is
-    /// wanted meanwhile goes out together afterwards.
+    /// Starts loading the requested records, unless a load is running. Requests made meanwhile share the next load.
     pub(crate) fn load_wanted(&mut self) {
         if !self.serves() {
             return;
         }
         let Some((keys, blobs)) = self.generation.loads.begin(&self.env) else { return };
-        let (myself, life, wanted) =
-            (self.myself.clone(), self.generation.number, Wanted::new(self.partition, keys, blobs));
+        let myself = self.myself.clone();
+        let life = self.generation.number;
+        let wanted = Wanted::new(self.partition, keys, blobs);
         let done = Box::new(move |Wanted { partition, keys, blobs, .. }: Wanted, result: StoreResult<Loaded>| {
             if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
                 tracing::debug!(%partition, "a load ended after its partition's actor did");
             }
         });
+
         if !self.generation.loads.must_pause() {
             return self.env.load(wanted, done);
         }
-        // Claims and steps of flows ask again at once, and a store that is down may refuse at once.
-        let (env, pause) = (self.env.clone(), self.env.clock.sleep(RETRY_PAUSE));
+        // Pause to avoid a busy loop: claims and flows retry immediately, and a store that is down may fail
+        // immediately.
+        let env = self.env.clone();
+        let pause = self.env.clock.sleep(RETRY_PAUSE);
         self.generation.tasks.spawn(Role::Scan, async move {
             pause.await;
             env.load(wanted, done);
         });
     }
 
-    /// Records and blobs came.
+    /// Caches the result of a load and resumes parked work. If the load failed, the waiting callers get the error.
     pub(crate) fn loaded(&mut self, keys: Vec<RecordKey>, blobs: Vec<BlobKey>, result: StoreResult<Loaded>) {
         self.generation.loads.end(result.is_ok());
         match result {
@@ -129,8 +133,7 @@ impl State {
         }
     }
 
-    /// Runs what was parked, in order; what still misses something is parked
-    /// again.
+    /// Runs parked work in order. Work that still cannot run is parked again.
     pub(crate) fn run_parked(&mut self) {
         self.generation.loads.end_partial_decisions();
         for parked in std::mem::take(&mut self.parked) {
@@ -159,19 +162,19 @@ impl State {
                         self.generation.timers.end_settling(id);
                     }
                 }
-                // Tried again as soon as anything can be loaded.
+                // Retry after the next successful load.
                 Parked::Internal(command) => self.parked.push_back(Parked::Internal(command)),
                 Parked::ClaimedBefore(request, port) => self.claimed_before(request, port),
                 Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
             }
         }
+
         self.generation.flows.loaded();
-        // The command that goes alone was among them, if it was waiting for
-        // its records; the next one must not wait for it.
+        // If the isolated command was waiting for records, it has just failed. Let the next one start.
         self.commit.isolation.answered(None);
     }
 
-    /// Decides a command whose records are at hand.
+    /// Decides a command whose records are cached, and holds the response until it is durable.
     fn decide_and_hold(&mut self, submit: Submit) {
         if self.env.clock.monotonic() > submit.deadline {
             self.alone_decided(0);
@@ -180,21 +183,25 @@ impl State {
             answer(submit, Err(EngineError::Timeout { op, elapsed_ms }));
             return;
         }
+
         // The sender has given up, perhaps because the store has lost the cause of these posts.
         if matches!(submit.command, Command::ReceivePosts(_)) && submit.port.is_closed() {
             return self.alone_decided(0);
         }
-        // The router asked the same, before the store turned out to be full.
+
+        // The router checks this too, but the store may have filled up since.
         if submit.command.grows() && self.env.backend.is_full() {
             self.alone_decided(0);
             answer(submit, Err(store_error::full()));
             return;
         }
+
         if let Some((renewed, commit)) = self.renew_from_memory(&submit.command) {
             self.alone_decided(commit);
             self.hold(submit, Ok(renewed), commit);
             return;
         }
+
         if submit.command.mints() {
             self.ensure_key();
         }
@@ -203,6 +210,7 @@ impl State {
             return;
         };
         self.alone_decided(commit);
+
         // Without the node's lease, another owner may have changed what is in memory.
         let uncertain = commit <= self.commit.durable && !self.node_lease.holds();
         self.hold(submit, if uncertain { Err(self.unavailable()) } else { outcome }, commit);
@@ -216,13 +224,12 @@ impl State {
         tried
     }
 
-    /// The command that goes alone is decided; the next one goes after its
-    /// commit.
+    /// Notes that the isolated command, if any, is decided. The next one starts once `commit` is durable.
     fn alone_decided(&mut self, commit: u64) {
         self.commit.isolation.answered((commit > self.commit.durable).then_some(commit));
     }
 
-    /// Lets an answer wait for its commit.
+    /// Sends a response once `commit` is durable.
     fn hold(&mut self, submit: Submit, outcome: EngineResult<Reply>, commit: u64) {
         self.commit.metrics.answer(&submit, outcome.as_ref(), (commit > self.commit.durable).then_some(commit));
         if commit <= self.commit.durable {
@@ -232,9 +239,8 @@ impl State {
         }
     }
 
-    /// Decides and stages; the answer, and the commit it must wait for. A
-    /// rule that panics refuses its command and leaves no trace. What turns
-    /// out to be missing is asked for, and nothing is decided then.
+    /// Decides a command and stages its changes, after applying any clock step, grace period or timeout that is due. If
+    /// records are missing, it requests them and leaves the command undecided.
     pub(crate) fn decide(&mut self, command: &Command) -> Tried {
         let moment = self.moment();
         // A grace defers the timeout, so it comes first.
@@ -244,7 +250,8 @@ impl State {
         {
             return Tried::Missing;
         }
-        // Upkeep draws nothing, so that its timing cannot change the numbers that callers get.
+
+        // Background commands draw no random number, so that their timing cannot change the numbers that callers get.
         let draws = matches!(command, Command::TakeGuard(_)) || !matches!(command.subject(), Subject::Partition(_));
         self.decide_at(command, moment.now, if draws { self.env.entropy.unit() } else { 0.0 })
     }
@@ -273,9 +280,12 @@ impl State {
                 return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.commit.durable);
             }
         };
+
         if let Err(full) = self.generation.work.outbox.check_room(command, &changes) {
             return Tried::Decided(Err(full), self.commit.durable);
         }
+
+        // Even a rejection or a read must wait for the staged changes that it has seen.
         let mut commit = self.generation.cache.staged_in(&touched);
         if !changes.is_empty() || failover::needs_commit(&self.env, command) {
             commit = commit.max(self.stage(changes, now));
@@ -283,11 +293,10 @@ impl State {
         Tried::Decided(outcome, commit)
     }
 
-    /// Asks for what a command would miss if it were decided now, and decides
-    /// nothing.
+    /// Requests the records that a command will need, without staging anything.
     pub(crate) fn look_ahead(&mut self, command: &Command) {
         let now = self.env.time.now();
-        // A rule that panics will say so when its turn has come.
+        // A panic is reported later, when the command is actually decided.
         if let Ok(Verdict::Needs(needs)) = self.verdict(command, now, 0.0) {
             self.load_for_decision(needs);
         }
@@ -300,19 +309,20 @@ impl State {
             Subject::Flow(_) | Subject::Partition(_) => None,
         };
         let context = Context { now, random, promised_until };
+
         let format = self.env.format.in_force();
-        let (cache, limits) = (&self.generation.cache, self.env.options.step_limits);
+        let cache = &self.generation.cache;
+        let limits = self.env.options.step_limits;
         std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_in(format, command, cache, &context, limits)))
     }
 
-    /// Loads what a decision misses, and keeps what it came across meanwhile.
+    /// Requests the records that a decision lacks, and pauses eviction so that those it has read stay cached.
     fn load_for_decision(&mut self, needs: Vec<Need>) {
         self.want_all(needs);
         self.generation.loads.begin_partial_decision();
     }
 
-    /// Carries out a command of the partition's own, whose answer nobody
-    /// waits for, as soon as its records are here.
+    /// Runs a command that the partition issued itself, or parks it until its records are loaded.
     pub(crate) fn run_internal(&mut self, command: Command) {
         match self.decide(&command) {
             Tried::Decided(Ok(_), _) => {
@@ -324,13 +334,14 @@ impl State {
                 tracing::debug!(partition = %self.partition, %error, "an undelivered task was not given back");
             }
             Tried::Decided(Err(error), _) => {
-                tracing::error!(partition = %self.partition, op = command.name(), %error, "the owner's own step failed");
+                let op = command.name();
+                tracing::error!(partition = %self.partition, op, %error, "the owner's own step failed");
             }
             Tried::Missing => self.parked.push_back(Parked::Internal(Box::new(command))),
         }
     }
 
-    /// Makes the partition's first token key where none was ever installed.
+    /// Creates the partition's first key for signing waitpoint tokens, if it has none.
     fn ensure_key(&mut self) {
         if !matches!(self.generation.cache.find(&WaitKey::Keyring.into()), Some(None)) {
             return;
@@ -341,8 +352,8 @@ impl State {
         }
     }
 
-    /// A renewal that needs no commit, where the node's own lease allows to
-    /// answer from memory. It comes with the commit of the expiry that it rests on.
+    /// Renews a lease without a commit, if possible. This requires a valid node lease. Returns the reply, and the
+    /// commit that stores the expiry on which the renewal is based.
     fn renew_from_memory(&mut self, command: &Command) -> Option<(Reply, u64)> {
         let Command::RenewLease(args) = command else { return None };
         let fence = args.fence.shape().ok().flatten()?;
@@ -352,10 +363,12 @@ impl State {
         if !same || !self.node_lease.holds() {
             return None;
         }
+
         let moment = self.moment();
         if !self.rebase_for(command, &moment) || self.triggered_timeout(command, moment.now).is_some() {
             return None;
         }
+
         match self.generation.leases.renew(id, &fence, args.lease_ttl_ms, moment.now) {
             MemoryRenewal::Promised(expires_at) => Some((
                 Reply::RenewLease(Renewed { expires_at, lease_epoch: fence.lease_epoch }),
@@ -365,15 +378,14 @@ impl State {
         }
     }
 
-    /// Decides what was in a failed commit again, before anything that came
-    /// later.
+    /// Parks the work of a failed commit ahead of everything that arrived later.
     pub(crate) fn retry_together(&mut self, parked: Vec<Parked>) {
         for parked in parked.into_iter().rev() {
             self.parked.push_front(parked);
         }
     }
 
-    /// Lets the next of the commands that go alone begin.
+    /// Starts the next isolated command, once the previous one has finished.
     pub(crate) fn run_alone(&mut self) {
         while self.serves()
             && let Some(submit) = self.commit.isolation.begin_next()
@@ -382,13 +394,14 @@ impl State {
         }
     }
 
-    /// Tells when an execution has ended; at once if it has.
+    /// Replies when an execution has ended and that is durable, which may be immediately.
     pub(crate) fn watch(&mut self, id: Uuid, port: Watcher) {
         let key = RecordKey::Execution(id);
         if !self.serves() || self.want(std::slice::from_ref(&key)) {
             self.parked.push_back(Parked::Watch(id, port));
             return;
         }
+
         let staged_in = self.generation.cache.staged_in(std::slice::from_ref(&key));
         match self.generation.cache.find(&key).flatten().as_ref().and_then(Record::as_execution) {
             None => drop(port.send(Err(EngineError::execution_not_found()))),

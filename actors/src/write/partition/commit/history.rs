@@ -1,4 +1,5 @@
-//! Keeps the stored counts of a partition's ended executions exact, and moves them up now and then.
+//! Maintains the stored counts of a partition's ended executions, so that a census need not read them all. The record
+//! is exact up to a cutoff time, which advances periodically.
 //! See `docs/design/observability.md#counts`.
 
 use super::pending_metrics::PendingMetrics;
@@ -12,9 +13,9 @@ use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The ends for each partition after which all partitions of a node store their counts.
+/// All partitions of a node store their counts after this many executions have ended per partition, on average.
 ///
-/// They do so together, because a census reads the ends of all since the oldest counts.
+/// They do so together, because a census reads all partitions from the oldest cutoff onwards.
 const ENDS_PER_ROUND: u64 = 16;
 
 pub(crate) struct History {
@@ -22,7 +23,7 @@ pub(crate) struct History {
     written_until: TimestampMs,
     /// The record, with its staged changes.
     stored: Option<Arc<EndedCounts>>,
-    /// The node's round in which it was last moved up.
+    /// The node's round in which the cutoff last advanced.
     round: u64,
 }
 
@@ -44,23 +45,25 @@ impl History {
     }
 
     fn replace(&mut self, next: EndedCounts) -> Option<Change> {
-        let (key, new) = (next.key(), next.is_worth_storing().then(|| Arc::new(next)));
+        let key = next.key();
+        let new = next.is_worth_storing().then(|| Arc::new(next));
         let old = std::mem::replace(&mut self.stored, new.clone());
         (old != new).then(|| Change { key, old: old.map(Kinded::into_record), new: new.map(Kinded::into_record) })
     }
 
-    /// Takes in the record that recovery found. The census may then begin.
+    /// Restores the record that recovery found, which allows the census to start.
     pub fn recover(&mut self, env: &Env, metrics: &PendingMetrics, stored: Option<Arc<EndedCounts>>) {
         self.stored.clone_from(&stored);
         env.meters.loaded(&metrics.tally, stored, self.written_until);
     }
 
-    /// Returns the change that makes the record cover all ends so far, once in each round. It must be staged.
+    /// Returns a change that advances the cutoff to now, at most once per round. The caller must stage it.
     pub fn renew(&mut self, env: &Env, metrics: &PendingMetrics, now: TimestampMs) -> Option<Change> {
         let mut tally = lock(&metrics.tally);
         let own = std::mem::take(&mut tally.stock.new_ends);
         let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
         let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));
+
         if round == self.round || env.format.in_force() < Format::FIVE {
             return None;
         }
@@ -70,13 +73,15 @@ impl History {
             }
             return None;
         }
+
         let mut next = tally.stock.ended.clone();
         for (version, by) in metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             if let Some(execution) = version {
                 next.count(execution, by);
             }
         }
-        // More may end in this millisecond, and each of them would write the record.
+
+        // Exclude the current millisecond: every further execution that ends in it would rewrite the record.
         next.until = next.until.max(now.minus(1));
         self.round = round;
         self.replace(next)

@@ -22,7 +22,7 @@ pub(crate) struct Isolation {
 }
 
 impl Isolation {
-    /// Returns true while commands go one by one.
+    /// Returns true while commands are run one at a time.
     pub fn is_active(&self) -> bool {
         !self.queue.is_empty() || self.current != Alone::Nobody
     }

@@ -26,8 +26,9 @@ pub(super) struct Commit {
     committer: CommitterHandle,
     events: EventHub,
     pub slot: Arc<Slot>,
-    /// The epoch with which this life began.
+    /// The epoch with which this generation began.
     pub loaded_epoch: u64,
+    /// The number of the latest durable commit.
     pub durable: u64,
     /// The commit of the latest staged change.
     pub last_staged: u64,

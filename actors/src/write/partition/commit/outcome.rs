@@ -10,7 +10,7 @@ use leasehold_core::record::{Execution, RecordKey};
 use std::sync::Arc;
 
 impl State {
-    /// A commit has ended.
+    /// Handles the committer's report on a commit.
     pub(crate) fn settled(&mut self, commit: u64, settled: Settled) {
         if self.is_lost() {
             return;
@@ -36,6 +36,7 @@ impl State {
         self.generation.backlog.durable(commit);
         self.generation.timers.durable(commit);
         self.reconcilers.unreported.durable(commit, &self.env.retention, self.partition, &mut self.generation.cache);
+
         for release in self.commit.waiting.take_until(commit) {
             match release {
                 Release::Answer { submit, outcome } => answer(*submit, outcome),
@@ -46,6 +47,7 @@ impl State {
                 Release::Failure(execution) => self.note_failure(&execution),
             }
         }
+
         self.make_room();
         self.commit.isolation.durable(commit);
         let has_room = self.generation.full_commit.take_if(|full_commit| *full_commit <= commit).is_some();
@@ -54,8 +56,7 @@ impl State {
         }
     }
 
-    /// Drops records if too many are in memory. A decision that was begun may
-    /// need any of them.
+    /// Evicts records if the cache is over its limit, unless a partial decision may still need them.
     pub(crate) fn make_room(&mut self) {
         if !self.generation.loads.has_partial_decisions() {
             // A load may return an earlier version of its record, and each claim reads the record of its lane.
@@ -75,6 +76,7 @@ impl State {
         }
     }
 
+    /// Notifies the watchers and stream readers of an ended execution, and evicts it.
     fn ended(&mut self, execution: &Arc<Execution>) {
         let id = execution.id.uuid();
         for port in self.generation.watchers.remove(&id).unwrap_or_default() {

@@ -1,4 +1,4 @@
-//! Holds staged changes and answers until they are durable, and then counts them in the partition's tally.
+//! Defers the metrics of staged changes and responses until they are durable, so that a failed commit is not counted.
 
 use crate::env::Env;
 use crate::shared::meters::table::Metric;
@@ -21,9 +21,10 @@ use leasehold_operations::Class;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The entries for which room is kept after a large commit.
+/// The capacity, in entries, that is kept after a large commit.
 const ROOM_KEPT: usize = 256;
 
+/// An execution before or after a change. `None` means that it does not exist.
 type Version = Option<Arc<Execution>>;
 
 enum Entry {
@@ -50,7 +51,7 @@ impl PendingMetrics {
         Self { env: env.clone(), partition: taken.partition, tally, staged: Vec::new() }
     }
 
-    /// Holds one of `all` changes of a decision.
+    /// Queues the metrics of one change. `all` contains every change of the same decision.
     pub fn stage(&mut self, change: &Change, all: &[Change], commit: u64, at: TimestampMs) {
         let [old, new] = [&change.old, &change.new].map(|record| record.as_ref()?.as_execution().cloned());
         if old.is_some() || new.is_some() {
@@ -80,7 +81,7 @@ impl PendingMetrics {
         }
     }
 
-    /// Counts an answer with the commit that it waits for, or at once.
+    /// Counts a response once `commit` is durable, or immediately if there is no commit.
     pub fn answer(&mut self, submit: &Submit, outcome: Result<&Reply, &EngineError>, commit: Option<u64>) {
         let answer = Entry::Answer { operation: submit.command.name(), deadline: submit.deadline };
         let entries = note(&submit.command, outcome).map(Entry::Note).into_iter().chain(fired(outcome)).chain([answer]);
@@ -90,7 +91,7 @@ impl PendingMetrics {
         }
     }
 
-    /// Counts the entries up to a commit. It runs before their answers leave, so a caller sees its own change.
+    /// Counts the entries up to a commit. This runs before the responses are sent, so a caller sees its own change.
     pub fn durable(&mut self, commit: u64) {
         let entries = self.staged.extract_if(.., |(of, _)| *of <= commit).map(|(_, entry)| entry);
         count(&self.env, &mut lock(&self.tally), entries);
@@ -114,6 +115,7 @@ impl PendingMetrics {
 
     /// Counts a page of the census.
     pub fn page(&self, page: Vec<Arc<Execution>>, edge: CensusPlace) {
+        // Iterate backwards, so that each execution ends up with the version before its first staged change.
         let mut durable = std::collections::BTreeMap::new();
         for (old, new, _) in self.changes().rev() {
             durable.extend(old.as_ref().or(new.as_ref()).map(|execution| (execution.id.uuid(), old.clone())));
@@ -132,11 +134,13 @@ fn count(env: &Env, Tally { stock, traffic, flows, history, .. }: &mut Tally, en
     let now = env.clock.monotonic();
     let minute = env.meters.minute(now);
     let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
+
     for entry in entries {
         if traffic.minute != minute || traffic.is_large() {
             env.meters.drain(traffic);
             traffic.minute = minute;
         }
+
         match entry {
             Entry::Change { old, new, at } => {
                 stock.change(old.as_ref(), new.as_ref());
@@ -162,14 +166,16 @@ fn count(env: &Env, Tally { stock, traffic, flows, history, .. }: &mut Tally, en
     }
 }
 
-/// Returns the entry of a step's `error` that another try follows. Its write also changes its execution.
+/// Returns the entry for a failed step that will be retried. The same decision also changes the step's execution.
 ///
 /// A final error counts with the execution that it fails.
 fn failed_try(step: &StoredStep, all: &[Change]) -> Option<Entry> {
     if step.kind() != EntryKind::Error {
         return None;
     }
-    let (key, mut executions) = (step.key(), all.iter().filter_map(|change| change.new.as_ref()?.as_execution()));
+
+    let key = step.key();
+    let mut executions = all.iter().filter_map(|change| change.new.as_ref()?.as_execution());
     let execution = executions.find(|execution| StoredStep::key_of(execution.id, step.seq()) == key)?;
     // An error has no value, and so no further parts.
     let entry = step.shown(&[]).ok().filter(|entry| entry.wake_at.is_some())?;
@@ -179,7 +185,8 @@ fn failed_try(step: &StoredStep, all: &[Change]) -> Option<Entry> {
 /// Returns the blocking reason of a suspension that this change closes or escalates at its deadline.
 fn timed_out(old: &Waits, new: &Waits) -> Option<&'static str> {
     use CloseReason::{TimedOutAutoResume, TimedOutCancel, TimedOutExpire, TimedOutFail};
-    let (before, after) = (old.open().filter(|open| open.timeout.is_some())?, new.current.as_ref()?);
+    let before = old.open().filter(|open| open.timeout.is_some())?;
+    let after = new.current.as_ref()?;
     let reached = after.closed.as_ref().map_or(after.timeout.is_none(), |closed| {
         matches!(closed.reason, TimedOutAutoResume | TimedOutCancel | TimedOutExpire | TimedOutFail)
     });
@@ -194,6 +201,7 @@ fn fired(outcome: Result<&Reply, &EngineError>) -> Option<Entry> {
     Some(Entry::Fired(Box::new(fired.clone())))
 }
 
+/// Returns the counter to increment for a signal delivery or a fenced call.
 fn note(command: &Command, outcome: Result<&Reply, &EngineError>) -> Option<Note> {
     match outcome.map_err(EngineError::code) {
         Ok(Reply::DeliverSignal(outcome) | Reply::DeliverApprovalSignal(outcome)) => Some(match outcome {

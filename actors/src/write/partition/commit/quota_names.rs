@@ -1,7 +1,7 @@
-//! Knows which quotas a partition stores, so that a key without a record costs no read.
+//! Tracks which quotas a partition stores, so that looking up a quota key without a record needs no read.
 //!
-//! The names are listed once in a life, after its first pooled slot. Changes are followed from the start of the life,
-//! so the set has every stored quota, and at worst some that are gone.
+//! The ids are listed once per generation, after the first change to pooled slots. Changes are tracked from the start
+//! of the generation, so the set contains every stored quota, and possibly some deleted ones.
 
 use leasehold_core::decision::Change;
 use leasehold_core::record::{KeptKind, RecordKey};
@@ -67,7 +67,7 @@ impl QuotaNames {
         is_wanted
     }
 
-    /// Takes in the list. After a failure the next pooled slot asks for it again.
+    /// Adds the listed ids. After a failure (`None`), the next change to pooled slots requests the list again.
     pub fn end_listing(&mut self, ids: Option<Vec<Uuid>>) {
         if self.listing == Listing::Running {
             self.listing = if ids.is_some() { Listing::Complete } else { Listing::Unwanted };

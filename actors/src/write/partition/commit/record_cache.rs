@@ -1,9 +1,8 @@
 //! Caches the records on which commands are decided, including staged changes.
 //!
-//! A record is never evicted before its changes are durable. Other records count against a byte limit for the
-//! whole node. The oldest is evicted first, with a second chance if it was used recently. An execution with a
-//! long delay is evicted as soon as it is durable. The due window reloads it in time.
-//! So is a record of a cold kind.
+//! A record is never evicted before its changes are durable. Other records count against a byte limit for the whole
+//! node. The oldest is evicted first, with a second chance if it was used recently. Executions with a long delay and
+//! records of rarely read (*cold*) kinds are evicted as soon as they are durable.
 
 use super::quota_names::QuotaNames;
 use super::weight;
@@ -20,7 +19,7 @@ use uuid::Uuid;
 
 struct Entry {
     record: Option<Record>,
-    /// The commit its last change goes out with.
+    /// The commit that contains the record's last change.
     staged_in: u64,
     used: bool,
     bytes: usize,
@@ -29,11 +28,10 @@ struct Entry {
 /// Records and their blobs in memory.
 pub struct RecordCache {
     entries: HashMap<RecordKey, Entry, RandomState>,
-    /// The blobs of executions at hand; none where it is known that there is
-    /// no such blob.
+    /// The blobs of cached executions. `None` means that the blob is known not to exist.
     blobs: HashMap<BlobKey, Option<Blob>, RandomState>,
     order: VecDeque<RecordKey>,
-    /// Executions delayed for long and cold records, by the commit they were staged in.
+    /// Executions with a long delay and cold records, each with the commit after which it can be evicted.
     evict_early: VecDeque<(u64, RecordKey)>,
     part: CachePart,
     /// The greatest estimated capacities of `entries` and `blobs` since they last shrank.
@@ -42,14 +40,14 @@ pub struct RecordCache {
     table_bytes: usize,
     /// The memory of what is read ahead, which `part` counts too.
     backlog_bytes: usize,
-    /// The store held nothing, and only executions and cold records have been dropped
-    /// since: what else is not here does not exist.
+    /// True if the partition started empty and only `is_dropped_early` records have been evicted. Any other record that
+    /// is not cached then does not exist.
     complete: bool,
     pub(crate) quota_names: QuotaNames,
     partitions: PartitionConfig,
 }
 
-/// From this delay on an execution is not worth its place in memory.
+/// An execution that is delayed at least this long is not worth caching.
 const LONG_DELAY_MS: u64 = 60_000;
 
 fn has_long_delay(record: Option<&Record>) -> bool {
@@ -85,7 +83,7 @@ fn is_sparse(length: usize, capacity: usize) -> bool {
 }
 
 impl RecordCache {
-    /// Nothing yet, and never much more than there is room for.
+    /// Creates an empty cache whose memory is counted in `part`.
     pub fn new(part: CachePart) -> Self {
         Self {
             entries: HashMap::default(),
@@ -102,7 +100,7 @@ impl RecordCache {
         }
     }
 
-    /// The same for a partition of which nothing is stored.
+    /// Creates the cache of a partition that has no stored records.
     pub fn for_empty_partition(part: CachePart) -> Self {
         Self { complete: true, ..Self::new(part) }
     }
@@ -122,7 +120,7 @@ impl RecordCache {
         self.entries.contains_key(key) || self.lacks(key)
     }
 
-    /// An execution at hand.
+    /// Returns a cached execution.
     pub fn execution(&self, id: Uuid) -> Option<&Arc<Execution>> {
         self.entries
             .get(&RecordKey::Execution(id))
@@ -130,7 +128,7 @@ impl RecordCache {
             .and_then(Record::as_execution)
     }
 
-    /// A payload at hand.
+    /// Returns a cached payload.
     pub fn payload(&self, id: Uuid) -> Option<&Blob> {
         self.blobs.get(&BlobKey { execution: id, kind: BlobKind::Payload })?.as_ref()
     }
@@ -140,14 +138,14 @@ impl RecordCache {
         self.blobs.contains_key(key)
     }
 
-    /// Takes in what the store holds, unless something newer is at hand.
+    /// Caches a record from the store. An existing entry is kept, because it may be newer.
     pub fn loaded(&mut self, key: RecordKey, record: Option<Record>) {
         if !self.entries.contains_key(&key) {
             self.insert(key, record, 0);
         }
     }
 
-    /// Takes in a blob from the store, for an execution at hand.
+    /// Caches a blob from the store, if its execution is cached.
     pub fn loaded_blob(&mut self, key: BlobKey, blob: Option<Blob>) {
         if self.entries.contains_key(&RecordKey::Execution(key.execution)) && !self.blobs.contains_key(&key) {
             self.insert_blob(key, blob);
@@ -165,19 +163,20 @@ impl RecordCache {
         let [entries, blobs] = &mut self.capacities;
         // A table whose entries come and go grows until it is half empty. Its real capacity depends on its random
         // hasher, and would keep a seed of the simulation from repeating.
-        (*entries, *blobs) = ((2 * self.entries.len()).max(*entries), (2 * self.blobs.len()).max(*blobs));
+        *entries = (2 * self.entries.len()).max(*entries);
+        *blobs = (2 * self.blobs.len()).max(*blobs);
         let bytes = table_bytes::<RecordKey, Entry>(*entries)
             + table_bytes::<BlobKey, Option<Blob>>(*blobs)
             + self.order.capacity() * size_of::<RecordKey>();
         self.part.recount(&mut self.table_bytes, bytes);
     }
 
-    /// Leaves room for what is read ahead.
+    /// Counts the read-ahead buffers against the cache's memory limit.
     pub fn count_backlog(&mut self, bytes: usize) {
         self.part.recount(&mut self.backlog_bytes, bytes);
     }
 
-    /// Frees the room of dropped entries. Each partition may have filled the whole cache at some time.
+    /// Shrinks sparse tables. Otherwise every partition could keep tables sized for the node's whole cache.
     fn shrink_tables(&mut self) {
         if is_sparse(self.entries.len(), self.capacities[0]) {
             self.entries.shrink_to(self.entries.len() * 3 / 2);
@@ -214,13 +213,14 @@ impl RecordCache {
         }
     }
 
-    /// Takes in a staged change set.
+    /// Applies staged changes.
     pub fn stage(&mut self, changes: &ChangeSet, commit: u64) {
         for change in &changes.changes {
             self.quota_names.follow(change);
             if is_uncached(&change.key) && !self.entries.contains_key(&change.key) {
                 continue;
             }
+
             if has_long_delay(change.new.as_ref()) || is_cold(&change.key) {
                 self.evict_early.push_back((commit, change.key.clone()));
             }
@@ -231,14 +231,14 @@ impl RecordCache {
         }
     }
 
-    /// The last commit that any of these records waits for.
+    /// Returns the latest commit that changes any of these records, or 0 if there is none.
     pub fn staged_in(&self, keys: &[RecordKey]) -> u64 {
         keys.iter().filter_map(|key| self.entries.get(key)).map(|entry| entry.staged_in).max().unwrap_or(0)
     }
 
-    /// Drops what is delayed for long, cold or over the bound, and durable.
+    /// Evicts durable records: first the long-delayed and cold ones, then the oldest while memory is over the limit.
     ///
-    /// A cold record, or one over the bound, stays if it `is_needed`.
+    /// `is_needed` protects a record from eviction, unless it has a long delay.
     pub fn evict(&mut self, durable: u64, is_needed: impl Fn(&RecordKey) -> bool) {
         while let Some((_, key)) = self.evict_early.pop_front_if(|(commit, _)| *commit <= durable) {
             let unwanted = |entry: &Entry| has_long_delay(entry.record.as_ref()) || (is_cold(&key) && !is_needed(&key));
@@ -249,6 +249,7 @@ impl RecordCache {
         if is_sparse(self.evict_early.len() + 64, self.evict_early.capacity()) {
             self.evict_early.shrink_to_fit();
         }
+
         let mut remaining = self.order.len();
         while self.part.is_over() && remaining > 0 {
             remaining -= 1;
@@ -263,8 +264,7 @@ impl RecordCache {
         }
     }
 
-    /// Drops an execution that has ended, once that is durable: nobody asks
-    /// for it in a hurry.
+    /// Evicts an ended or deleted execution, unless it has changes that are not durable.
     pub fn forget(&mut self, id: Uuid, durable: u64) {
         let key = RecordKey::Execution(id);
         if self.entries.get(&key).is_some_and(|entry| entry.staged_in <= durable) {
@@ -277,13 +277,15 @@ impl RecordCache {
             self.part.shrink(entry.bytes);
         }
         self.complete &= is_dropped_early(key);
+
         if let RecordKey::Execution(id) = key {
             for kind in [BlobKind::Payload, BlobKind::Result] {
                 let blob = self.blobs.remove(&BlobKey { execution: *id, kind }).flatten();
                 self.part.shrink(weight::of_blob(blob.as_ref()));
             }
         }
-        // The place in the order goes with the next look at it.
+
+        // Keys are removed from `order` lazily. Compact it when most of them are stale.
         if self.order.len() > 2 * self.entries.len() + 64 {
             let entries = &self.entries;
             self.order.retain(|key| entries.contains_key(key));
@@ -347,7 +349,8 @@ mod tests {
 
     #[test]
     fn a_partition_at_rest_makes_room_once_another_needs_it() {
-        let (memory, execution) = (Arc::new(Cache::new(1 << 20, 256)), wordy(|one| &mut one.failure_reason));
+        let memory = Arc::new(Cache::new(1 << 20, 256));
+        let execution = wordy(|one| &mut one.failure_reason);
         let mut at_rest = cache(&memory, 60, &execution);
         at_rest.evict(0, |_| false);
         assert_eq!(at_rest.entries.len(), 60, "there is room");

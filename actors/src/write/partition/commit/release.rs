@@ -13,11 +13,11 @@ use leasehold_core::record::Execution;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Something that waits.
+/// An output that is held back until its commit is durable.
 pub enum Release {
-    /// An answer.
+    /// The response to a command.
     Answer {
-        /// To whom; kept whole so that the command can be decided again.
+        /// The original submission, kept so that the command can be retried.
         submit: Box<Submit>,
         /// The answer to send.
         outcome: EngineResult<Reply>,
@@ -29,18 +29,18 @@ pub enum Release {
         /// The original claim.
         request: Box<ClaimRequest>,
     },
-    /// Something happened.
+    /// An event for subscribers.
     Event(Arc<Event>),
     /// An execution ended.
     Ended(Arc<Execution>),
-    /// An execution failed for good or its lease lapsed.
+    /// An execution failed permanently, or its lease expired.
     Failure(Arc<Execution>),
     /// A stream changed.
     Stream(crate::shared::tails::Notice),
 }
 
 impl Release {
-    /// Tells whoever waits that it will not happen.
+    /// Sends the error to the waiting caller, if there is one.
     pub fn fail(self, error: &EngineError) {
         match self {
             Self::Answer { submit, .. } => answer(*submit, Err(error.clone())),
@@ -52,7 +52,7 @@ impl Release {
     }
 }
 
-/// Answers a command. A caller that has gone is no failure.
+/// Releases a command's permit and sends its response. The caller may have stopped waiting.
 pub fn answer(submit: Submit, outcome: EngineResult<Reply>) {
     drop(submit.permit);
     drop(submit.port.send(outcome));
@@ -67,12 +67,14 @@ pub struct Retries {
     pub together: Vec<Parked>,
 }
 
-/// Fails those who are to blame for a failed commit, and everybody if nobody
-/// is. Events and ends that did not come to be are forgotten.
+/// Fails or retries everything that waited for a failed commit. Notifications are dropped. If the store is full, the
+/// commands that add data fail and the rest are retried together. If an unknown command caused the failure, each is
+/// retried alone. If no command caused it, all fail.
 pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: Blame) -> Retries {
     let mut retries = Retries::default();
     let grows = |release: &Release| matches!(release, Release::Answer { submit, .. } if submit.command.grows());
     let growth = blame == Blame::Growth && waiting.iter().any(grows);
+
     for release in waiting {
         match release {
             release if growth && grows(&release) => release.fail(error),
@@ -84,7 +86,8 @@ pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: Blame) ->
             other => other.fail(error),
         }
     }
-    // A single command that failed alone is the one that causes it.
+
+    // If there is only one suspect, it caused the failure.
     if retries.alone.len() == 1 {
         for submit in retries.alone.drain(..) {
             answer(submit, Err(error.clone()));
@@ -100,7 +103,7 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    /// Adds something.
+    /// Holds an output until `commit` is durable.
     pub fn add(&mut self, commit: u64, release: Release) {
         self.by_commit.entry(commit).or_default().push(release);
     }

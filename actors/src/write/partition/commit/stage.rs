@@ -12,29 +12,35 @@ use ractor::ActorRef;
 use std::sync::Arc;
 
 impl State {
-    /// Stages changes and brings everything derived from records up to date.
-    /// Returns the commit they go out with.
+    /// Stages changes and updates all state that is derived from records. Returns the number of their commit.
     pub(crate) fn stage(&mut self, mut changes: ChangeSet, time: TimestampMs) -> u64 {
+        // These steps add to the changes, so they come before the copy.
         self.give_rounds(&mut changes, time);
         self.commit.history.follow(&mut changes);
         self.reconcilers.generated_keys.follow(&self.env, self.partition, &mut changes, time);
+
+        // The slot consumes the changes. Copy them now, before intents are added and events are thinned out.
         let records = changes.changes.clone();
         let blobs = changes.blobs.clone();
         let has_subscribers = self.commit.events.is_heard();
         let published = changes.events.iter().filter(|entry| has_subscribers && !entry.facts.is_empty());
         let events: Vec<_> = published.map(|entry| entry.event.clone()).collect();
+
         self.generation.work.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
         leasehold_core::mailbox::thin_events(&mut changes);
         #[cfg(any(test, feature = "chaos"))]
         if let Some(audit) = &self.env.stage_auditor {
             audit(self.partition, self.commit.slot.epoch(), &changes);
         }
+
         let staged = self.commit.slot.stage(changes, time);
         let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
         self.commit.last_staged = staged.commit;
         if self.commit.slot.size() >= self.env.commit_allowance.size() {
             self.generation.full_commit = Some(staged.commit);
         }
+
+        // Update the cache first, because `follow_lanes` reads from it.
         self.generation.cache.stage(&derived, staged.commit);
         self.generation.backlog.follow(&derived, staged.commit);
         self.generation.work.staged(&derived, staged.commit);
@@ -51,6 +57,7 @@ impl State {
                 self.commit.waiting.add(staged.commit, Release::Stream(notice));
             }
         }
+
         for event in events {
             self.commit.waiting.add(staged.commit, Release::Event(Arc::new(event)));
         }

@@ -7,10 +7,10 @@ use leasehold_core::record::{
 };
 use std::collections::BTreeMap;
 
-/// A record of a wait or a flow, without its texts and lists.
+/// The estimated bytes of a wait or flow record, excluding its strings and lists.
 const FIXED: usize = 400;
 
-/// The names in a lease, an attempt or a grant.
+/// The estimated bytes of the names in a lease, an attempt or a grant.
 const NAMES: usize = 200;
 
 /// Returns the cost of one allocation: its counters, and the allocator's rounding.
@@ -66,6 +66,7 @@ fn execution(one: &Execution) -> usize {
     // The policy has a second copy of the requirements.
     let requirements = tree(spec.requirements.len(), size_of::<String>())
         + spec.requirements.iter().map(|token| block(token.len())).sum::<usize>();
+
     let own = [
         &one.blocking_detail,
         &one.lease_revoke_reason,
@@ -90,6 +91,7 @@ fn execution(one: &Execution) -> usize {
         block(size_of_val(extras)) + key + trace + if tagged > 0 { FIXED + tagged } else { 0 }
     });
     let result = if let Some(ResultRef::Inline(bytes)) = &one.result { list(bytes) } else { 0 };
+
     let blocks = block(size_of_val(one)) + block(size_of_val(spec)) + block(size_of_val(&*one.tags));
     blocks
         + names.map(|name| block(name.len())).sum::<usize>()
@@ -128,14 +130,15 @@ pub(crate) fn of_record(record: &Record) -> usize {
         Record::Flow(FlowRecord::MemberPage(one)) => NAMES + list(&one.members),
         Record::Flow(FlowRecord::OutPage(one)) => NAMES + list(&one.edges),
         Record::Flow(FlowRecord::InPage(one)) => NAMES + list(&one.edges),
-        // These are nested, and rare beside the others. A record that cannot be encoded fails its commit.
+        // These records are nested and rare, so estimate from their encoded size. An encoding error fails the commit
+        // anyway.
         Record::Wait(_) | Record::Flow(_) => {
             FIXED + 3 * record.kept_bytes().and_then(Result::ok).map_or(0, |bytes| bytes.len())
         }
     }
 }
 
-/// Returns the memory that a key holds beside its slot.
+/// Returns the heap memory of a key, excluding its slot in the table.
 pub(crate) fn of_key(key: &RecordKey) -> usize {
     match key {
         RecordKey::Idempotency(key) => block(key.key.len()) + block(key.namespace.as_str().len()),

@@ -1,4 +1,5 @@
-//! Asks the limits of a claim's candidates, in tasks beside the mailbox, and takes in their rulings.
+//! Asks the limits of a claim's candidates for admission, and resumes the claim with the results. The requests go to
+//! other partitions, so they run in background tasks.
 
 use crate::supervision::Role;
 use crate::write::limits::{News, PAUSE, ask};
@@ -14,28 +15,30 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The time for which an admission waits for the records of its claim, on a fast store.
+/// The time for which an admission stays cached while its claim loads records. A slow store extends it.
 const ADMISSION_TTL: Duration = Duration::from_secs(5);
 
-/// A claim without a dispatcher passes at most so many refused candidates.
+/// A claim that bypasses the dispatcher tries other candidates after a refusal, for at most this many requests.
 const REFUSALS_MAX: u64 = 4096;
 
 impl State {
     fn start_request(&mut self, request: impl Future<Output = News> + Send + 'static) {
-        let (myself, life) = (self.myself.clone(), self.generation.number);
+        let myself = self.myself.clone();
+        let life = self.generation.number;
         self.generation.admissions.running += 1;
         self.generation.tasks.spawn(Role::Admission, async move {
             let news = Box::new(request.await);
-            // The successor of an actor that has ended starts from the records.
+            // If the actor has stopped, its replacement starts from the stored records.
             drop(myself.cast(PartitionMsg::Errand { news, life }));
         });
     }
 
-    /// Takes in the result of a request.
+    /// Handles the result of a background request.
     pub(crate) fn admission_ended(&mut self, news: News) {
         if !self.serves() {
             return;
         }
+
         self.generation.admissions.running -= 1;
         match news {
             News::Ruled(number, rulings) => self.apply_admission_results(number, rulings),
@@ -44,29 +47,33 @@ impl State {
         }
     }
 
-    /// Lets a resting candidate be chosen again. Once it is held back, its limit may wake it at any time.
+    /// Ends a candidate's cooldown, so that claims can choose it. Once it is held back, its limit may wake it at any
+    /// time.
     pub(crate) fn end_cooldown(&mut self, id: Uuid) {
         if self.generation.admissions.cooling_down.remove(&id) {
             self.generation.ready.unreserve(&[id], &self.generation.cache);
         }
     }
 
-    /// Returns the candidates whose limits have to be asked.
+    /// Returns the candidates that need admission and have no valid cached one.
     pub(crate) fn unadmitted(&mut self, candidates: &[Uuid]) -> Vec<Arc<Execution>> {
         let cached = &mut self.generation.admissions.cached;
         if !cached.is_empty() {
             let now = self.env.clock.monotonic();
             cached.retain(|_, (_, until)| *until > now);
         }
+
         let is_admitted = |execution: &Execution| {
             let admission = cached.get(&execution.id.uuid());
             admission.is_some_and(|(ticket, _)| ticket.is_none_or(|ticket| ticket > execution.gate().turn))
         };
+
         let executions = candidates.iter().filter_map(|id| self.generation.cache.execution(*id));
         executions.filter(|execution| execution.needs_admission() && !is_admitted(execution)).cloned().collect()
     }
 
-    /// Lets a claim, whose candidates are reserved, wait for the rulings on some of them.
+    /// Requests admission for `unadmitted`, and holds the claim until the results arrive. Its candidates must be
+    /// reserved.
     pub(crate) fn ask_limits(
         &mut self,
         unadmitted: Vec<Arc<Execution>>,
@@ -74,16 +81,22 @@ impl State {
     ) {
         let place = claim.0.place.take();
         self.generation.admissions.claims_begun += 1;
-        let (env, router, number) = (self.env.clone(), self.router.clone(), self.generation.admissions.claims_begun);
+        let env = self.env.clone();
+        let router = self.router.clone();
+        let number = self.generation.admissions.claims_begun;
         self.generation.admissions.claims.insert(number, claim);
         self.start_request(async move { News::Ruled(number, ask::rulings(&env, &router, &unadmitted, place).await) });
     }
 
+    /// Caches admissions, holds back refused candidates, and resumes the claim with the rest.
     fn apply_admission_results(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
         let Some((request, sink, mut candidates)) = self.generation.admissions.claims.remove(&number) else { return };
-        let life = ADMISSION_TTL + 2 * self.env.pace.call_time();
-        let (mut cooling_down, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + life);
+        let ttl = ADMISSION_TTL + 2 * self.env.pace.call_time();
+        let mut cooling_down = Vec::new();
+        let mut failure = None;
+        let until = self.env.clock.monotonic() + ttl;
         let mut full_key = None;
+
         for (execution_id, ruling) in rulings {
             let id = execution_id.uuid();
             match ruling {
@@ -95,7 +108,8 @@ impl State {
                     full_key = full_key.or_else(|| FullKey::of(self.generation.cache.execution(id)?, &refusal));
                     let parked = self.parked.len();
                     self.run_internal(HoldBack { execution_id, refusal }.into_command());
-                    // A member is held back once its flow is loaded. Each claim until then would be refused again.
+                    // A parked `HoldBack` is waiting for a flow's records. Until then, every claim would be refused
+                    // again.
                     if self.parked.len() > parked {
                         cooling_down.push(id);
                     } else {
@@ -109,6 +123,7 @@ impl State {
             }
             candidates.retain(|candidate| *candidate != id);
         }
+
         if let Some(full) = full_key {
             self.set_aside(&full);
             self.dispatcher.refused(full);
@@ -116,8 +131,9 @@ impl State {
         if let Some(error) = &failure {
             self.request_failed("admission", error);
         }
+
         if !cooling_down.is_empty() {
-            // They stay reserved for a while, so that the work behind them runs.
+            // Keep these candidates reserved for a while, so that the work behind them can run.
             self.generation.admissions.cooling_down.extend(&cooling_down);
             let pause = self.env.clock.sleep(PAUSE);
             self.start_request(async move {
@@ -125,8 +141,9 @@ impl State {
                 News::Rested(cooling_down)
             });
         }
-        let goes_on = failure.is_none() && request.group.is_none() && !number.is_multiple_of(REFUSALS_MAX);
-        if goes_on || !candidates.is_empty() {
+
+        let may_try_others = failure.is_none() && request.group.is_none() && !number.is_multiple_of(REFUSALS_MAX);
+        if may_try_others || !candidates.is_empty() {
             self.claim_candidates(request, sink, candidates);
         } else {
             sink(failure.map_or(Ok(Vec::new()), Err));
@@ -141,13 +158,17 @@ impl State {
         else {
             return Tried::Missing;
         };
+
         self.generation.admissions.cached.remove(&id);
         let outcome = outcome.map(|reply| Admitted::outcome(reply).map_or_else(|other| other, |inner| *inner));
+
+        // The quota granted a slot that the claim did not use, so ask the quota to check it.
         if !matches!(outcome, Ok(Reply::Claim(ClaimOutcome::Claimed(_))))
             && let Some(quota) =
                 ticket.and(self.generation.cache.execution(id)).and_then(|execution| execution.quota_id())
         {
-            let (env, router) = (self.env.clone(), self.router.clone());
+            let env = self.env.clone();
+            let router = self.router.clone();
             self.start_request(async move {
                 ask::doubt(&env, &router, quota, execution_id).await;
                 News::Doubted

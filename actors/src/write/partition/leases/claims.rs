@@ -21,20 +21,20 @@ use uuid::Uuid;
 
 /// The result of claiming one candidate.
 enum CandidateOutcome {
-    /// It is decided: the task, if there is one, waits for this commit.
+    /// The claim is decided. The task, if there is one, must wait for this commit.
     Decided(Option<Box<Assignment>>, u64),
     /// Records were missing and have been asked for.
     Missing,
 }
 
 impl State {
-    /// The dispatcher has found a worker for what is ready.
+    /// Handles a new claim, and deducts it from what was offered to the dispatcher.
     pub(crate) fn claim_as_asked(&mut self, request: Box<ClaimRequest>, sink: ClaimSink) {
         self.generation.ready.took(&request);
         self.claim(request, sink);
     }
 
-    /// A worker wants work.
+    /// Chooses candidates and claims them. Parks the claim if the queues have not been read yet.
     fn claim(&mut self, mut request: Box<ClaimRequest>, sink: ClaimSink) {
         if self.is_lost() {
             sink(Err(self.unavailable()));
@@ -45,30 +45,30 @@ impl State {
             self.parked.push_back(Parked::Claim(request, sink, Vec::new()));
             return;
         }
+
         let mut candidates = self.generation.ready.candidates(&request);
         self.fit_into_load(&mut candidates);
         if candidates.is_empty() {
             self.deliver(sink, Vec::new(), &request);
             return;
         }
+
         let parked = self.parked.len();
         self.claim_candidates(request, sink, candidates);
         self.env.read_order.count_claim(self.parked.len() > parked);
     }
 
-    /// Which executions a request has claimed and still holds. Before the
-    /// leases are loaded nobody knows.
+    /// Replies with the executions that a request has claimed and still holds. Waits until the leases are loaded.
     pub(crate) fn claimed_before(&mut self, request: RequestId, port: oneshot::Sender<Vec<Uuid>>) {
         if self.serves() {
-            // Whoever asked may have gone.
+            // The caller may have stopped waiting.
             port.send(self.generation.leases.of_request(request)).unwrap_or_default();
         } else {
             self.parked.push_back(Parked::ClaimedBefore(request, port));
         }
     }
 
-    /// Leases candidates whose records and payloads are here; waits for the
-    /// others.
+    /// Loads, admits and leases the candidates. If a step has to wait, they are reserved and this function runs again.
     pub(crate) fn claim_candidates(
         &mut self,
         mut request: Box<ClaimRequest>,
@@ -76,7 +76,7 @@ impl State {
         mut candidates: Vec<Uuid>,
     ) {
         if candidates.is_empty() || !self.serves() {
-            // Parked before the partition was loaded: choose now.
+            // The claim has no usable candidates, so it starts over.
             self.claim(request, sink);
             return;
         }
@@ -84,6 +84,7 @@ impl State {
             self.generation.ready.unreserve(&candidates, &self.generation.cache);
             return self.deliver(sink, Vec::new(), &request);
         }
+
         let mut missing = self.want_lanes(&request) || self.generation.full_commit.is_some();
         for id in &candidates {
             missing |= self.want_candidate(*id);
@@ -93,18 +94,22 @@ impl State {
             self.parked.push_back(Parked::Claim(request, sink, candidates));
             return;
         }
+
         if let Some(room) = request.room.take() {
             self.take_room(&room, &mut candidates);
         }
+
         let unadmitted = self.unadmitted(&candidates);
         if !unadmitted.is_empty() {
             self.generation.ready.reserve(&candidates, &self.generation.cache);
             return self.ask_limits(unadmitted, (request, sink, candidates));
         }
+
         request.place = None;
         self.generation.ready.unreserve(&candidates, &self.generation.cache);
         let mut tasks = Vec::with_capacity(candidates.len());
-        let (mut commit, mut later) = (0, Vec::new());
+        let mut commit = 0;
+        let mut later = Vec::new();
         for &id in &candidates {
             match self.claim_one(id, &request) {
                 CandidateOutcome::Decided(task, waits_for) => {
@@ -114,20 +119,22 @@ impl State {
                 CandidateOutcome::Missing => later.push(id),
             }
         }
+
         if tasks.is_empty() && !later.is_empty() {
             self.generation.ready.reserve(&later, &self.generation.cache);
             self.parked.push_back(Parked::Claim(request, sink, later));
             return;
         }
-        // What is missing for the others is on its way; the next claim finds
-        // it.
+
+        // The missing records of the other candidates are being loaded. Offer them again for the next claim.
         self.generation.ready.mark_dirty(&later, &self.generation.cache);
         self.read_ahead(&candidates);
         self.env.note_claims(tasks.len());
         self.hand_out(request, sink, tasks, commit);
     }
 
-    /// Drops the candidates that a poll has no room for. The others keep theirs, also while they wait for a limit.
+    /// Drops the candidates whose payloads do not fit in the poll's response. The others keep their space, even while
+    /// they wait for admission.
     fn take_room(&mut self, room: &PollRoom, candidates: &mut Vec<Uuid>) {
         let fits = |id: &&Uuid| room.take(self.generation.cache.payload(**id).map_or(0, bytes::Bytes::len));
         let dropped = candidates.split_off(candidates.iter().take_while(fits).count());
@@ -143,6 +150,7 @@ impl State {
             self.drop_from_windows(id);
             return CandidateOutcome::Decided(None, 0);
         };
+
         let command = Claim {
             execution_id: ExecutionId::from_parts(self.partition.index, id),
             worker_id: request.worker_id.clone(),
@@ -159,15 +167,17 @@ impl State {
             Tried::Decided(outcome, commit) => (outcome, commit),
             Tried::Missing => return CandidateOutcome::Missing,
         };
+
         match outcome {
             Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) => {
                 let task = self.generation.cache.execution(id).and_then(|execution| {
-                    // A method must not run without its state, so the lease is left to lapse.
+                    // An actor method must not run without its state, so let the lease expire.
                     let actor = ActorTask::of(execution, &self.generation.cache)
                         .inspect_err(
                             |error| tracing::error!(execution = %id, %error, "a claimed message is unreadable"),
                         )
                         .ok()?;
+
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
                     let suspension =
                         has_waited.then(|| last_suspension::cached(&self.generation.cache, execution)).flatten();
@@ -178,8 +188,7 @@ impl State {
                 });
                 return CandidateOutcome::Decided(task, commit);
             }
-            // A candidate that is not claimable does not stand in a window
-            // for long; whatever made it so has been followed.
+            // The candidate is no longer claimable.
             Ok(_) => {}
             Err(error) => tracing::error!(execution = %id, %error, "a candidate could not be claimed"),
         }
@@ -187,15 +196,19 @@ impl State {
         CandidateOutcome::Decided(None, commit)
     }
 
-    /// Takes an execution that is not what its window says out of it.
+    /// Removes an execution that turned out not to be claimable from the ready windows.
     fn drop_from_windows(&mut self, id: Uuid) {
         self.generation.ready.remove(id, self.commit.slot.commit());
-        // If it is claimable after all, it goes back where it belongs.
         if let Some(execution) = self.generation.cache.execution(id).cloned() {
-            tracing::debug!(execution = %execution.id, queue = queue(&execution).name(), "a window named a wrong candidate");
+            tracing::debug!(
+                execution = %execution.id,
+                queue = queue(&execution).name(),
+                "a window named a wrong candidate"
+            );
         }
     }
 
+    /// Delivers tasks once their commit is durable.
     fn hand_out(&mut self, request: Box<ClaimRequest>, sink: ClaimSink, tasks: Vec<Assignment>, commit: u64) {
         if commit <= self.commit.durable {
             self.deliver(sink, tasks, &request);
@@ -204,7 +217,7 @@ impl State {
         }
     }
 
-    /// Gives tasks to whoever asked. What cannot be delivered is given back at once.
+    /// Sends tasks to the claimer, and immediately releases those that it cannot accept.
     pub(crate) fn deliver(&mut self, sink: ClaimSink, tasks: Vec<Assignment>, _request: &ClaimRequest) {
         for undelivered in sink(Ok(tasks)) {
             self.run_internal(delivery::undelivered(&self.router, &undelivered.claimed));
@@ -212,7 +225,7 @@ impl State {
     }
 }
 
-/// A task as its worker gets it.
+/// Builds the task that a worker receives for a claimed execution.
 pub fn task(execution: &Execution, claimed: ClaimedExecution, payload: bytes::Bytes) -> Task {
     Task {
         claimed,

@@ -1,6 +1,6 @@
-//! Gives the executions of a fair lane their rounds as they are staged.
+//! Assigns fair-queueing rounds to executions as they are staged. The round determines the position in a fair lane.
 //!
-//! A rule cannot do that: it may be tried several times, and the partitions of a node draw from one table.
+//! A command's rule cannot do this, because it may run several times and all partitions of a node share one table.
 
 use crate::env::Env;
 use crate::write::dispatcher::{DispatcherHandle, Rounds};
@@ -15,10 +15,11 @@ use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The most priorities of one group whose first round is read at a load. The others show with their first claim.
+/// The maximum number of priorities per group whose first round recovery reads. Others are learned at their first
+/// claim.
 const PRIORITIES_MAX: usize = 16;
 
-/// Reads the lowest stored round of each fair queue of a partition, so that new work does not queue behind all.
+/// Reads the lowest stored round of each fair queue, so that new work does not queue behind the whole backlog.
 pub(crate) async fn read_current_rounds(
     env: &Env,
     dispatcher: &DispatcherHandle,
@@ -29,6 +30,7 @@ pub(crate) async fn read_current_rounds(
         if !head.shares.iter().any(|shares| shares.lane_id == group.lane_id && !shares.fairness.is_off) {
             continue;
         }
+
         let mut after = None;
         for _ in 0..PRIORITIES_MAX {
             let page = env.read_order.queues.pass(env.backend.scan_ready(partition, group, after, 1)).await;
@@ -51,23 +53,26 @@ fn waiting_round(execution: &Execution) -> Option<FairRound> {
     execution.round().filter(|_| vector.is_eligible() || vector.is_runnable() && execution.gate().waits_for.is_some())
 }
 
+/// Returns true if these events release the execution's lease as unclaimed.
 fn is_unclaimed(execution: &Execution, events: &[LogEntry]) -> bool {
     let mut facts = events.iter().filter(|entry| entry.execution_id == execution.id).flat_map(|entry| &entry.facts);
     facts.any(|fact| matches!(fact, Fact::Lease { what: LeaseFact::Released { reason }, .. } if reason == UNCLAIMED))
 }
 
 impl State {
-    /// Takes in the settings of a lane.
+    /// Applies a lane's fairness settings.
     pub(crate) fn note_shares(&mut self, shares: Arc<LaneShares>) {
         self.generation.ready.set_fair(&shares.lane_id, !shares.fairness.is_off);
         self.dispatcher.rounds(self.partition, |rounds| rounds.configure(shares));
     }
 
-    /// Returns true if an execution's lane is fair. The first fair key makes it so, here at once and then everywhere.
+    /// Returns true if an execution's lane is fair. The first fair key turns fairness on: immediately in this
+    /// partition, and later in the others.
     fn is_fair(&mut self, execution: &Execution) -> bool {
         let known = self.generation.ready.is_fair(&execution.lane_id);
         if known.is_none() && execution.has_fair_key() {
-            let (lane_id, fairness) = (execution.lane_id.clone(), Fairness::default());
+            let lane_id = execution.lane_id.clone();
+            let fairness = Fairness::default();
             self.env.workers.saw_fair_key(&lane_id);
             self.note_shares(Arc::new(LaneShares { lane_id, version: 0, fairness, extensions: Extensions::default() }));
             return true;
@@ -80,10 +85,12 @@ impl State {
         for change in &mut set.changes {
             let Some(Record::Execution(new)) = &mut change.new else { continue };
             let old = change.old.as_ref().and_then(Record::as_execution).map(Arc::as_ref);
-            let (is_fair, before) = (self.is_fair(new), old.zip(old.and_then(waiting_round)));
+            let is_fair = self.is_fair(new);
+            let before = old.zip(old.and_then(waiting_round));
             if before.is_none() && !(new.vector().is_eligible() && (is_fair || new.is_fair())) {
                 continue;
             }
+
             self.dispatcher.rounds(self.partition, |rounds| {
                 if new.vector().is_eligible() {
                     let round = is_fair.then(|| self.round_for(rounds, old, new, &set.events, now));
@@ -98,7 +105,7 @@ impl State {
         }
     }
 
-    /// Returns the round of a ready execution. It keeps its own only while it has not left its queue.
+    /// Returns the round of a ready execution. It keeps its previous round only if it has stayed in the same queue.
     fn round_for(
         &self,
         rounds: &mut Rounds<'_>,
@@ -110,20 +117,25 @@ impl State {
         let old = old.filter(|old| (&old.lane_id, &old.spec.requirements) == (&new.lane_id, &new.spec.requirements));
         let own = old.and_then(|old| waiting_round(old).or_else(|| old.round().filter(|_| is_unclaimed(new, events))));
         let own = own.filter(|round| round.priority == new.priority);
-        // The waiters of a limit that opens would otherwise pass all other keys.
+
+        // Executions that a limit wakes get a new round if theirs has passed. Otherwise they would overtake all other
+        // keys.
         let has_woken = old.is_some_and(|old| old.gate().waits_for.is_some());
         let is_late = has_woken && own.is_some_and(|round| rounds.has_passed(new, round));
+
         own.filter(|_| !is_late).unwrap_or_else(|| {
             let round = FairRound { number: 0, priority: new.priority, epoch: self.commit.loaded_epoch, is_late };
             FairRound { number: rounds.take(new, round, now), ..round }
         })
     }
 
+    /// Updates the node's counts of waiting executions. They include only rounds that this generation assigned.
     fn count_rounds(&self, rounds: &mut Rounds<'_>, before: Option<(&Execution, FairRound)>, new: &Execution) {
         let is_counted = |round: &FairRound| round.epoch == self.commit.loaded_epoch;
         if let Some(round) = waiting_round(new).filter(is_counted) {
             rounds.enter(new, round);
         }
+
         let Some((old, round)) = before else { return };
         if new.vector().is_active() && !old.is_aged() {
             rounds.advance(old, round, is_counted(&round));

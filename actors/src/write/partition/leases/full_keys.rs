@@ -1,7 +1,7 @@
-//! Sets the ready work of a full quota key aside without a claim for each execution.
+//! Holds back the ready executions of a quota key in bulk, once that key has reached its limit.
 //!
-//! A claim asks for at most as many executions as its worker has free slots. One free slot would otherwise need a
-//! request to the quota for each execution of a flood, before it reaches the work of another key.
+//! A claim asks for at most as many executions as its worker has free slots. A worker with one free slot would
+//! otherwise need a quota request for every execution of the full key before it reached the work of another key.
 
 use crate::write::messages::FullKey;
 use crate::write::partition::state::State;
@@ -12,7 +12,7 @@ use leasehold_core::record::limits::LimitId;
 use leasehold_core::record::{Execution, RecordKey, band};
 
 impl FullKey {
-    /// Returns the key that has refused an execution. Other limits have none.
+    /// Returns the quota key that refused an execution, or `None` if the limit is not per key.
     pub(crate) fn of(execution: &Execution, refusal: &Refusal) -> Option<Self> {
         let is_key = matches!(refusal.limit, LimitId::Quota(id) if Some(id) != execution.quota_policy_id());
         is_key.then(|| Self {
@@ -24,7 +24,7 @@ impl FullKey {
 }
 
 impl State {
-    /// Makes the executions in a window wait that a key would refuse too. It wakes them if it has room after all.
+    /// Holds back the executions in a window that the key would also refuse. The quota wakes them when it has room.
     pub(crate) fn set_aside(&mut self, full: &FullKey) {
         if !self.serves() {
             return;

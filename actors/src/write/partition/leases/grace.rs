@@ -1,4 +1,4 @@
-//! Gives an overdue lease its grace after a load or a stall, before anything else is decided about it.
+//! Grants a grace period to an overdue lease after a recovery or a stall, before any other decision about it.
 //! See `docs/design/workers.md#grace-after-an-outage`.
 
 use crate::write::partition::parked::Tried;
@@ -16,7 +16,7 @@ impl State {
         matches!(holder, Holder::Node(node) if !self.env.lives.contains(&node))
     }
 
-    /// Stages the grace that the subject of a command is owed. Returns false while records are missing.
+    /// Stages a grace period for the command's execution, if it is owed one. Returns false while records are missing.
     pub(crate) fn grant_grace_for(&mut self, command: &Command, now: TimestampMs) -> bool {
         let Subject::Execution(id) = command.subject() else { return true };
         let Some(grant) = self.owed_grace(command, id.uuid(), now) else { return true };
@@ -31,22 +31,26 @@ impl State {
     fn owed_grace(&self, command: &Command, id: Uuid, now: TimestampMs) -> Option<GrantGrace> {
         let env = &self.env;
         let execution = self.generation.cache.execution(id)?;
+
         let context = Context { now, random: 0.0, promised_until: self.generation.leases.promised_until(id) };
         let is_needed = GrantGrace::is_overdue(execution, &context) || GrantGrace::saves_timeout(command, execution);
         if !is_needed || !env.options.automatic || env.format.in_force() < Format::SIX {
             return None;
         }
+
         let is_suspect = execution.lease.as_ref().is_some_and(|lease| self.is_of_another_engine(lease.holder));
         if is_suspect && env.cluster.is_none() {
-            // Only in a cluster could it still report.
+            // Outside a cluster, a worker of another engine can no longer report a result.
             return None;
         }
+
         self.detect_stall();
         let monotonic = env.clock.monotonic();
         // An older stall no longer delays reports, but the handler has not got the lost time back.
         let older_stall = || env.stalls.last().filter(|_| execution.times_out_on_call(now));
         let stall = env.stalls.recent(monotonic).or_else(older_stall);
         let ago = monotonic.saturating_sub(stall.unwrap_or_default().max(self.leases.loaded_at));
+
         let grant = GrantGrace {
             execution_id: execution.id,
             outage_until: now.minus(ago.as_millis() as u64),

@@ -11,7 +11,7 @@ use leasehold_core::record::{LaneOrder, Record, RecordKey, Registration};
 use leasehold_core::view::Source;
 
 impl State {
-    /// Takes over the state of a lane whose record has entered the cache. Ignores other keys.
+    /// Applies the state of a lane whose record has entered the cache. Ignores other keys.
     pub(crate) fn note_lane(&mut self, key: &RecordKey) {
         let RecordKey::Lane(id) = key else { return };
         let Some(Some(Record::Lane(lane))) = self.generation.cache.find(key) else { return };
@@ -27,12 +27,13 @@ impl State {
         lanes.iter().any(|lane| self.want(&[RecordKey::Lane(lane.clone())]))
     }
 
-    /// Follows a staged change.
+    /// Applies a staged change to the lane states, and notifies the node's duties that it affects.
     pub(crate) fn follow_lanes(&mut self, change: &Change) {
         self.note_lane(&change.key);
         if let Some(shares) = change.new.as_ref().and_then(Record::named) {
             self.note_shares(shares);
         }
+
         let workers = &self.env.workers;
         match (&change.old, &change.new) {
             (Some(Record::Execution(old)), Some(Record::Execution(new)))

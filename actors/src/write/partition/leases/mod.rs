@@ -1,4 +1,4 @@
-//! Hands work to workers, and keeps the leases and the tenure under which they run.
+//! Hands work to workers, and tracks the leases and the ownership term under which they run.
 
 mod admission;
 pub(super) mod claims;
@@ -19,24 +19,25 @@ use std::time::Duration;
 use table::LeaseTable;
 use uuid::Uuid;
 
-/// The workers of a partition. None is linked to it, because their work outlasts a move.
+/// The state of a partition's workers that survives a reload. Workers are not linked to the actor, because their work
+/// continues when the partition moves.
 pub(super) struct Leases {
     attempts: Presence,
     /// The monotonic time at which the partition was last loaded.
     pub loaded_at: Duration,
-    /// Is issued at the first request.
+    /// The current ownership term, which is issued on first request.
     pub tenure: Option<Issued>,
 }
 
-/// The claims of one life that ask limits.
+/// The admission requests of one generation, and their results.
 #[derive(Default)]
 pub(super) struct Admissions {
-    /// The number of tasks whose news has not come.
+    /// The number of background requests that have not reported yet.
     pub running: usize,
-    /// Claims that wait for rulings, with their candidates.
+    /// Claims that wait for admission results, with their candidates, by request number.
     pub claims: BTreeMap<u64, (Box<ClaimRequest>, ClaimSink, Vec<Uuid>)>,
     claims_begun: u64,
-    /// Admitted candidates with their tickets, and the monotonic time until which each counts.
+    /// Admitted candidates, each with its ticket and the monotonic time at which the admission expires.
     cached: BTreeMap<Uuid, (Option<u64>, Duration)>,
     /// Candidates that stay reserved for a pause, or until they are held back.
     cooling_down: BTreeSet<Uuid>,
@@ -48,7 +49,7 @@ impl Leases {
         Self { attempts, loaded_at: Duration::ZERO, tenure: None }
     }
 
-    /// Shows the number of live leases in the tree.
+    /// Shows the number of live leases in the supervision tree.
     pub fn count_attempts(&mut self, table: &LeaseTable) {
         self.attempts.set(table.count() as u64);
     }

@@ -18,21 +18,21 @@ pub struct LeaseEntry {
     pub fence: LeaseFence,
     /// The place in which the worker runs.
     pub holder: Holder,
-    /// The request it answered.
+    /// The claim request that created the lease.
     pub request_id: Option<RequestId>,
-    /// When it lapses, as stored.
+    /// The stored expiry.
     pub durable_expires_at: TimestampMs,
     /// Duration of a renewal, as stored.
     pub durable_ttl_ms: u64,
-    /// When the stored renewal was.
+    /// The time of the last stored renewal.
     pub durable_renewed_at: TimestampMs,
-    /// When it lapses, as promised.
+    /// The expiry that the worker was promised.
     pub promised_until: TimestampMs,
     /// The end of its stored grace after an outage. No promise is shorter.
     pub grace_until: Option<TimestampMs>,
-    /// When a renewal answered from memory is stored at the latest.
+    /// The deadline for storing a renewal that was answered from memory.
     pub flush_at: Option<TimestampMs>,
-    /// The commit that stores this expiry. A promise that rests on it waits for that commit.
+    /// The commit that stores this expiry. A renewal from memory waits for that commit.
     pub stored_in: u64,
 }
 
@@ -47,9 +47,9 @@ pub struct LeaseTable {
 /// The result of a renewal from memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryRenewal {
-    /// The promise is given.
+    /// The lease is renewed until this time.
     Promised(TimestampMs),
-    /// It has to be stored first.
+    /// The renewal needs a commit.
     MustCommit,
 }
 
@@ -59,7 +59,7 @@ impl LeaseTable {
         self.entries.len()
     }
 
-    /// Follows a staged change of an execution.
+    /// Updates the table from an execution's record. A promise is kept if the stored lease has not changed.
     pub fn follow(&mut self, execution: &Execution) {
         let id = execution.id.uuid();
         let leased = execution.vector().ownership_state() == OwnershipState::Leased;
@@ -96,7 +96,7 @@ impl LeaseTable {
         }
     }
 
-    /// The same, and notes the commit if the change moves the expiry.
+    /// Like [`Self::follow`], but also records the commit if the change moves the expiry.
     pub fn follow_staged(&mut self, execution: &Execution, commit: u64) {
         let id = execution.id.uuid();
         let before = self.entries.get(&id).map(|entry| entry.durable_expires_at);
@@ -106,9 +106,9 @@ impl LeaseTable {
         }
     }
 
-    /// Takes in a lease that another owner may have promised more for: it is
-    /// due one durable ttl after its durable expiry, whenever the takeover
-    /// happens, so that repeated takeovers keep nobody alive.
+    /// Adds a lease that recovery found. The previous owner may have renewed it from memory, so it expires one TTL
+    /// after its stored expiry. That does not depend on the time of the takeover, so repeated takeovers cannot keep it
+    /// alive.
     pub fn inherit(&mut self, execution: &Execution) {
         self.follow(execution);
         let id = execution.id.uuid();
@@ -124,6 +124,7 @@ impl LeaseTable {
             entry.promised_until = until;
             entry.flush_at = None;
         }
+
         self.due.insert((entry.promised_until, id));
         if let Some(at) = entry.flush_at {
             self.flushes.insert((at, id));
@@ -149,7 +150,8 @@ impl LeaseTable {
     pub fn carry_promise(&mut self, id: Uuid, before: &LeaseEntry, by_ms: i64) {
         let shift = |at: TimestampMs| TimestampMs(at.0.saturating_add(by_ms));
         if let Some(entry) = self.entries.get(&id).cloned() {
-            let (promised_until, flush_at) = (shift(before.promised_until), before.flush_at.map(shift));
+            let promised_until = shift(before.promised_until);
+            let flush_at = before.flush_at.map(shift);
             self.insert(id, LeaseEntry { promised_until, flush_at, ..entry });
         }
     }
@@ -159,7 +161,7 @@ impl LeaseTable {
         self.entries.get(&id)
     }
 
-    /// Until when the lease of an execution is promised.
+    /// Returns the promised expiry of an execution's lease.
     pub fn promised_until(&self, id: Uuid) -> Option<TimestampMs> {
         self.entries.get(&id).map(|entry| entry.promised_until)
     }
@@ -175,6 +177,7 @@ impl LeaseTable {
         if entry.fence != *fence || entry.durable_ttl_ms != ttl_ms || entry.promised_until <= now || stale {
             return MemoryRenewal::MustCommit;
         }
+
         let most = entry.durable_expires_at.plus(entry.durable_ttl_ms);
         let promised_until = now.plus(ttl_ms).min(most);
         // A flush of a renewal that promises nothing new would change nothing, and so stay due.
@@ -185,20 +188,19 @@ impl LeaseTable {
         MemoryRenewal::Promised(promised_until)
     }
 
-    /// The next moment at which a lease lapses or a renewal must be stored. A turn reaches `limit` lapses.
+    /// Returns the next time at which a lease expires or a renewal must be stored. Looks at the first `limit` leases.
     pub fn next_due(&self, limit: usize, is_settling: impl Fn(Uuid) -> bool) -> Option<TimestampMs> {
         let lapse = self.due.iter().take(limit).find(|(_, id)| !is_settling(*id)).map(|(at, _)| *at);
         let flush = self.flushes.first().map(|(at, _)| *at);
         [lapse, flush].into_iter().flatten().min()
     }
 
-    /// Executions whose lease has lapsed by `now`, at most `limit`.
+    /// Returns up to `limit` executions whose lease has expired by `now`.
     pub fn lapsed(&self, now: TimestampMs, limit: usize) -> Vec<Uuid> {
         self.due.iter().take_while(|(at, _)| *at <= now).take(limit).map(|(_, id)| *id).collect()
     }
 
-    /// Executions whose renewal must be stored by `now`, at most `limit`. A
-    /// promise that has lapsed needs no storing.
+    /// Returns up to `limit` unexpired leases whose renewal must be stored by `now`.
     pub fn to_flush(&self, now: TimestampMs, limit: usize) -> Vec<(Uuid, LeaseEntry)> {
         self.flushes
             .iter()
@@ -209,7 +211,7 @@ impl LeaseTable {
             .collect()
     }
 
-    /// Executions claimed by a request, so that a repeat finds them.
+    /// Returns the executions that a request claimed, so that a retry of the request finds them.
     pub fn of_request(&self, request_id: RequestId) -> Vec<Uuid> {
         let mut found: Vec<_> =
             self.entries.iter().filter(|(_, entry)| request_id.covers(entry.request_id)).map(|(id, _)| *id).collect();
@@ -217,8 +219,8 @@ impl LeaseTable {
         found
     }
 
-    /// Lets every lease live longer: the owner itself stood still for so
-    /// long, and its renewals with it.
+    /// Extends every lease after the actor stalled for `ms` and could not handle renewals. The promise still ends at
+    /// most one TTL after the stored expiry.
     pub fn extend(&mut self, ms: u64) {
         let entries: Vec<_> = self.entries.iter().map(|(id, entry)| (*id, entry.clone())).collect();
         for (id, entry) in entries {

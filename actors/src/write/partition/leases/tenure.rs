@@ -1,4 +1,4 @@
-//! Issues the partition's tenure, and ends it before another epoch can begin.
+//! Issues the ownership term under which keyed actors run, and ends it before another epoch can begin.
 
 use crate::apps::tenure::{Issued, Tenure};
 use crate::write::partition::state::State;
@@ -9,7 +9,7 @@ impl State {
         self.serves() && self.handover.port.is_none()
     }
 
-    /// Sends the present tenure. Drops the port if there is none.
+    /// Replies with the current ownership term. Drops the reply channel if the partition cannot issue one.
     pub(crate) fn issue_tenure(&mut self, port: oneshot::Sender<Tenure>) {
         self.review_tenure();
         if self.may_issue_term() {
@@ -21,7 +21,7 @@ impl State {
         }
     }
 
-    /// Ends the tenure if the partition leaves, reloads or has a new epoch.
+    /// Ends the ownership term if the partition is leaving, is reloading or has a new epoch.
     pub(crate) fn review_tenure(&mut self) {
         if self
             .leases

@@ -1,19 +1,21 @@
-//! Ends a partition's actor so that another node can take the partition. No caller fails for it.
+//! Hands a partition over to another node without failing any command.
 //!
-//! The actor removes its route, stops deciding and returns undecided commands to the router. Once all staged
-//! changes are durable it names its epoch, which is its consent.
+//! The actor removes its route, stops deciding and returns undecided commands to the router. Once all staged changes
+//! are durable, it consents to the move by replying with its epoch.
 
 use super::phase::Phase;
 use crate::write::partition::parked::Parked;
 use crate::write::partition::state::State;
 
 impl State {
-    /// Takes the handover as far as it can go.
+    /// Advances a requested handover as far as it can without waiting.
     pub(crate) fn hand_over(&mut self) {
-        if self.is_lost() || self.handover.port.is_none() && self.phase != Phase::Given {
+        let is_requested = self.handover.port.is_some() || self.phase == Phase::Given;
+        if self.is_lost() || !is_requested {
             return;
         }
-        // Until it is loaded, the partition may still be taking a new epoch.
+
+        // Wait for the load to finish, because it may still be taking a new epoch.
         if self.serves() {
             self.phase = Phase::Leaving;
             self.handover.is_withdrawn = true;
@@ -22,34 +24,39 @@ impl State {
             self.generation.ready.withdrawn();
             self.stop_background_work();
         }
+
         if !self.handover.is_withdrawn {
             return;
         }
         self.return_undecided();
+
         if self.phase == Phase::Leaving
             && self.commit.last_staged <= self.commit.durable
             && let Some(port) = self.handover.port.take()
         {
             self.phase = Phase::Given;
-            // Without a giver the steward takes the partition again.
+            // If the requester is gone, the rebalancer takes the partition again.
             port.send(self.commit.slot.epoch()).unwrap_or_default();
-            // The mailbox is worked off, and later senders get their commands back.
+            // Messages already in the mailbox are still handled. Later sends fail and return their commands.
             drop(self.myself.drain());
         }
     }
 
+    /// Returns waiting commands to the router, and fails waiting claims.
     fn return_undecided(&mut self) {
-        let (mut submits, error) = (Vec::new(), self.unavailable());
+        let mut submits = Vec::new();
+        let error = self.unavailable();
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) => submits.push(*submit),
                 Parked::Claim(_, sink, _) => drop(sink(Err(error.clone()))),
-                // The next owner finds its timers, and whoever asked asks there.
+                // The next owner finds the timers in the store, and these callers ask it again.
                 Parked::Due(_) | Parked::Internal(_) | Parked::Watch(..) | Parked::ClaimedBefore(..) => {}
             }
         }
         submits.extend(self.commit.isolation.take_all());
         self.scanners.tickets.clear();
+
         if !submits.is_empty() {
             self.router.pass_on(submits);
         }

@@ -1,8 +1,10 @@
-//! Reads the head of a partition: its leases, ready groups, first timers, intents and unfinished flows.
+//! Reads a partition's *head*, the state that it needs before it can serve: leases, ready groups, first timers, intents
+//! and unfinished flows.
 //!
-//! On a store with joint reads, many partitions get their epochs and their first pages in one call. The remaining
-//! pages are read under the gate of heads, all lists at once. A page is kept when another read fails. That is safe,
-//! because nothing writes to a partition between its new epoch and the end of its load.
+//! If the store supports joint reads, many partitions share one call for their epochs and one for their first pages.
+//! The remaining pages of all lists are read concurrently, under the node's limit on head reads. Pages are kept when
+//! another read fails. That is safe, because nothing writes to a partition between its new epoch and the end of its
+//! load.
 
 use super::phase::TAKEN_BY_ANOTHER;
 use crate::env::store_error::may_pass;
@@ -20,10 +22,10 @@ use tokio_util::sync::CancellationToken;
 /// The length of a page of records in a joint read.
 const JOINT_PAGE: usize = 256;
 
-/// Stands for a whole list.
+/// A count that means "read the whole list".
 const ALL: usize = usize::MAX;
 
-/// The user of a kind of kept records.
+/// The feature that needs a kind of record. It determines which partitions read that kind.
 #[derive(Clone, Copy)]
 enum Purpose {
     Outbound,
@@ -35,7 +37,7 @@ enum Purpose {
     History,
 }
 
-/// The kept records of a head, with the number that it needs of each kind.
+/// The kinds of records in a head, with the number of each to read.
 const KEPT: [(KeptKind, usize, Purpose); 9] = [
     (KeptKind::Intent, ALL, Purpose::Outbound),
     (KeptKind::Timer, 1, Purpose::Outbound),
@@ -101,7 +103,7 @@ pub(crate) struct Head {
     taken: Option<Taken>,
     /// True when nothing is stored.
     empty: bool,
-    /// True until a joint read has ended for good.
+    /// True until the joint read has succeeded or failed permanently.
     may_join: bool,
     active: List<Arc<Execution>>,
     groups: List<ReadyGroup>,
@@ -126,18 +128,20 @@ impl Head {
         }
     }
 
-    /// Reads what is missing. After a failure, another call goes on from there.
+    /// Reads the missing parts. After a failure, the next call resumes where this one stopped.
     pub(crate) async fn read(&mut self, env: &Env, hurry: &CancellationToken) -> StoreResult<()> {
         if env.backend.joint_reads().is_some() {
             self.read_jointly(env, hurry).await?;
         }
+
         let wanted = [self.active.wanted, self.groups.wanted, self.due.wanted];
         if self.taker.is_none() && wanted == [0; 3] && self.kept.iter().all(|list| list.wanted == 0) {
             return Ok(());
         }
+
         let alone = async {
             if let Some(taker) = self.taker {
-                // As a joint call of one partition, the write is not cut off if the partition ends.
+                // A joint call runs in the node's tasks, so this write is not cancelled if the actor stops.
                 let own = joint::Joint::default();
                 let call = |partitions| take(env, taker, partitions);
                 self.took(own.ask(&env.tasks, &(), self.partition, hurry, call).await?)?;
@@ -163,13 +167,18 @@ impl Head {
         if !self.may_join {
             return Ok(());
         }
+
         let mut limits = HeadLimits::default();
-        (limits.active, limits.groups, limits.due) = (JOINT_PAGE, PAGE_MAX, env.options.due_window.clamp(1, PAGE_MAX));
+        limits.active = JOINT_PAGE;
+        limits.groups = PAGE_MAX;
+        limits.due = env.options.due_window.clamp(1, PAGE_MAX);
         limits.kept = KEPT.map(|(kind, wanted, _)| (kind, wanted.min(JOINT_PAGE))).to_vec();
         let read = |all: Vec<Partition>| {
-            let (store, limits) = (env.backend.clone(), limits.clone());
+            let store = env.backend.clone();
+            let limits = limits.clone();
             async move { joint::reads_of(&*store).read_heads(&all, &limits).await }.boxed()
         };
+
         match order.joint_heads.ask(&env.tasks, &(), self.partition, hurry, read).await {
             Ok(pages) => {
                 self.active.add(pages.active, limits.active);
@@ -180,7 +189,7 @@ impl Head {
                 }
             }
             Err(error) if may_pass(&error) => return Err(error),
-            // The damage may be in another partition.
+            // Another partition in the joint read may have caused the error.
             Err(error) => tracing::debug!(partition = %self.partition, %error, "a partition is read alone"),
         }
         self.may_join = false;
@@ -212,9 +221,11 @@ impl Head {
         join_all(lists).await.into_iter().collect()
     }
 
-    /// Returns a head that has been read to its end.
+    /// Converts a completely read head into the result of recovery.
     pub(crate) fn finish(self, env: &Env) -> Recovered {
-        let (mut outbound, mut flows_left, mut shares) = (Vec::new(), Vec::new(), Vec::new());
+        let mut outbound = Vec::new();
+        let mut flows_left = Vec::new();
+        let mut shares = Vec::new();
         let mut ended = None;
         for (list, (.., purpose)) in self.kept.into_iter().zip(KEPT) {
             match purpose {
@@ -225,7 +236,10 @@ impl Head {
                 Purpose::Jobs => env.search.notice(list.entries.iter()),
             }
         }
-        let (active, groups, due) = (self.active.entries, self.groups.entries, self.due.entries);
+
+        let active = self.active.entries;
+        let groups = self.groups.entries;
+        let due = self.due.entries;
         Recovered { outbound, taken: self.taken, active, groups, due, flows_left, shares, ended, empty: self.empty }
     }
 }
@@ -237,10 +251,11 @@ fn take(
     partitions: Vec<Partition>,
 ) -> BoxFuture<'static, StoreResult<Vec<Option<Taken>>>> {
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
-    // An actor that has ended may wait beside its successor.
+    // A partition can appear twice: once for a stopped actor and once for its replacement.
     let mut distinct = partitions.clone();
     distinct.sort_unstable();
     distinct.dedup();
+
     let store = env.backend.clone();
     Box::pin(async move {
         let taken = store.take_partitions(node, nonce, &distinct, floor).await?;

@@ -1,14 +1,14 @@
-//! Names the phases in the life of a partition actor.
+//! Defines the phases of a partition actor.
 
 use tokio::sync::oneshot;
 
-/// The reason with which an actor ends that the store has fenced out. It is no failure of that actor.
+/// The stop reason of an actor that the store has fenced out. It does not count as a failure.
 pub(crate) const TAKEN_BY_ANOTHER: &str = "the partition has another owner";
 
-/// A phase. A failed commit leads back to `Loading`, in a new life.
+/// The phase of a partition actor. A failed commit leads back to `Loading`, in a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// It reads its head.
+    /// It reads its initial state from the store.
     Loading,
     /// It decides commands.
     Serving,
@@ -16,24 +16,24 @@ pub(crate) enum Phase {
     Reloading,
     /// It waits for its last commit, and then consents to a move.
     Leaving,
-    /// It has consented, and works off its mailbox.
+    /// It has consented to the move, and drains its mailbox.
     Given,
     /// It has failed its callers, and stops.
     Lost,
 }
 
-/// The way in which a life begins.
+/// The starting point of a recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
     /// The partition never had an owner, so there is nothing to read.
     Empty,
-    /// It has its epoch.
+    /// The partition already has a valid epoch.
     Taken,
-    /// It takes a new epoch first.
+    /// Recovery must take a new epoch first.
     Retake,
 }
 
-/// A request to give the partition away. It outlasts a life.
+/// A request to hand the partition over. It survives a reload.
 #[derive(Default)]
 pub(crate) struct Handover {
     /// Receives the epoch.

@@ -21,14 +21,16 @@ use futures::FutureExt;
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::command::{Operation, Settle};
 use leasehold_core::error::EngineError;
-use leasehold_core::record::{Record, RecordKey};
+use leasehold_core::ids::{ExecutionId, LeaseEpoch};
+use leasehold_core::record::{Execution, Record, RecordKey};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// The longest wait of a partition with a fair lane for the others, whose stored rounds may be lower than its own.
+/// The maximum time that a partition with a fair lane waits for other partitions to load. They may hold lower rounds.
 const FAIR_ROUNDS_WAIT: Duration = Duration::from_millis(500);
 
-/// Reads a head, until that succeeds or fails for good.
+/// Reads a head, retrying transient errors.
 async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &CancellationToken) -> StoreResult<Recovered> {
     while let Err(error) = tasks.guard(Role::Recovery, head.read(env, hurry).boxed()).await {
         if error != StoreError::refused(TAKEN_BY_ANOTHER) {
@@ -43,19 +45,23 @@ async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &Cancellatio
 }
 
 impl State {
-    /// Begins to load what a life starts with.
+    /// Starts loading the partition in a background task, which replies with [`PartitionMsg::Recovered`].
     pub(crate) fn start_recovery(&mut self, start: Start) {
         self.phase = Phase::Loading;
-        let (env, myself, partition, life) =
-            (self.env.clone(), self.myself.clone(), self.partition, self.generation.number);
+        let env = self.env.clone();
+        let myself = self.myself.clone();
+        let partition = self.partition;
+        let life = self.generation.number;
         let taker = (start == Start::Retake).then_some((self.node, self.nonce));
         let head = Head::new(partition, taker, start == Start::Empty, self.generation.timers.first_page());
+
         self.scanners.hurry = CancellationToken::new();
         let hurry = self.scanners.hurry.clone();
         let loading = partition.holds_executions().then(|| env.read_order.begin_loading());
         let tasks = self.generation.tasks.clone();
         let dispatcher = self.dispatcher.clone();
         dispatcher.forget_rounds(partition);
+
         self.generation.tasks.spawn(Role::Recovery, async move {
             let result = read_head(&env, &tasks, head, &hurry).await;
             let fair = result.as_ref().ok().filter(|head| head.shares.iter().any(|shares| !shares.fairness.is_off));
@@ -63,6 +69,7 @@ impl State {
                 read_current_rounds(&env, &dispatcher, partition, head).await;
             }
             drop(loading);
+
             if fair.is_some() && life == 1 {
                 tokio::select! {
                     biased;
@@ -70,13 +77,14 @@ impl State {
                     () = env.clock.sleep(FAIR_ROUNDS_WAIT) => {}
                 }
             }
+
             if myself.cast(PartitionMsg::Recovered { result, life }).is_err() {
                 tracing::debug!(%partition, "a partition was loaded after its actor had gone");
             }
         });
     }
 
-    /// The load has ended.
+    /// Rebuilds the in-memory state from the result of recovery, and starts serving.
     pub(crate) fn recovered(&mut self, result: StoreResult<Recovered>) {
         if self.is_lost() {
             return;
@@ -89,55 +97,74 @@ impl State {
                 return;
             }
         };
+
         if let Some(taken) = recovered.taken {
             self.commit.slot.reset(taken.epoch);
         }
         self.commit.durable = self.commit.slot.commit() - 1;
         self.phase = Phase::Serving;
         self.leases.loaded_at = self.env.clock.monotonic();
+
         self.commit.history.recover(&self.env, &self.commit.metrics, recovered.ended);
         self.recover_lanes(recovered.empty);
         self.env.tails.reload(self.partition);
+
+        // `recover` clears the fairness settings, so it must come before `note_shares`.
         self.generation.ready.recover(recovered.groups);
         self.commit.loaded_epoch = self.commit.slot.epoch();
         recovered.shares.into_iter().for_each(|shares| self.note_shares(shares));
         self.open_wanted();
+
+        // Read the lanes that workers asked for during the load.
         for ticket in std::mem::take(&mut self.scanners.tickets).into_values() {
-            // Leases to reclaim are offered only at the end of this turn.
+            // Hold a copy until the next offer, so that the worker also sees the leases that it can reclaim.
             self.scanners.tickets_done.push(ticket.clone());
             self.read_lane(ticket);
         }
+
         self.generation.timers.recover(recovered.due);
         self.reconcilers.inherit(&mut self.generation.work, recovered.outbound);
-        let mut gone = Vec::new();
-        for execution in recovered.active {
-            self.generation.leases.inherit(&execution);
-            self.generation.ready.inherit(&execution);
-            self.generation.timers.inherit(&execution);
-            if let Some(lease) = self.generation.leases.get(execution.id.uuid())
-                && self.env.backend.exclusive()
-                && self.is_of_another_engine(lease.holder)
-            {
-                gone.push((execution.id, lease.fence.lease_epoch));
-            }
-            self.generation.cache.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
-        }
+
+        let orphaned = self.restore_leases(recovered.active);
         for record in recovered.flows_left {
             let now = self.env.time.now();
             self.generation.flows.note(&record, now);
             self.generation.cache.loaded(record.key(), Some(record));
         }
+
+        // The sweep starts from the restored leases and timers, and must exist before the first decision.
         self.sweep_after_recovery();
         if self.env.options.automatic {
-            // Whoever ran inside the process before is gone with it.
-            for (execution_id, lease_epoch) in gone {
+            // These workers stopped with the previous process, so there is no need to wait for their leases to expire.
+            for (execution_id, lease_epoch) in orphaned {
                 self.run_internal(Settle { execution_id, holder_gone: Some(lease_epoch) }.into_command());
             }
         }
+
         self.run_parked();
     }
 
-    /// Returns the deadline of the first command that waits for the head.
+    /// Restores the claimed executions. Returns the leases whose worker ran inside a previous process.
+    fn restore_leases(&mut self, active: Vec<Arc<Execution>>) -> Vec<(ExecutionId, LeaseEpoch)> {
+        let mut orphaned = Vec::new();
+        for execution in active {
+            self.generation.leases.inherit(&execution);
+            self.generation.ready.inherit(&execution);
+            self.generation.timers.inherit(&execution);
+
+            // No other engine can be running on an exclusive store.
+            if let Some(lease) = self.generation.leases.get(execution.id.uuid())
+                && self.env.backend.exclusive()
+                && self.is_of_another_engine(lease.holder)
+            {
+                orphaned.push((execution.id, lease.fence.lease_epoch));
+            }
+            self.generation.cache.loaded(RecordKey::Execution(execution.id.uuid()), Some(Record::Execution(execution)));
+        }
+        orphaned
+    }
+
+    /// Returns the deadline of the first waiting command, unless the partition is serving.
     pub(crate) fn first_deadline(&self) -> Option<Duration> {
         if self.serves() {
             return None;
@@ -149,12 +176,13 @@ impl State {
         parked.into_iter().chain(self.commit.isolation.first_deadline()).min()
     }
 
-    /// Refuses the commands whose deadline has come while the head cannot be read.
+    /// Fails the commands whose deadline has passed while the partition is not serving.
     pub(crate) fn refuse_overdue(&mut self, now: Duration) {
         let error = match self.env.store_health.cause() {
             Some(cause @ StoreError::Busy { .. }) => engine_error("load", self.env.backend.tag(), cause),
             _ => self.unavailable(),
         };
+
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Command(submit) if submit.deadline <= now => answer(*submit, Err(error.clone())),

@@ -17,10 +17,12 @@ impl State {
 
     fn fail_everything(&mut self) {
         let error = EngineError::PartitionUnavailable { partition: self.partition.index, retry_after_ms: 100 };
+
         for release in self.commit.waiting.take_all() {
-            // What was staged and not yet told may or may not have landed.
+            // Staged changes may or may not have reached the store.
             release.fail(&EngineError::OutcomeUnknown { op: "commit" });
         }
+
         for submit in self.commit.isolation.take_all() {
             answer(submit, Err(error.clone()));
         }
@@ -31,10 +33,11 @@ impl State {
                     sink(Err(error.clone()));
                 }
                 Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
-                // Whose port is dropped is told that the partition has gone.
+                // Dropping the reply channel fails the caller's request.
                 Parked::Due(_) | Parked::Internal(_) | Parked::ClaimedBefore(..) => {}
             }
         }
+
         for (_, ports) in std::mem::take(&mut self.generation.watchers) {
             for port in ports {
                 drop(port.send(Err(error.clone())));
@@ -42,13 +45,14 @@ impl State {
         }
     }
 
-    /// The actor stops.
+    /// Cleans up when the actor stops.
     pub(crate) fn end(&mut self) {
         self.stop_background_work();
         self.leases.tenure = None;
         self.commit.slot.poison();
         self.fail_everything();
         self.generation.timers.stop_alarm();
+
         // After a handover the partition may be back, with another actor.
         if self.phase != Phase::Given {
             self.dispatcher.gone(self.partition);

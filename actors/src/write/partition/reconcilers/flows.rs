@@ -34,28 +34,28 @@ impl State {
             .fold(now, TimestampMs::max)
     }
 
-    /// Takes the next step of what flows have left to do.
+    /// Runs one step of the next flow that has unfinished work.
     pub(crate) fn advance_flows(&mut self) {
         if !self.serves() || self.generation.flows.loading || self.generation.flows.advance_sent {
             return;
         }
-        // The end of the commit under way comes as a message and leads here
-        // again.
+        // The next commit is full. This function runs again when a commit finishes.
         if self.commit.slot.rows() >= self.env.options.commit_rows.min(self.env.commit_allowance.size() / ROW) {
             return;
         }
         let Some(flow_id) = self.generation.flows.next() else { return };
-        // Without the node's lease a load may return a successor's writes. The next heartbeat leads here again.
+        // Without the node's lease, a load may return a new owner's writes. Try again after the next heartbeat.
         if !self.node_lease.holds() {
             return;
         }
+
         self.generation.flows.last = Some(flow_id);
         self.generation.flows.has_changed = false;
         let now = self.time_of_step(flow_id);
         match self.decide_at(&AdvanceFlow { flow_id }.into_command(), now, self.env.entropy.unit()) {
             Tried::Decided(Ok(_), _) if self.generation.flows.has_changed => {}
             Tried::Decided(Ok(_), _) => {
-                // The same step would follow for ever. A new life finds in the store whatever is really left.
+                // A step that changes nothing would repeat forever. The next recovery finds any remaining work.
                 tracing::warn!(%flow_id, "the records of a flow disagree; its partition may have another owner");
                 self.generation.flows.give_up(flow_id);
             }
@@ -68,6 +68,8 @@ impl State {
                 return;
             }
         }
+
+        // Continue through the mailbox, so that other commands run between steps.
         if self.generation.flows.next().is_some() {
             self.generation.flows.advance_sent = self.myself.cast(PartitionMsg::Advance).is_ok();
         }

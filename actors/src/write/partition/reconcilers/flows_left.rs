@@ -8,18 +8,18 @@ use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// Which flows have something left.
+/// The flows with unfinished work, grouped by the kind of work.
 #[derive(Debug, Default)]
 pub(crate) struct FlowsLeft {
     /// Flows whose last commit was full.
     unfinished: BTreeSet<FlowId>,
-    /// Cancelled flows with members that the partition is to end.
+    /// Cancelled flows whose remaining members the partition must cancel now.
     pub(crate) due: BTreeSet<FlowId>,
     /// Flows that were not sealed in time.
     pub(crate) given_up: BTreeSet<FlowId>,
-    /// Cancelled flows whose members others may end until then.
+    /// Cancelled flows in their grace period, with the time at which they move to `due`.
     later: BTreeMap<FlowId, TimestampMs>,
-    /// Flows under construction, and when they are given up.
+    /// Flows under construction, with the time at which they move to `given_up`.
     unsealed: BTreeMap<FlowId, TimestampMs>,
     /// The flow of the last step; the next one in order follows.
     pub(crate) last: Option<FlowId>,
@@ -27,12 +27,12 @@ pub(crate) struct FlowsLeft {
     pub(crate) has_changed: bool,
     /// A step waits for its records.
     pub(crate) loading: bool,
-    /// A message to go on is under way.
+    /// True while a `PartitionMsg::Advance` is in the mailbox.
     pub(crate) advance_sent: bool,
 }
 
 impl FlowsLeft {
-    /// Notes what a change leaves, staged at `now`.
+    /// Applies a change that was staged at `now`.
     pub(crate) fn follow(&mut self, change: &Change, now: TimestampMs) {
         self.has_changed = true;
         match (&change.key, &change.new) {
@@ -52,7 +52,7 @@ impl FlowsLeft {
         }
     }
 
-    /// Notes what a record says is left.
+    /// Registers the unfinished work that a record describes, if any.
     pub(crate) fn note(&mut self, record: &Record, now: TimestampMs) {
         match record {
             Record::Flow(FlowRecord::Continuation(left)) => {
@@ -72,7 +72,7 @@ impl FlowsLeft {
         }
     }
 
-    /// Takes over what others were given time for.
+    /// Makes flows due whose grace period or build deadline has passed.
     pub(crate) fn tick(&mut self, now: TimestampMs) {
         for (waiting, due) in [(&mut self.later, &mut self.due), (&mut self.unsealed, &mut self.given_up)] {
             waiting.retain(|id, at| {
@@ -85,27 +85,27 @@ impl FlowsLeft {
         }
     }
 
-    /// Takes over all cancelled flows now: a step back of the clock would stretch their grace.
+    /// Ends all grace periods now, because a backward clock step would lengthen them.
     pub(crate) fn end_graces(&mut self) {
         self.due.extend(std::mem::take(&mut self.later).into_keys());
     }
 
-    /// Returns the time at which the next of them is taken over.
+    /// Returns the earliest end of a grace period or build deadline.
     pub(crate) fn next_due(&self) -> Option<TimestampMs> {
         self.later.values().chain(self.unsealed.values()).min().copied()
     }
 
-    /// Loads have ended, well or not.
+    /// Notes that a load has finished, successfully or not.
     pub(crate) const fn loaded(&mut self) {
         self.loading = false;
     }
 
-    /// The message to go on has come.
+    /// Notes that `PartitionMsg::Advance` has arrived.
     pub(crate) const fn advance_received(&mut self) {
         self.advance_sent = false;
     }
 
-    /// The flow whose turn it is: all of them in circles.
+    /// Returns the next flow to advance, in round-robin order.
     pub(crate) fn next(&self) -> Option<FlowId> {
         let behind = (self.last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let first_of = |set: &BTreeSet<FlowId>| set.range(behind).next().copied();
@@ -114,6 +114,7 @@ impl FlowsLeft {
         following.or_else(|| all.iter().filter_map(|set| set.first().copied()).min())
     }
 
+    /// Stops advancing a flow that cannot make progress.
     pub(crate) fn give_up(&mut self, id: FlowId) {
         self.unfinished.remove(&id);
         self.due.remove(&id);

@@ -1,7 +1,7 @@
 //! Sets the timers that delete the SDKs' own idempotency keys, which keeps the index of keys small.
 //!
-//! One timer names many keys. Those that have none yet are only in memory. After a restart they stay as long as their
-//! executions, like the keys of users.
+//! One timer deletes many keys. The list of keys that have no timer yet is only in memory. If a restart loses it, those
+//! keys stay as long as their executions, like user-supplied keys.
 
 use crate::env::Env;
 use leasehold_core::command::DismissReminders;
@@ -13,10 +13,10 @@ use leasehold_core::retention::{Reminded, Reminder};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
-/// The keys of a full timer.
+/// The maximum number of keys for one timer.
 const TIMER_KEYS: usize = 64;
 
-/// The window that the SDKs give their keys.
+/// The deduplication window that the SDKs set for generated keys.
 const WINDOW_MS: u64 = 600_000;
 
 /// The keys that wait for a timer, oldest first.
@@ -29,6 +29,7 @@ impl GeneratedKeys {
         if env.keeps_all || env.format.in_force() < Format::FOUR {
             return;
         }
+
         let mut timers = Vec::new();
         for change in &set.changes {
             if let Some(Record::Idempotency(known)) = &change.new
@@ -42,11 +43,12 @@ impl GeneratedKeys {
         set.changes.extend(timers);
     }
 
-    /// Returns the timer for all gathered keys, if they fill one or the first has lapsed.
+    /// Returns a timer for all collected keys, if there are enough of them or the oldest has expired.
     pub fn timer_if_due(&mut self, partition: Partition, now: TimestampMs) -> Option<Change> {
         if self.0.len() < TIMER_KEYS && now < self.0.first()?.expires_at {
             return None;
         }
+
         let keys = std::mem::take(&mut self.0);
         let last = keys.iter().max_by_key(|known| known.expires_at)?;
         let reminders =
@@ -54,6 +56,7 @@ impl GeneratedKeys {
         let command = StoredCommand::of(&DismissReminders { partition, reminders })
             .inspect_err(|error| tracing::error!(%partition, %error, "generated keys stay as long as their executions"))
             .ok()?;
+
         let name = [&b"keys"[..], &last.execution_id.uuid().as_bytes()[..]].concat();
         let timer = Arc::new(Timer::new(last.expires_at, &name, command));
         Some(Change { key: timer.key(), old: None, new: Some(timer.into_record()) })

@@ -1,4 +1,4 @@
-//! Gives the reconcilers their turns, takes in their reports, and restarts one that fails.
+//! Assigns jobs to the reconcilers, handles their reports, and restarts a reconciler that fails.
 
 use super::Kind;
 use crate::env::Env;
@@ -21,7 +21,7 @@ use std::time::Duration;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// Delays a failure, because the next try follows at once.
+/// Delays a failed result, because the partition retries as soon as it gets the report.
 async fn paced<T>(env: &Env, result: EngineResult<T>) -> EngineResult<T> {
     if result.is_err() {
         env.clock.sleep(PAUSE).await;
@@ -29,7 +29,7 @@ async fn paced<T>(env: &Env, result: EngineResult<T>) -> EngineResult<T> {
     result
 }
 
-/// One piece of work for a reconciler. It may be cut off and repeated.
+/// One piece of work for a reconciler. It may be interrupted and repeated.
 enum Job {
     Deliver(Partition, Vec<Arc<Intent>>),
     /// Act on the alarms of limits up to this time.
@@ -51,6 +51,7 @@ impl Job {
     async fn run(self, router: &Router, home: Partition, epoch: u64) -> Report {
         let env = router.env();
         let upkeep = Upkeep { env, router, home };
+
         match self {
             Self::Deliver(target, intents) => {
                 let sent = failover::deliver(router, (home, epoch), target, &intents).await;
@@ -67,18 +68,21 @@ impl Job {
 }
 
 impl State {
-    /// Hands out the turns that are due.
+    /// Assigns all jobs that are due.
     pub(crate) fn reconcile(&mut self) {
         if !self.serves() {
             return;
         }
+
         while let Some(job) = self.next_job() {
             self.assign(job);
         }
+
         let reconcilers = &mut self.reconcilers;
         if let Some(outbox) = self.generation.work.outbox.if_changed() {
             crate::shared::meters::lock(&self.commit.metrics.tally).oldest_post = outbox.oldest_post();
         }
+
         if self.generation.admissions.running > 0 || reconcilers.is_pending(&self.generation.work, self.commit.durable)
         {
             reconcilers.busy.get_or_insert_with(|| self.env.outbound.subscribe());
@@ -100,23 +104,27 @@ impl State {
     }
 
     fn assign(&mut self, job: Job) {
-        let (router, myself, home) = (self.router.clone(), self.myself.clone(), self.partition);
+        let router = self.router.clone();
+        let myself = self.myself.clone();
+        let home = self.partition;
         let epoch = self.commit.slot.epoch();
+
         let reconciler = &mut self.reconcilers.children[job.kind() as usize];
         reconciler.jobs += 1;
         reconciler.child.run(|child| {
             Box::pin(async move {
                 let report = Box::new(job.run(&router, home, epoch).await);
-                // The successor of an actor that has ended starts from the records.
+                // If the actor has stopped, its replacement finds the work in the store.
                 drop(myself.cast(PartitionMsg::Reconciled { report, child }));
             })
         });
     }
 
-    /// Takes in the report of a turn.
+    /// Handles a job's report. Reports from stopped children are ignored.
     pub(crate) fn job_ended(&mut self, report: Report, child: ActorId) {
         let Some((_, reconciler)) = self.reconcilers.find(child) else { return };
         reconciler.jobs -= 1;
+
         match report {
             Report::Delivered(target, Ok(count)) => {
                 if !self.generation.work.outbox.end(target, count) {
@@ -144,7 +152,7 @@ impl State {
         }
     }
 
-    /// Hands the turns of a failed child to its successor. Past the bound, the partition restarts instead.
+    /// Reassigns the jobs of a failed child. After too many failures, the whole partition restarts instead.
     pub(crate) fn reconciler_ended(&mut self, child: ActorId, cause: &str) {
         let Some((kind, reconciler)) = self.reconcilers.find(child) else { return };
         reconciler.jobs = 0;
@@ -152,6 +160,7 @@ impl State {
         if reconciler.child.is_past_bound() {
             return self.lose(format!("too many failures of {cause}"));
         }
+
         match kind {
             Kind::Delivery => self.generation.work.outbox.abandon(),
             Kind::Upkeep => {
@@ -163,7 +172,7 @@ impl State {
         self.make_progress();
     }
 
-    /// Deletes the delivered intents that no commit has taken along.
+    /// Stages the deletion of delivered intents without waiting for another change to carry it.
     pub(crate) fn clear_delivered(&mut self) {
         if self.serves() && self.generation.work.outbox.has_delivered() {
             let now = self.moment().now;
@@ -171,9 +180,10 @@ impl State {
         }
     }
 
-    /// Warns of a failure that will not pass by itself. The node reports the others.
+    /// Logs a non-retryable failure, at most once a minute. The node reports retryable ones.
     pub(crate) fn request_failed(&mut self, step: &'static str, error: &EngineError) {
-        let (now, partition) = (self.env.clock.monotonic(), self.partition);
+        let now = self.env.clock.monotonic();
+        let partition = self.partition;
         if !error.is_retryable() && self.reconcilers.warned_at.is_none_or(|at| at + WARN_EVERY <= now) {
             self.reconcilers.warned_at = Some(now);
             tracing::warn!(%partition, step, %error, "a limit, an intent or a timer fails; its work waits");

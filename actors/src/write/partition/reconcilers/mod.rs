@@ -1,7 +1,7 @@
-//! Carries out what commits leave to do: intents, the alarms of limits, stored timers and the rest of flows.
+//! Runs the background work that commits leave behind: intents, limit alarms, stored timers and unfinished flows.
 //!
-//! The first three each have a linked child, which starts with its first turn and is kept for that life. The partition
-//! keeps the outbox and the agendas, so a child that fails loses nothing. Steps of flows are plain decisions.
+//! The first three each have a linked child actor, which starts with its first job and stops with the generation. The
+//! partition keeps the pending work, so a child that fails loses nothing. The partition advances flows itself.
 
 mod agenda;
 pub(super) mod flows;
@@ -50,7 +50,7 @@ impl Kind {
 
 struct Reconciler {
     child: Child,
-    /// The number of turns whose report has not come.
+    /// The number of jobs that have not reported yet.
     jobs: usize,
 }
 
@@ -61,7 +61,7 @@ pub(super) struct Reconcilers {
     busy: Option<watch::Receiver<()>>,
     /// The monotonic time of the last warning.
     warned_at: Option<Duration>,
-    /// Delays inherited timers after a life that ended in their turn. One of them may have failed its commit.
+    /// Delays the stored timers after a reload interrupted their job, because one of them may have failed the commit.
     timers_paused_until: Option<TimestampMs>,
     pub generated_keys: GeneratedKeys,
     pub unreported: Unreported,
@@ -85,7 +85,7 @@ impl Reconcilers {
         Kind::ALL.into_iter().zip(&mut self.children).find(|(_, one)| one.child.is(id))
     }
 
-    /// Stops the children, and forgets their work. The next life finds it in the store.
+    /// Stops the children and discards their work. The next recovery finds it in the store.
     pub fn stop(&mut self, work: &mut PendingWork, now: TimestampMs) {
         for reconciler in &mut self.children {
             reconciler.child.stop();
@@ -97,7 +97,7 @@ impl Reconcilers {
         *work = work.successor();
     }
 
-    /// Takes in the intents, the first timer and the first alarm that recovery found.
+    /// Registers the intents, the first timer and the first alarm that recovery found.
     pub fn inherit(&self, work: &mut PendingWork, records: Vec<Record>) {
         for record in records {
             work.alarms.note(Alarm::within(&record).map(|alarm| alarm.at));
@@ -108,7 +108,7 @@ impl Reconcilers {
         }
     }
 
-    /// Returns true while a commit or a turn is outstanding.
+    /// Returns true while a commit or a job is outstanding.
     pub fn is_pending(&self, work: &PendingWork, durable: u64) -> bool {
         self.children.iter().any(|one| one.jobs > 0)
             || !work.outbox.is_empty()
@@ -136,7 +136,7 @@ impl PendingWork {
         Self { outbox: self.outbox.successor(), ..Self::default() }
     }
 
-    /// Follows staged changes.
+    /// Registers the intents, alarms and timers of staged changes.
     pub fn staged(&mut self, set: &ChangeSet, commit: u64) {
         self.outbox.staged(commit);
         let written = set.changes.iter().filter_map(|change| change.new.as_ref());
@@ -144,7 +144,7 @@ impl PendingWork {
         self.timers.stage(written.filter_map(Timer::within).map(|timer| timer.at), commit);
     }
 
-    /// Returns the time of the next turn of alarms or timers.
+    /// Returns the time of the next job for alarms or timers.
     pub fn next_due(&self) -> Option<TimestampMs> {
         self.alarms.next_due().into_iter().chain(self.timers.next_due()).min()
     }

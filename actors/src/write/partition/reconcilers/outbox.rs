@@ -11,10 +11,10 @@ use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// The commit of an intent that is being staged.
+/// A placeholder commit number, used between [`Outbox::pack`] and [`Outbox::staged`].
 const STAGING: u64 = u64::MAX;
 
-/// The bytes of undelivered posts from which workers may post no further create.
+/// The size of undelivered posts at which workers can no longer post new executions.
 const POST_BYTES_MAX: usize = 16 << 20;
 
 fn post_bytes(effects: &[Effect]) -> usize {
@@ -39,13 +39,15 @@ fn take_chunk<'e>(effects: &mut &'e [Effect]) -> Option<&'e [Effect]> {
 pub(crate) struct Outbox {
     /// Intents with their commits. No queue is empty.
     queues: BTreeMap<Partition, VecDeque<(u64, Arc<Intent>)>>,
+    /// The targets with a delivery in progress. Allowing one per target keeps intents in order.
     sending: BTreeSet<Partition>,
     /// The deletions of delivered intents.
     delivered: Vec<Change>,
+    /// The highest intent number used so far.
     number: u64,
     /// The bytes of the posts in all queues.
     post_bytes: usize,
-    /// True while the meters have the time of the oldest post.
+    /// True while the metric for the oldest post is up to date.
     is_metered: bool,
 }
 
@@ -54,11 +56,12 @@ impl Outbox {
         self.queues.is_empty()
     }
 
-    /// Refuses a worker's decision that posts a create while too many posts wait. The engine's own always pass.
+    /// Rejects a worker's command that posts a new execution while the outbox is full. Other commands always pass.
     pub fn check_room(&self, command: &Command, set: &ChangeSet) -> Result<(), EngineError> {
         let is_of_worker = matches!(command, Command::AppendSteps(_) | Command::FinishMessages(_));
         if self.post_bytes >= POST_BYTES_MAX && is_of_worker && set.posts.iter().any(|post| post.creates()) {
-            let (pool, max) = ("undelivered_post_bytes", POST_BYTES_MAX as u64);
+            let pool = "undelivered_post_bytes";
+            let max = POST_BYTES_MAX as u64;
             return Err(EngineError::ResourceExhausted { pool, max, retry_after_ms: Some(100) });
         }
         Ok(())
@@ -76,7 +79,7 @@ impl Outbox {
         first.map(|post| post.at).min()
     }
 
-    /// Returns an empty outbox whose intents follow these.
+    /// Returns an empty outbox that continues the numbering of this one.
     ///
     /// A partition that is being handed over still gives tasks back, in the same epoch. A repeated number would
     /// overwrite a stored intent.
@@ -84,14 +87,14 @@ impl Outbox {
         Self { number: self.number, ..Self::default() }
     }
 
-    /// Takes in a stored intent.
+    /// Queues an intent that recovery found in the store.
     pub fn inherit(&mut self, intent: Arc<Intent>) {
         self.number = self.number.max(intent.number);
         self.post_bytes += post_bytes(&intent.effects);
         self.queues.entry(intent.target).or_default().push_back((0, intent));
     }
 
-    /// Adds the intents of a decision to its changes. An intent grows while its commit has not left.
+    /// Adds a decision's intents, and the deletions of delivered intents, to its changes.
     pub fn pack(&mut self, set: &mut ChangeSet, slot: &Slot, config: &PartitionConfig) {
         let mut found = Vec::new();
         for change in &set.changes {
@@ -101,7 +104,9 @@ impl Outbox {
         self.is_metered &= self.post_bytes > 0 || set.posts.is_empty();
         found.extend(set.posts.drain(..).map(Effect::Post));
         self.post_bytes += post_bytes(&found);
+
         set.changes.append(&mut self.delivered);
+
         let mut targets = BTreeMap::<Partition, Vec<Effect>>::new();
         for effect in found {
             targets.entry(effect.target(config)).or_default().push(effect);
@@ -110,6 +115,7 @@ impl Outbox {
             let queue = self.queues.entry(target).or_default();
             let mut rest = &found[..];
             while let Some(chunk) = take_chunk(&mut rest) {
+                // Append to the target's last intent if that has room and its commit is still open.
                 let open = queue.pop_back_if(|(commit, open)| {
                     *commit == slot.commit() && weight(&open.effects) + weight(chunk) <= Intent::WEIGHT_MAX
                 });
@@ -138,11 +144,12 @@ impl Outbox {
 
     /// Begins a delivery. Returns its target and its intents.
     ///
-    /// It takes no further intent once it has the weight of a full one.
+    /// Only durable intents are delivered. The batch ends once it reaches the maximum weight of one intent.
     pub fn begin(&mut self, durable: u64) -> Option<(Partition, Vec<Arc<Intent>>)> {
         let (target, queue) =
             self.queues.iter().find(|(target, queue)| queue[0].0 <= durable && !self.sending.contains(*target))?;
         self.sending.insert(*target);
+
         let mut sum = 0;
         let first = queue.iter().take_while(|(commit, intent)| {
             let has_room = sum < Intent::WEIGHT_MAX;
@@ -152,9 +159,9 @@ impl Outbox {
         Some((*target, first.map(|(_, intent)| Arc::clone(intent)).collect()))
     }
 
-    /// Ends a delivery. The next [`Self::pack`] deletes so many intents.
+    /// Ends a delivery of `count` intents. The next [`Self::pack`] deletes them.
     ///
-    /// Returns true if they only return slots. A repeat of that writes nothing, so their deletion can wait.
+    /// Returns true if they only release slots. Repeating a release writes nothing, so their deletion can wait.
     pub fn end(&mut self, target: Partition, count: usize) -> bool {
         let mut can_wait = true;
         self.sending.remove(&target);

@@ -1,4 +1,4 @@
-//! Reports ends, reminders and new rules to the sweep once they are durable.
+//! Tells the retention sweep about ended executions, cleanup markers and new rules, once they are durable.
 
 use crate::env::Env;
 use crate::shared::retention::Retention;
@@ -29,7 +29,7 @@ impl Unreported {
             if partition.holds_executions() {
                 retention.report_reminder(partition, TimestampMs(0));
             } else if partition == Partition::SYSTEM && env.cluster.is_some() {
-                // Another node has swept since, and took the reminders of all partitions with it.
+                // Another node has run the sweep meanwhile, so this node does not know when any partition is due.
                 retention.reports().plan_is_stale = true;
                 env.options.partitions.flows().for_each(|home| retention.report_reminder(home, TimestampMs(0)));
             }
@@ -37,6 +37,7 @@ impl Unreported {
         Self(VecDeque::new())
     }
 
+    /// Queues the report for a staged change, if it needs one.
     pub(crate) fn follow(&mut self, change: &Change, commit: u64) {
         let ended = |side: &Option<Record>| side.as_ref()?.as_execution()?.ended_at();
         let report = match (&change.old, &change.new, ended(&change.new)) {
@@ -52,6 +53,7 @@ impl Unreported {
         self.0.push_back((commit, report));
     }
 
+    /// Sends the reports up to a durable commit, and evicts the executions that were deleted.
     pub(crate) fn durable(
         &mut self,
         durable: u64,

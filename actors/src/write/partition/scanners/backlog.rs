@@ -1,11 +1,12 @@
-//! Holds the ready executions that were read before their claims.
+//! Buffers ready executions that were read ahead of their claims.
 //! See `docs/design/storage.md#reading-ahead`.
 //!
-//! Each group has a *shelf*. A scan leaves its records there, encoded, which takes a fraction of their room in the
-//! cache. Payloads follow for the first ones. A shelf that is too full drops what runs last.
+//! Each ready group has a buffer. A scan stores its records there in encoded form, which takes much less memory than
+//! the record cache. Payloads are then read for the first ones. A full buffer drops the executions that run last.
 //!
-//! An item is always the current version: a staged change removes it, and a read fills only an item that it has
-//! marked. A scan can mark nothing, so it leaves out what was changed and not yet durable when it began.
+//! An item is always the current version: a staged change removes it, and a read only fills items that it marked when
+//! it started. A scan cannot mark items in advance, so it skips executions with changes that were not durable when it
+//! started.
 
 use leasehold_backend::{Loaded, ReadyGroup, Wanted};
 use leasehold_core::codec;
@@ -16,10 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The most groups with a shelf. The claims of others load for themselves.
+/// The maximum number of groups with a buffer. Claims in other groups load their own records.
 const BUFFERS_MAX: usize = 16;
 
-/// The time after which an unused shelf gives its room back.
+/// The time after which an unused buffer is freed.
 const UNUSED_MAX: Duration = Duration::from_mins(10);
 
 /// The progress of the read for an item.
@@ -29,7 +30,7 @@ pub(crate) enum Read {
     Unasked,
     /// The read with this number is under way.
     Coming(u64),
-    /// It has ended. The claim loads whatever it did not bring.
+    /// The read has finished. The claim loads anything that is still missing.
     Ended,
 }
 
@@ -49,7 +50,7 @@ impl Item {
     }
 }
 
-/// A record that cannot be encoded is left to the load of its claim.
+/// Returns `None` if encoding fails. The claim then loads the record itself.
 fn encode(execution: &Execution) -> Option<Box<[u8]>> {
     codec::encode(execution).ok().map(|bytes| bytes.as_slice().into())
 }
@@ -68,7 +69,7 @@ impl Buffer {
         self.items.remove(&id).inspect(|item| self.bytes -= item.bytes())
     }
 
-    /// Counts its bytes anew, and drops the last items beyond a limit.
+    /// Recomputes the size, and drops the items that run last until the buffer fits.
     fn trim(&mut self, bytes_max: usize) {
         self.bytes = self.items.values().map(Item::bytes).sum();
         if self.bytes > bytes_max {
@@ -107,7 +108,7 @@ impl Backlog {
         self.buffers.values().map(|buffer| buffer.bytes).sum()
     }
 
-    /// Returns the bytes that each shelf may hold.
+    /// Returns the size limit of each buffer, in bytes.
     pub fn share(&self) -> usize {
         self.bytes_max / self.buffers.len().max(1)
     }
@@ -121,12 +122,12 @@ impl Backlog {
         self.buffers.values().find_map(|buffer| buffer.items.get(&id))
     }
 
-    /// Removes an execution from every shelf.
+    /// Removes an execution from every buffer.
     pub fn take(&mut self, id: Uuid) -> Option<Item> {
         self.buffers.values_mut().fold(None, |found, buffer| buffer.remove(id).or(found))
     }
 
-    /// Drops what staged changes have outdated.
+    /// Drops the items that staged changes make stale.
     pub fn follow(&mut self, set: &ChangeSet, commit: u64) {
         for old in set.changes.iter().filter_map(|change| change.old.as_ref()?.as_execution()) {
             self.take(old.id.uuid());
@@ -139,6 +140,7 @@ impl Backlog {
         }
     }
 
+    /// Forgets the changes that every running or future scan will see.
     pub fn durable(&mut self, commit: u64) {
         let seen = self.scans.values().copied().fold(commit, u64::min);
         while self.changed.pop_front_if(|(commit, _)| *commit <= seen).is_some() {}
@@ -173,14 +175,16 @@ impl Backlog {
         let Some(seen) = self.scans.remove(group) else { return };
         let stale: BTreeSet<_> = self.changed.iter().filter(|(commit, _)| *commit > seen).map(|(_, id)| *id).collect();
         let Some(buffer) = self.buffer(group, now) else { return };
+
         for execution in found.filter(|one| one.vector().is_eligible() && !stale.contains(&one.id.uuid())) {
             let item = buffer.items.entry(execution.id.uuid()).or_default();
-            (item.rank, item.record) = (execution.rank(), encode(execution));
+            item.rank = execution.rank();
+            item.record = encode(execution);
         }
         self.trim();
     }
 
-    /// Marks the items of a read and returns its number, unless the group gets no shelf.
+    /// Marks the items that a read will fill, and returns its number. Returns `None` if no buffer is available.
     pub fn begin_read(
         &mut self,
         group: &ReadyGroup,
@@ -192,24 +196,28 @@ impl Backlog {
         let number = self.reads;
         let buffer = self.buffer(group, now)?;
         buffer.usual_bytes = Some(usual_bytes);
+
         for (rank, id) in keys {
             let item = buffer.items.entry(*id).or_default();
-            (item.rank, item.read) = (*rank, Read::Coming(number));
+            item.rank = *rank;
+            item.read = Read::Coming(number);
         }
         self.trim();
         Some(number)
     }
 
-    /// Fills the items that a read has marked. The answer of a failed one is empty.
+    /// Fills the items that a read has marked. After a failed read, `loaded` is empty.
     pub fn end_read(&mut self, number: u64, wanted: &Wanted, loaded: Loaded) {
         let mut records: BTreeMap<_, _> = wanted.keys.iter().cloned().zip(loaded.records).collect();
         let mut payloads: BTreeMap<_, _> = wanted.blobs.iter().map(|key| key.execution).zip(loaded.blobs).collect();
+
         let items = self.buffers.values_mut().flat_map(|buffer| &mut buffer.items);
         for (id, item) in items.filter(|(_, item)| item.read == Read::Coming(number)) {
             if let Some(Some(Record::Execution(execution))) = records.remove(&RecordKey::Execution(*id)) {
                 item.record = encode(&execution);
             }
-            (item.payload, item.read) = (payloads.remove(id).flatten(), Read::Ended);
+            item.payload = payloads.remove(id).flatten();
+            item.read = Read::Ended;
         }
         self.trim();
     }
@@ -232,7 +240,8 @@ mod tests {
     #[test]
     fn a_scan_leaves_out_a_change_that_was_not_durable_at_its_start() {
         for (durable, is_kept) in [(0, false), (1, true)] {
-            let (mut backlog, group) = (Backlog::new(10_000), Arc::new(group_of(&created())));
+            let mut backlog = Backlog::new(10_000);
+            let group = Arc::new(group_of(&created()));
             change(&mut backlog, 1);
             backlog.begin_scan(group.clone(), durable);
             backlog.durable(1);
@@ -243,7 +252,9 @@ mod tests {
 
     #[test]
     fn a_read_from_before_a_change_fills_nothing_even_if_another_was_begun() {
-        let (mut backlog, group, id) = (Backlog::new(10_000), group_of(&created()), created().id);
+        let mut backlog = Backlog::new(10_000);
+        let group = group_of(&created());
+        let id = created().id;
         let before = backlog.begin_read(&group, &[(0, id.uuid())], 1, Duration::ZERO).unwrap();
         change(&mut backlog, 1);
         let after = backlog.begin_read(&group, &[(0, id.uuid())], 1, Duration::ZERO).unwrap();
@@ -257,7 +268,8 @@ mod tests {
 
     #[test]
     fn a_full_buffer_keeps_what_runs_first() {
-        let (mut backlog, group) = (Backlog::new(10_000), Arc::new(group_of(&created())));
+        let mut backlog = Backlog::new(10_000);
+        let group = Arc::new(group_of(&created()));
         let mut found = vec![created(); 100];
         for (number, execution) in (0_u8..).zip(found.iter_mut().map(Arc::make_mut)) {
             execution.id = ExecutionId::from_parts(0, Uuid::from_u128(number.into()));

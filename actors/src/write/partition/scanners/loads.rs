@@ -5,7 +5,7 @@ use crate::env::allowance::ROW;
 use leasehold_core::record::{BlobKey, RecordKey};
 use std::collections::BTreeSet;
 
-/// Records and blobs asked for in one load; more go out with the next ones.
+/// The maximum number of records and blobs in one load.
 const LOAD_MAX: usize = 1024;
 
 /// The loads that may fail in a row without a pause.
@@ -23,7 +23,7 @@ impl Keys {
     }
 }
 
-/// Takes the first so many out of a set.
+/// Removes and returns the first `count` items of a set.
 fn first<T: Ord>(set: &mut BTreeSet<T>, count: usize) -> BTreeSet<T> {
     let mut taken = BTreeSet::new();
     while taken.len() < count
@@ -38,7 +38,7 @@ fn first<T: Ord>(set: &mut BTreeSet<T>, count: usize) -> BTreeSet<T> {
 pub(crate) struct Loads {
     wanted: Keys,
     loading: Keys,
-    /// True if a decision was begun and misses records. Those it has read must stay cached, or it might never end.
+    /// True if a decision is waiting for more records. Evicting those it has already read could stop it from finishing.
     has_partial_decisions: bool,
     /// The loads that have failed in a row.
     failures: u32,

@@ -21,10 +21,11 @@ use tokio_util::sync::CancellationToken;
 /// The state of reads that survives a reload.
 #[derive(Default)]
 pub(super) struct Scanners {
-    /// Puts the read of the head before others, because a caller waits.
+    /// Cancelling this token prioritises the partition's recovery, because a caller is waiting.
     pub hurry: CancellationToken,
-    /// Held until the lane is read, and then until the dispatcher knows the result.
+    /// The tickets of workers that wait for a lane's first scan.
     pub tickets: BTreeMap<LaneId, LaneTicket>,
+    /// Tickets whose lane has been read. They are dropped once the dispatcher has the resulting offers.
     pub tickets_done: Vec<LaneTicket>,
     pub rebasing: Rebasing,
 }

@@ -13,10 +13,10 @@ use leasehold_core::record::{BlobKey, BlobKind, Record, RecordKey};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The most executions of a group that are read ahead.
+/// The maximum number of executions to read ahead in one group.
 const DEPTH_MAX: usize = 128;
 
-/// A payload of more than so many usual executions is left to its claim.
+/// A payload larger than this multiple of the usual execution size is not read ahead.
 const OUTLIER_FACTOR: usize = 4;
 
 const fn payload_of(execution: Uuid) -> BlobKey {
@@ -28,7 +28,7 @@ impl State {
         self.generation.cache.knows_blob(&payload_of(id)) && self.generation.cache.knows(&RecordKey::Execution(id))
     }
 
-    /// Drops the candidates of a claim whose payloads a slow store would need a second call for.
+    /// Truncates the candidates so that their missing payloads fit into one load.
     pub(crate) fn fit_into_load(&self, candidates: &mut Vec<Uuid>) {
         let most = self.env.loads.blobs_max();
         if candidates.len() > most {
@@ -43,13 +43,17 @@ impl State {
         if self.is_cached(id) {
             return false;
         }
+
         self.generation.backlog.is_needed = true;
         if self.generation.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
             self.env.hurry_loads(self.partition);
             return true;
         }
-        let (key, payload) = (RecordKey::Execution(id), payload_of(id));
-        // What a load is about must not change meanwhile, or its answer could bring the old version back.
+
+        let key = RecordKey::Execution(id);
+        let payload = payload_of(id);
+        // Ignore the buffered copy if a load is pending. The record could otherwise change before that load returns,
+        // and the result would bring the old version back.
         if let Some(item) = self.generation.backlog.take(id).filter(|_| !self.generation.loads.awaits(&key, &payload)) {
             if let Some(Ok(execution)) = item.record.as_deref().map(codec::decode) {
                 self.generation.cache.loaded(key.clone(), Some(Record::Execution(Arc::new(execution))));
@@ -58,6 +62,7 @@ impl State {
                 self.generation.cache.loaded_blob(payload, item.payload);
             }
         }
+
         let lacks_record = self.want(&[key]);
         let lacks_payload = !self.generation.cache.knows_blob(&payload)
             && (lacks_record || self.generation.cache.execution(id).is_some());
@@ -67,11 +72,12 @@ impl State {
         lacks_record || lacks_payload
     }
 
-    /// Reads on in the group of a claim. Its executions show how many fit.
+    /// Reads ahead in a claim's group if the claim missed the cache. The claimed executions provide the size estimate.
     pub(crate) fn read_ahead(&mut self, claimed: &[Uuid]) {
         if !std::mem::take(&mut self.generation.backlog.is_needed) {
             return;
         }
+
         let Some(sample) = claimed.iter().find_map(|id| self.generation.cache.execution(*id)) else { return };
         let Ok(record) = codec::encode(&**sample) else { return };
         let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.generation.cache.payload(*id))).sum();
@@ -79,7 +85,7 @@ impl State {
         let bytes = record.len() + payloads / claimed.len();
         self.read_next(&group, bytes);
 
-        // The backlog has reached this partition, so others follow. A slow store gets only the reads that claims need.
+        // Claims have reached this partition, so they will soon reach others. Spare a slow store the extra reads.
         let is_first_claim = self.generation.ready.window_mut(&group).is_some_and(Window::note_use);
         if is_first_claim && !self.env.loads.allowance.is_reduced() {
             self.dispatcher.announce_upcoming(group, bytes);
@@ -94,12 +100,14 @@ impl State {
         }
     }
 
-    /// Reads the next executions of a group, which have about so many bytes each.
+    /// Reads the next executions of a group. `bytes` is the estimated size of each.
     pub(crate) fn read_next(&mut self, group: &ReadyGroup, bytes: usize) {
-        // The rest of the shelf is for the records behind them.
+        // Leave the rest of the buffer for scanned records further back in the queue.
         let room = (self.generation.backlog.share() * 3 / 5).min(self.env.loads.allowance.size());
         let depth = (room / bytes).min(DEPTH_MAX);
-        let (mut unasked, mut is_urgent) = (Vec::new(), false);
+
+        let mut unasked = Vec::new();
+        let mut is_urgent = false;
         for (index, (rank, id)) in self.generation.ready.unreserved(group).take(depth).enumerate() {
             let read = self.generation.backlog.get(id).map_or(Read::Unasked, |item| item.read);
             if read != Read::Ended && !self.is_cached(id) {
@@ -107,6 +115,7 @@ impl State {
                 unasked.extend((read == Read::Unasked).then_some((rank, id)));
             }
         }
+
         if !unasked.is_empty() && (is_urgent || unasked.len() >= depth / 3) {
             self.begin_read(group, &unasked, bytes);
         }
@@ -115,27 +124,32 @@ impl State {
         }
     }
 
-    /// Asks only for what the cache lacks. That has no staged change, so the store has its current version.
+    /// Reads only what the cache lacks. Uncached records have no staged changes, so the store has their current
+    /// version.
     fn begin_read(&mut self, group: &ReadyGroup, positions: &[(i64, Uuid)], bytes: usize) {
         let Some(number) = self.generation.backlog.begin_read(group, positions, bytes, self.env.clock.monotonic())
         else {
             return;
         };
+
         let ids = || positions.iter().map(|(_, id)| *id);
         let keys = ids().filter(|id| self.generation.backlog.get(*id).is_some_and(|item| item.record.is_none()));
         let keys = keys.map(RecordKey::Execution).filter(|key| !self.generation.cache.knows(key)).collect();
         let blobs = ids().map(payload_of).filter(|key| !self.generation.cache.knows_blob(key)).collect();
-        let (myself, mut wanted) = (self.myself.clone(), Wanted::new(self.partition, keys, blobs));
+
+        let myself = self.myself.clone();
+        let mut wanted = Wanted::new(self.partition, keys, blobs);
         wanted.blob_bytes_max = Some(OUTLIER_FACTOR * bytes);
         let done = move |wanted, result| drop(myself.cast(PartitionMsg::ReadAhead { number, wanted, result }));
         self.env.load_ahead(wanted, Box::new(done));
     }
 
-    /// Takes in a read, and lets the claims go on that may have waited for it.
+    /// Buffers the result of a read-ahead, and resumes the claims that may have waited for it.
     pub(crate) fn read_ended(&mut self, number: u64, wanted: &Wanted, result: StoreResult<Loaded>) {
-        // The claims then load for themselves, and report a failure that lasts.
+        // After a failure, the claims load their own records and report the error if it persists.
         let loaded = result.inspect_err(|error| tracing::debug!(%error, "a read ahead failed")).unwrap_or_default();
         self.generation.backlog.end_read(number, wanted, loaded);
+
         for parked in std::mem::take(&mut self.parked) {
             match parked {
                 Parked::Claim(request, sink, chosen) if self.serves() && !chosen.is_empty() => {

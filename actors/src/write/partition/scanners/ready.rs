@@ -1,6 +1,7 @@
 //! Holds the ready work of a partition by group, and tracks what the dispatcher knows of it.
 //!
-//! A group is *dirty* when its head may differ from the one that the dispatcher has.
+//! A group's *head* is the summary of its ready work that the dispatcher gets. A group is *dirty* when its head may
+//! have changed since the last offer.
 
 mod offers;
 
@@ -27,23 +28,23 @@ pub(crate) struct Ready {
     capacity: usize,
     /// The length of a queue's first scan.
     preview: usize,
-    /// Only a partition that acts by itself offers lost leases.
+    /// True if executions with lost leases are offered again, which requires the `automatic` option.
     offers_reclaims: bool,
     windows: BTreeMap<ReadyGroup, Window<Key>>,
     /// Groups with stored work that nobody has wanted yet. They have no window.
     unread: BTreeSet<ReadyGroup>,
     reclaimable: BTreeMap<ReadyGroup, BTreeSet<Key>>,
-    /// Candidates of claims that wait for records or rulings.
+    /// Candidates of claims that wait for records or admission.
     reserved: HashSet<Uuid>,
     /// Groups in which an execution has had a limit since they were last empty.
     with_limit: BTreeSet<ReadyGroup>,
-    /// The last place in each group of an execution that must not be prefetched, until the queue has passed it.
+    /// The key of each group's last execution that must not be prefetched, until the queue has passed it.
     needing_slots: BTreeMap<ReadyGroup, Key>,
     /// The same for an execution that may be prefetched, but has a timeout.
     with_timeout: BTreeMap<ReadyGroup, Key>,
-    /// Lanes that are known to hand out nothing.
+    /// Lanes that are known to be paused or disabled.
     closed_lanes: BTreeSet<LaneId>,
-    /// Lanes with settings for fair turns, and true while those are on.
+    /// Lanes with fairness settings, and whether fairness is on.
     fair_lanes: BTreeMap<LaneId, bool>,
     /// The heads last sent to the dispatcher.
     offered: BTreeMap<ReadyGroup, Head>,
@@ -58,9 +59,10 @@ pub(crate) struct Refill {
     pub is_first: bool,
 }
 
-/// A lane's first worker waits for the first scans of all partitions, although few of them hold the oldest work.
+/// Returns the length of a queue's first scan. It is short, because a lane's first worker waits for the first scans of
+/// all partitions, although few of them hold the oldest work.
 fn preview_length(options: &EngineOptions) -> usize {
-    /// The records that these scans read in all.
+    /// The total number of records that the first scans of all partitions read.
     const TOTAL: usize = 12_288;
     let share = TOTAL / usize::from(options.partitions.num_flow_partitions).max(1);
 
@@ -76,7 +78,7 @@ fn key_of(execution: &Execution) -> Key {
     (execution.rank(), execution.id.uuid())
 }
 
-/// Returns an execution's place in the windows. One that is reserved by a grant has none until the grant's timer fires.
+/// Returns a ready execution's group and key. An execution reserved by a grant has none until the grant expires.
 fn position_of(execution: &Execution) -> Option<(ReadyGroup, Key)> {
     (execution.vector().is_eligible() && execution.grant.is_none()).then(|| (group_of(execution), key_of(execution)))
 }
@@ -114,24 +116,26 @@ impl Ready {
         }
     }
 
-    /// Takes in the groups that recovery found, and forgets which lanes were closed or fair.
+    /// Registers the groups that recovery found, and forgets which lanes were closed or fair.
     pub fn recover(&mut self, groups: Vec<ReadyGroup>) {
         self.closed_lanes.clear();
         self.fair_lanes.clear();
         self.unread = groups.into_iter().collect();
     }
 
-    /// Takes in a claimed execution that recovery found.
+    /// Registers a claimed execution that recovery found.
     pub fn inherit(&mut self, execution: &Execution) {
         self.follow_reclaimable(execution, true);
     }
 
-    /// Follows a staged change.
+    /// Updates the windows for a staged change.
     pub fn follow(&mut self, old: Option<&Execution>, new: Option<&Execution>, commit: u64) {
-        let (before, after) = (old.and_then(position_of), new.and_then(position_of));
+        let before = old.and_then(position_of);
+        let after = new.and_then(position_of);
         if let Some(execution) = new.filter(|_| after.is_some()) {
             self.note_terms(execution);
         }
+
         if before != after {
             if let Some((group, key)) = before {
                 self.open_group(&group);
@@ -146,6 +150,7 @@ impl Ready {
                 self.dirty.insert(group);
             }
         }
+
         if let Some(execution) = old {
             self.follow_reclaimable(execution, false);
         }
@@ -154,6 +159,7 @@ impl Ready {
         }
     }
 
+    /// Records whether an execution has a limit, or restricts prefetching in its group.
     fn note_terms(&mut self, execution: &Execution) {
         if execution.limits().next().is_some() {
             self.with_limit.insert(group_of(execution));
@@ -171,7 +177,8 @@ impl Ready {
         *last = key_of(execution).max(*last);
     }
 
-    /// Returns the highest demand that an execution of a group may have. A reclaim must start at its claim.
+    /// Returns the strictest prefetch restriction in a group. A reclaimed execution must start as soon as it is
+    /// claimed.
     fn demand(&self, group: &ReadyGroup) -> Demand {
         let is_fair = self.is_fair(&group.lane_id) == Some(true);
         if is_fair || self.needing_slots.contains_key(group) || self.reclaimable.contains_key(group) {
@@ -188,6 +195,7 @@ impl Ready {
         if !self.offers_reclaims || !free || execution.gate().waits_for.is_some() {
             return;
         }
+
         self.note_terms(execution);
         let group = group_of(execution);
         let keys = self.reclaimable.entry(group.clone()).or_default();
@@ -217,6 +225,7 @@ impl Ready {
                 self.dirty.insert(group.clone());
             }
         }
+
         self.reclaimable.retain(|group, keys| {
             let before = keys.len();
             keys.retain(|(_, key)| *key != id);
@@ -238,13 +247,13 @@ impl Ready {
         has_changed
     }
 
-    /// Starts or ends the fair turns of a lane.
+    /// Turns a lane's fairness on or off.
     pub fn set_fair(&mut self, lane: &LaneId, is_fair: bool) {
         self.fair_lanes.insert(lane.clone(), is_fair);
         self.dirty.extend(self.offered.keys().filter(|group| group.lane_id == *lane).cloned());
     }
 
-    /// Returns true for a fair lane, false for one whose turns were ended, and nothing for any other.
+    /// Returns whether a lane's fairness is on, or `None` if the lane has no fairness settings.
     pub fn is_fair(&self, lane: &LaneId) -> Option<bool> {
         self.fair_lanes.get(lane).copied()
     }
@@ -312,7 +321,7 @@ impl Ready {
         })
     }
 
-    /// Takes in the result of a scan. `None` stands for a failure. Returns true if it was the group's first scan.
+    /// Applies the result of a scan, which is `None` if it failed. Returns true if it was the group's first scan.
     pub fn end_scan(&mut self, group: &ReadyGroup, found: Option<&[Arc<Execution>]>, asked: usize) -> bool {
         let Some(window) = self.windows.get_mut(group) else { return false };
         let is_first = window.is_unread();
@@ -326,6 +335,7 @@ impl Ready {
             }
             None => window.abandon_scan(),
         }
+
         found.into_iter().flatten().for_each(|execution| self.note_terms(execution));
         self.dirty.insert(group.clone());
         is_first
@@ -341,9 +351,10 @@ impl Ready {
                 && request.lanes.contains(&group.lane_id)
                 && !self.closed_lanes.contains(&group.lane_id)
                 && group.requirements.is_subset_of(&request.capabilities)
-                // The dispatcher has checked an older head.
+                // Check again, because the group may have changed since it was offered.
                 && self.demand(group) <= request.allows
         };
+
         let max = request.max as usize;
         let mut keys: Vec<(i64, Uuid)> = Vec::new();
         for (_, window) in self.windows.iter().filter(|(group, _)| fits(group)) {
@@ -352,6 +363,7 @@ impl Ready {
         for (_, waiting) in self.reclaimable.iter().filter(|(group, _)| fits(group)) {
             keys.extend(waiting.iter().filter(|(_, id)| !self.reserved.contains(id)).take(max).copied());
         }
+
         keys.retain(|(rank, _)| band(*rank) <= request.floor && *rank <= request.horizon);
         keys.sort_unstable();
         keys.truncate(max);
@@ -363,12 +375,12 @@ impl Ready {
         self.windows.get(group).into_iter().flat_map(Window::iter).filter(|(_, id)| !self.reserved.contains(id))
     }
 
-    /// Returns the executions of a window that no claim has chosen, from a band on.
+    /// Returns the unreserved executions of a window, starting at the priority band `first`.
     pub fn unreserved_from(&self, group: &ReadyGroup, first: i64) -> Vec<Uuid> {
         self.unreserved(group).filter(|(rank, _)| band(*rank) >= first).map(|(_, id)| id).collect()
     }
 
-    /// Keeps candidates from other claims.
+    /// Prevents other claims from choosing these candidates.
     pub fn reserve(&mut self, candidates: &[Uuid], cache: &RecordCache) {
         self.reserved.extend(candidates);
         self.mark_dirty(candidates, cache);
@@ -385,7 +397,7 @@ impl Ready {
         }
     }
 
-    /// Marks the groups of candidates. One that is not cached may be in any group.
+    /// Marks the candidates' groups as dirty. An uncached candidate may be in any group, so it marks all of them.
     pub fn mark_dirty(&mut self, candidates: &[Uuid], cache: &RecordCache) {
         let holds_one = |group: &&ReadyGroup| {
             candidates.iter().any(|id| cache.execution(*id).is_none_or(|found| group_of(found) == **group))

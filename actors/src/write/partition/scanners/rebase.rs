@@ -27,7 +27,8 @@ impl State {
         moment
     }
 
-    /// Begins the sweep of a new life: the last one may have lost what it had rebased.
+    /// Starts a sweep if the clock has ever stepped, because the previous generation's rebases may not have been
+    /// stored.
     pub(crate) fn sweep_after_recovery(&mut self) {
         let steps = self.env.time.moment().steps();
         if steps != StepCount::default() {
@@ -41,6 +42,7 @@ impl State {
         if back {
             self.generation.flows.end_graces();
         }
+
         self.scanners.rebasing.seen = steps;
         self.scanners.rebasing.round += 1;
         self.scanners.rebasing.sweep = Some(Sweep {
@@ -76,6 +78,7 @@ impl State {
         if by_ms == 0 {
             return true;
         }
+
         let command = Rebase { execution_id: execution.id, by_ms }.into_command();
         let promise = self.generation.leases.get(id).cloned();
         match (self.decide_at(&command, moment.now, 0.0), promise) {
@@ -91,20 +94,23 @@ impl State {
         true
     }
 
-    /// Carries the sweep on as far as the records in memory allow.
+    /// Advances the sweep as far as the cached records allow.
     pub(crate) fn sweep(&mut self) {
         if self.scanners.rebasing.sweep.as_ref().is_none_or(|sweep| sweep.stalled) || !self.serves() {
             return;
         }
+
         let moment = self.moment();
         let mut pending =
             self.scanners.rebasing.sweep.as_mut().map(|sweep| std::mem::take(&mut sweep.pending)).unwrap_or_default();
         pending.retain(|id| self.want(&[RecordKey::Execution(*id)]) || !self.rebase(*id, &moment));
+
         let Some(sweep) = &mut self.scanners.rebasing.sweep else { return };
         sweep.pending = pending;
         if !sweep.pending.is_empty() || sweep.scanning {
             return;
         }
+
         match sweep.scan {
             Scan::Done => {
                 self.scanners.rebasing.swept_back = self.scanners.rebasing.seen.back;
@@ -119,8 +125,10 @@ impl State {
     }
 
     fn scan_timers(&self, after: Option<(TimestampMs, Uuid)>) {
-        let (env, myself) = (self.env.clone(), self.myself.clone());
-        let (partition, round) = (self.partition, self.scanners.rebasing.round);
+        let env = self.env.clone();
+        let myself = self.myself.clone();
+        let partition = self.partition;
+        let round = self.scanners.rebasing.round;
         let tasks = self.generation.tasks.clone();
         self.generation.tasks.spawn(Role::Scan, async move {
             let scan = env.read_order.heads.pass(env.backend.scan_due(partition, after, PAGE));

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 /// The pause before a failed read is tried again.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs a scan. Reports a failure or a panic and delays that result, because the next scan follows at once.
+/// Runs a scan. A failure or panic is reported and then delayed, because the partition retries immediately.
 async fn paced<T>(env: &Env, tasks: &Scope, scan: BoxFuture<'_, StoreResult<T>>) -> StoreResult<T> {
     let result = tasks.guard(Role::Scan, scan).await;
     if let Err(error) = &result {
@@ -32,7 +32,7 @@ async fn paced<T>(env: &Env, tasks: &Scope, scan: BoxFuture<'_, StoreResult<T>>)
     result
 }
 
-/// Reads the start of a queue that no claim waits for, with those of other partitions if the store can.
+/// Reads the start of a queue that no claim waits for. Shares one call with other partitions if the store supports it.
 async fn first_scan(
     env: &Env,
     partition: Partition,
@@ -41,12 +41,13 @@ async fn first_scan(
 ) -> StoreResult<Vec<Arc<Execution>>> {
     if env.backend.joint_reads().is_some() {
         let read = |all: Vec<Partition>| {
-            let (store, group) = (env.backend.clone(), group.clone());
+            let store = env.backend.clone();
+            let group = group.clone();
             async move { joint::reads_of(&*store).read_queues(&all, &group, asked).await }.boxed()
         };
         let key = (group.clone(), asked);
         match env.read_order.joint_queues.ask(&env.tasks, &key, partition, &CancellationToken::new(), read).await {
-            // The damage may be in another partition.
+            // Another partition in the joint read may have caused the error.
             Err(error) if !may_pass(&error) => tracing::debug!(%partition, %error, "a queue is read alone"),
             result => return result,
         }
@@ -85,19 +86,30 @@ impl State {
         if !self.serves() {
             return;
         }
-        let (partition, life) = (self.partition, self.generation.number);
+
+        let partition = self.partition;
+        let life = self.generation.number;
         if let Some((after, asked)) = self.generation.timers.begin_scan() {
-            let (env, tasks, myself) = (self.env.clone(), self.generation.tasks.clone(), self.myself.clone());
+            let env = self.env.clone();
+            let tasks = self.generation.tasks.clone();
+            let myself = self.myself.clone();
             self.generation.tasks.spawn(Role::Scan, async move {
                 let result = paced(&env, &tasks, env.backend.scan_due(partition, after, asked)).await;
                 drop(myself.cast(PartitionMsg::DueScanned { asked, result, life }));
             });
         }
+
         for Refill { group, after, asked, is_first } in self.generation.ready.begin_scans() {
             self.generation.backlog.begin_scan(group.clone(), self.commit.durable);
-            let wants = |parked: &Parked| matches!(parked, Parked::Claim(request, ..) if request.lanes.contains(&group.lane_id));
+            let wants = |parked: &Parked| match parked {
+                Parked::Claim(request, ..) => request.lanes.contains(&group.lane_id),
+                _ => false,
+            };
             let gated = is_first && !self.parked.iter().any(wants);
-            let (env, tasks, myself) = (self.env.clone(), self.generation.tasks.clone(), self.myself.clone());
+
+            let env = self.env.clone();
+            let tasks = self.generation.tasks.clone();
+            let myself = self.myself.clone();
             self.generation.tasks.spawn(Role::Scan, async move {
                 let scan = if gated {
                     first_scan(&env, partition, &group, asked).boxed()
@@ -110,27 +122,29 @@ impl State {
         }
     }
 
-    /// Takes in a scan of timers.
+    /// Applies the result of a timer scan.
     pub(crate) fn due_scanned(&mut self, asked: usize, result: StoreResult<Vec<DueEntry>>) {
         self.generation.timers.end_scan(result.ok(), asked);
     }
 
-    /// Takes in a scan of a queue.
+    /// Applies the result of a queue scan, and buffers the records that are not cached.
     pub(crate) fn ready_scanned(&mut self, group: &ReadyGroup, asked: usize, result: StoreResult<Vec<Arc<Execution>>>) {
         let found = result.iter().filter(|_| self.env.read_order.is_wanted(&group.lane_id)).flatten();
         let found = found.filter(|execution| self.generation.cache.execution(execution.id.uuid()).is_none());
         self.generation.backlog.end_scan(group, found, self.env.clock.monotonic());
+
         if self.generation.ready.end_scan(group, result.as_deref().ok(), asked) {
             let failure = result.err().map(|error| engine_error("claim", self.env.backend.tag(), error));
             self.first_scan_ended(&group.lane_id, failure.as_ref());
         }
-        // The last claim could look no further than the end of the window.
+
+        // Continue reading ahead, which had to stop at the previous end of the window.
         if let Some(bytes) = self.generation.backlog.usual_bytes(group) {
             self.read_next(group, bytes);
         }
     }
 
-    /// Lets the claims and workers go on that waited for a lane.
+    /// Resumes the claims and workers that waited for a lane's first scan.
     fn first_scan_ended(&mut self, lane: &LaneId, failure: Option<&EngineError>) {
         for parked in std::mem::take(&mut self.parked) {
             match parked {
@@ -143,6 +157,7 @@ impl State {
                 other => self.parked.push_back(other),
             }
         }
+
         if !self.generation.ready.is_reading(lane) {
             self.scanners.tickets_done.extend(self.scanners.tickets.remove(lane));
         }

@@ -6,13 +6,13 @@ use leasehold_core::time::TimestampMs;
 use std::collections::HashSet;
 use uuid::Uuid;
 
-/// Timers that one read of a sweep lists.
+/// The number of timers in one page of a sweep.
 pub(crate) const PAGE: usize = 256;
 
 /// The progress of a sweep through the stored timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scan {
-    /// The next page follows this place.
+    /// The next page starts after this cursor.
     After(Option<(TimestampMs, Uuid)>),
     /// The last page has come, or none is needed.
     Done,
@@ -26,17 +26,17 @@ pub(crate) struct Sweep {
     pub(crate) scanning: bool,
     /// The store lists every timer from before the step once this commit is durable.
     pub(crate) after_commit: u64,
-    /// Executions that changed since the step. None when this life began after it.
+    /// Executions that changed since the step. `None` if this generation began after it.
     pub(crate) changed: Option<HashSet<Uuid>>,
     /// True after a failed read, until the next heartbeat.
     pub(crate) stalled: bool,
 }
 
-/// The steps that a partition has dealt with.
+/// The clock steps that a partition has handled.
 #[derive(Debug, Default)]
 pub(crate) struct Rebasing {
     pub(crate) seen: StepCount,
-    /// Steps back whose sweep has ended.
+    /// The number of backward steps whose sweep has finished.
     pub(crate) swept_back: u64,
     /// Counts sweeps, so that a late page of an earlier one is dropped.
     pub(crate) round: u64,
@@ -44,7 +44,7 @@ pub(crate) struct Rebasing {
 }
 
 impl Rebasing {
-    /// Notes that an execution has changed in the present era.
+    /// Notes that an execution has changed since the last clock step.
     pub(crate) fn follow(&mut self, id: Uuid) {
         if let Some(Sweep { changed: Some(changed), .. }) = &mut self.sweep {
             changed.insert(id);
@@ -58,7 +58,7 @@ impl Rebasing {
         }
     }
 
-    /// Takes in a page of timers.
+    /// Adds a page of timers to the sweep that requested it.
     pub(crate) fn scanned(&mut self, result: StoreResult<Vec<DueEntry>>, round: u64) {
         let Some(sweep) = self.sweep.as_mut().filter(|_| round == self.round) else { return };
         sweep.scanning = false;
@@ -66,6 +66,7 @@ impl Rebasing {
             sweep.stalled = true;
             return;
         };
+
         let last = page.last().map(|entry| (entry.due_at, entry.execution));
         sweep.scan = if page.len() < PAGE { Scan::Done } else { Scan::After(last) };
         sweep.pending.extend(page.iter().map(|entry| entry.execution));

@@ -14,15 +14,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// A turn that comes so much later than its alarm means that the actor itself
-/// stood still.
+/// A tick that arrives this long after its alarm means that the actor stalled.
 const STALL: Duration = Duration::from_secs(1);
 
-/// The most timers of a node that have fired and are not durable, apart from one for each partition.
+/// The maximum number of fired timers on a node that are not durable yet. Each partition may always fire one.
 const FIRED_MAX: usize = 1024;
 
 impl State {
-    /// Notes a stall if the alarm is overdue, because no report got in while the process stood still.
+    /// Records a stall if the alarm is overdue. Workers could not report while the process was paused.
     pub(crate) fn detect_stall(&self) {
         let now = self.env.clock.monotonic();
         if self.env.clock.is_real() && self.generation.timers.alarm().is_some_and(|until| now > until + 2 * STALL) {
@@ -30,35 +29,37 @@ impl State {
         }
     }
 
-    /// Returns true if another timer may fire. Timers get half of the commits, so that their work can start meanwhile.
+    /// Returns true if another timer may fire. Timers use at most half of the commit capacity, leaving room for claims.
     fn has_room_for_timer(&self) -> bool {
         let is_within_share = || Arc::strong_count(&self.env.fired_timers) <= FIRED_MAX.min(self.env.changes_max() / 2);
         self.generation.full_commit.is_none() && (self.generation.timers.fired.is_empty() || is_within_share())
     }
 
-    /// Something may be due.
+    /// Handles the alarm: stores due renewals, expires leases and fires timers.
     pub(crate) fn tick(&mut self) {
         self.detect_stall();
         let monotonic = self.env.clock.monotonic();
         if let Some(until) = self.generation.timers.take_alarm() {
             let late = monotonic.saturating_sub(until);
             if late > STALL {
-                // Renewals queued behind the stall must not find their leases
-                // lapsed.
+                // Renewals that queued up during the stall must not find their leases expired.
                 self.generation.leases.extend(u64::try_from(late.as_millis()).unwrap_or(u64::MAX));
             }
         }
+
         if !self.serves() {
             return self.refuse_overdue(monotonic);
         }
         if !self.env.options.automatic {
             return;
         }
+
         let now = self.env.time.now();
         let batch_size = self.env.options.due_turn;
         for (id, entry) in self.generation.leases.to_flush(now, batch_size) {
             self.flush_renewal(id, &entry);
         }
+
         let mut due = self.generation.leases.lapsed(now, batch_size);
         due.extend(self.generation.timers.due(now, batch_size));
         due.retain(|id| self.generation.timers.begin_settling(*id));
@@ -69,7 +70,7 @@ impl State {
     /// Stores a renewal that was answered from memory.
     fn flush_renewal(&mut self, id: Uuid, entry: &crate::write::partition::leases::table::LeaseEntry) {
         if self.want(&[RecordKey::Execution(id)]) {
-            // The next turn finds it again.
+            // The next tick tries again.
             return;
         }
         let execution_id = ExecutionId::from_parts(self.partition.index, id);
@@ -77,14 +78,13 @@ impl State {
         self.run_internal(store.into_command());
     }
 
-    /// Settles executions in the given order, once their records are here. One
-    /// that misses records holds up those behind it, so that the order does not
-    /// hang on which of them happened to be in memory; those only ask for what
-    /// they will need.
+    /// Applies the due timers of these executions in order. If one has to wait, those after it only request their
+    /// records, so that the order does not depend on what happens to be cached.
     pub(crate) fn settle_all(&mut self, ids: Vec<Uuid>) {
         if !self.serves() {
             return;
         }
+
         let mut later = Vec::new();
         for id in ids {
             if self.want(&[RecordKey::Execution(id)]) {
@@ -96,6 +96,7 @@ impl State {
                 later.push(id);
                 continue;
             }
+
             let settle = Settle { execution_id: ExecutionId::from_parts(self.partition.index, id), holder_gone: None };
             let command = settle.into_command();
             if !later.is_empty() {
@@ -103,6 +104,7 @@ impl State {
                 later.push(id);
                 continue;
             }
+
             match self.decide(&command) {
                 Tried::Missing => {
                     later.push(id);
@@ -118,12 +120,13 @@ impl State {
             }
             self.generation.timers.end_settling(id);
         }
+
         if !later.is_empty() {
             self.parked.push_back(Parked::Due(later));
         }
     }
 
-    /// Sleeps until the next timer.
+    /// Sets the alarm for the next timer, or for the next command deadline if the partition is not serving.
     pub(crate) fn set_alarm(&mut self) {
         if let Some(deadline) = self.first_deadline() {
             return self.wake_at(deadline);
@@ -131,6 +134,7 @@ impl State {
         if !self.serves() || !self.env.options.automatic {
             return;
         }
+
         let batch_size = self.env.options.due_turn;
         let timers = [
             self.generation.timers.next_due(batch_size),
@@ -139,14 +143,15 @@ impl State {
             self.generation.work.next_due(),
         ];
         let Some(at) = timers.into_iter().flatten().min() else { return };
-        // Not in this millisecond, so that a settlement under way is not
-        // chased in circles.
+        // The alarm is never in the current millisecond, which avoids a busy loop while a timer is being applied.
         self.wake_at(self.env.time.reaches(at));
     }
 
     fn wake_at(&mut self, until: Duration) {
         self.generation.timers.wake_at(until, || {
-            let (sleep, myself, partition) = (self.env.clock.sleep_until(until), self.myself.clone(), self.partition);
+            let sleep = self.env.clock.sleep_until(until);
+            let myself = self.myself.clone();
+            let partition = self.partition;
             self.generation.tasks.hold(Role::Alarm, async move {
                 sleep.await;
                 if myself.cast(PartitionMsg::Tick).is_err() {

@@ -17,11 +17,11 @@ pub(crate) struct Timers {
     capacity: usize,
     /// The first timers of the store's index.
     stored: Window<Key>,
-    /// Timers of claimed executions, all of them.
+    /// All timers of claimed executions.
     claimed: BTreeSet<Key>,
     /// Executions whose timer has fired, and whose records are being loaded.
     settling: HashSet<Uuid>,
-    /// The commits of fired timers that are not durable yet. Each holds a share of the node's count.
+    /// The commits of fired timers that are not durable yet. The node counts them by the references to the `Arc`.
     pub fired: VecDeque<(u64, Arc<()>)>,
     /// True if due timers wait for the end of a commit.
     pub awaits_room: bool,
@@ -63,19 +63,20 @@ impl Timers {
         self.capacity.clamp(1, PAGE_MAX)
     }
 
-    /// Takes in the stored timers that recovery found.
+    /// Registers the stored timers that recovery found.
     pub fn recover(&mut self, found: Vec<DueEntry>) {
         self.end_scan(Some(found), self.first_page());
     }
 
-    /// Takes in a claimed execution that recovery found.
+    /// Registers the timer of a claimed execution that recovery found.
     pub fn inherit(&mut self, execution: &Execution) {
         self.claimed.extend(claimed_key(execution));
     }
 
-    /// Follows a staged change.
+    /// Updates the timers for a staged change.
     pub fn follow(&mut self, old: Option<&Execution>, new: Option<&Execution>, commit: u64) {
-        let (before, after) = (old.and_then(stored_key), new.and_then(stored_key));
+        let before = old.and_then(stored_key);
+        let after = new.and_then(stored_key);
         if before != after {
             if let Some(key) = before {
                 self.stored.remove(key, commit);
@@ -84,6 +85,7 @@ impl Timers {
                 self.stored.insert(key, commit);
             }
         }
+
         if let Some(key) = old.and_then(claimed_key) {
             self.claimed.remove(&key);
         }
@@ -100,7 +102,7 @@ impl Timers {
         self.stored.begin_scan()
     }
 
-    /// Takes in the result of a scan. `None` stands for a failure.
+    /// Applies the result of a scan, which is `None` if it failed.
     pub fn end_scan(&mut self, found: Option<Vec<DueEntry>>, asked: usize) {
         let Some(found) = found else { return self.stored.abandon_scan() };
         let keys: Vec<_> = found.into_iter().map(|entry| (entry.due_at, entry.execution)).collect();
@@ -134,7 +136,7 @@ impl Timers {
         self.stored.iter().take_while(is_due).take(max).chain(claimed).map(|(_, id)| id)
     }
 
-    /// Returns the time of the first timer that has not fired, among those that a turn of `max` reaches.
+    /// Returns the time of the first timer that has not fired, among the first `max` of each kind.
     pub fn next_due(&self, max: usize) -> Option<TimestampMs> {
         let waits = |(_, id): &Key| !self.settling.contains(id);
         let firsts = [self.stored.iter().take(max).find(waits), self.claimed.iter().copied().take(max).find(waits)];
@@ -154,7 +156,7 @@ impl Timers {
         self.settling.remove(&id);
     }
 
-    /// Starts an alarm, unless one rings by that time.
+    /// Sets the alarm, unless it is already set for that time or earlier.
     pub fn wake_at(&mut self, until: Duration, start: impl FnOnce() -> Task) {
         if self.alarm.as_ref().is_none_or(|(set, _)| *set > until) {
             self.alarm = Some((until, start()));

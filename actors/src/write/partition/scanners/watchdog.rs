@@ -1,7 +1,7 @@
-//! Finds executions that nothing will move.
+//! Counts stuck executions: those missing from an index, and those with an overdue timer or commit.
 //!
-//! The stock comes from the records, and the windows come from the store's indexes. A window that holds a whole
-//! index must have an entry for each execution that the stock expects in it.
+//! The partition's execution counts (its *stock*) come from the records, and the windows come from the store's indexes.
+//! If a window holds a whole index but has fewer entries than the counts predict, the index is missing some.
 
 use crate::shared::meters::{is_leased, is_queued, lock};
 use crate::write::partition::state::State;
@@ -17,14 +17,17 @@ impl State {
         if !self.serves() {
             return None;
         }
+
         let limit = self.env.time.now().minus(OVERDUE_MS);
         let mut overdue = BTreeSet::new();
         if self.env.options.automatic {
             overdue.extend(self.generation.timers.due(limit, usize::MAX));
             overdue.extend(self.generation.leases.lapsed(limit, usize::MAX));
         }
+
         let unwritten = self.commit.metrics.changes().filter(|(.., at)| *at <= limit);
         let unwritten: BTreeSet<_> = unwritten.filter_map(|(_, new, _)| Some(new.as_ref()?.id)).collect();
+
         let (not_queued, no_timer) = self.unindexed();
         Some([
             ("not_queued", not_queued),
@@ -34,31 +37,35 @@ impl State {
         ])
     }
 
-    /// Counts the executions that no queue has, and those that no timer has.
+    /// Returns the number of executions missing from the ready queues, and the number missing a timer.
     fn unindexed(&self) -> (u64, u64) {
         let tally = lock(&self.commit.metrics.tally);
         if !tally.stock.is_exact() {
             return (0, 0);
         }
+
         let mut depths = BTreeMap::new();
         tally.stock.add_to(&mut depths, None);
         let mut timed = tally.stock.timed as i64;
         let mut leased =
             depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.generation.leases.ids().count() as i64;
         let mut queued: BTreeMap<_, _> = depths.iter().map(|(lane, depth)| (lane, depth.queued as i64)).collect();
-        // The windows already show staged changes.
+
+        // The windows include staged changes, so add those to the durable counts.
         for (version, by) in self.commit.metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             let Some(execution) = version else { continue };
             timed += by * i64::from(stored_due(execution).is_some());
             leased += by * i64::from(is_leased(execution));
             *queued.entry(&execution.lane_id).or_default() += by * i64::from(is_queued(execution));
         }
+
         for (lane, length) in self.generation.ready.lengths() {
             match (length, queued.get_mut(lane)) {
                 (Some(length), Some(count)) => *count -= length as i64,
                 _ => drop(queued.remove(lane)),
             }
         }
+
         let missing = |count: i64| count.max(0) as u64;
         (
             queued.into_values().map(missing).sum(),

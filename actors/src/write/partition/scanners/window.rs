@@ -53,7 +53,7 @@ impl<K: Ord + Copy> Window<K> {
         }
     }
 
-    /// The same, with a first scan of at most `length` keys.
+    /// Like [`Self::unknown`], with a first scan of at most `length` keys.
     pub fn with_preview(capacity: usize, length: usize) -> Self {
         let preview = (length < capacity).then_some(length);
         Self { preview, is_unused: preview.is_some(), ..Self::unknown(capacity) }
@@ -115,8 +115,7 @@ impl<K: Ord + Copy> Window<K> {
         !self.complete && self.edge.is_none()
     }
 
-    /// Notes that a staged change added a key. `commit` is the commit it goes
-    /// out with.
+    /// Adds a key for a change that is staged in `commit`.
     pub fn insert(&mut self, key: K, commit: u64) {
         self.log.push_back(Logged { commit, key, present: true });
         self.insert_if_covered(key);
@@ -140,8 +139,7 @@ impl<K: Ord + Copy> Window<K> {
         }
     }
 
-    /// Forgets the changes up to a durable commit; a scan from now on shows
-    /// them.
+    /// Forgets the changes up to a durable commit, unless a running scan may have missed them.
     pub fn durable(&mut self, commit: u64) {
         if self.scanning {
             return;
@@ -151,8 +149,7 @@ impl<K: Ord + Copy> Window<K> {
         }
     }
 
-    /// If room is left, starts a scan: the place to scan after and how many
-    /// keys to ask for.
+    /// Starts a scan if the window is at most a quarter full. Returns the cursor and the number of keys to read.
     pub fn begin_scan(&mut self) -> Option<(Option<K>, usize)> {
         if self.scanning || self.complete || self.entries.len() > self.capacity / 4 {
             return None;
@@ -165,7 +162,7 @@ impl<K: Ord + Copy> Window<K> {
         }
 
         self.scanning = true;
-        // A store cuts a longer page, which would look like the end of the index.
+        // The store truncates a longer page, which would look like the end of the index.
         Some((self.edge, self.preview.unwrap_or(self.capacity - self.entries.len()).min(PAGE_MAX)))
     }
 
@@ -175,19 +172,21 @@ impl<K: Ord + Copy> Window<K> {
         self.finish_scan_without(found, &[], asked);
     }
 
-    /// The same, where the store lists keys that do not belong here. A change
-    /// that came after the scan was asked for still counts: it may be the one
-    /// that makes such a key belong.
+    /// Like [`Self::finish_scan`], but leaves out the `foreign` keys. A logged change still takes precedence, because
+    /// it may have made such a key valid since the scan started.
     pub fn finish_scan_without(&mut self, found: &[K], foreign: &[K], asked: usize) {
-        (self.scanning, self.has_failed) = (false, false);
+        self.scanning = false;
+        self.has_failed = false;
         if found.len() < asked {
             self.complete = true;
         } else if let Some(last) = found.last() {
             self.edge = Some(*last);
         }
+
         self.entries.extend(found.iter().filter(|key| !foreign.contains(key)).copied());
-        // The bound is applied to the final state only: a bound met on the
-        // way would move the edge back, and the same scan would follow.
+
+        // Replay all changes before enforcing the capacity. Trimming in between could move the edge back, and the same
+        // scan would repeat.
         for logged in &self.log {
             if !logged.present {
                 self.entries.remove(&logged.key);
@@ -195,6 +194,7 @@ impl<K: Ord + Copy> Window<K> {
                 self.entries.insert(logged.key);
             }
         }
+
         if self.entries.len() > self.capacity {
             while self.entries.len() > self.capacity {
                 self.entries.pop_last();
@@ -206,7 +206,8 @@ impl<K: Ord + Copy> Window<K> {
 
     /// The scan failed; another may be started.
     pub fn abandon_scan(&mut self) {
-        (self.scanning, self.has_failed) = (false, true);
+        self.scanning = false;
+        self.has_failed = true;
     }
 }
 

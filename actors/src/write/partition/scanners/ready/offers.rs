@@ -1,4 +1,4 @@
-//! Derives the heads that a partition offers to the dispatcher.
+//! Computes what a partition offers to the dispatcher: one *head*, a summary of the ready work, for each group.
 
 use super::{Key, Ready};
 use crate::write::dispatcher::Head;
@@ -10,7 +10,7 @@ use leasehold_core::record::band;
 use std::collections::BTreeSet;
 
 impl Ready {
-    /// Counts a claim as taken, as the dispatcher has done. If that comes true, no offer is needed.
+    /// Deducts a claim from the offered head, as the dispatcher has. If the claim succeeds, no new offer is needed.
     pub fn took(&mut self, request: &ClaimRequest) {
         let Some(group) = &request.group else { return };
         let Some(head) = self.offered.get_mut(&**group) else { return };
@@ -24,24 +24,29 @@ impl Ready {
     /// Returns the heads that changed since the last offer, and true if there is more work.
     /// A partition that does not serve has no heads.
     pub fn changed_heads(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<Head>)>, bool) {
-        let (mut heads, mut more) = (Vec::new(), false);
+        let mut heads = Vec::new();
+        let mut more = false;
         for group in std::mem::take(&mut self.dirty) {
             let window = self.windows.get(&group);
             let is_empty = window.is_none_or(|window| window.holds_all() && window.len() == 0);
+            // Lift a prefetch restriction once the last execution that needed it has left the queue.
             for last_keys in [&mut self.needing_slots, &mut self.with_timeout] {
                 if is_empty || window.and_then(|window| window.keys().first()) > last_keys.get(&group) {
                     last_keys.remove(&group);
                 }
             }
+
             let head = serves.then(|| self.head(&group)).flatten();
             if is_empty && !self.reclaimable.contains_key(&group) {
                 self.with_limit.remove(&group);
             }
+
             let offered = self.offered.get(&group);
             if offered == head.as_ref() {
                 continue;
             }
             more |= head.as_ref().map_or(0, Head::count) > offered.map_or(0, Head::count);
+
             match &head {
                 Some(offered) => {
                     self.offered.insert(group.clone(), offered.clone());
@@ -90,7 +95,7 @@ impl Ready {
         head.name(queues().map(|keys| self.unreserved_ranks(keys)));
         for keys in queues() {
             match (keys.first(), keys.last()) {
-                // A window may hold thousands, and this is asked after every claim.
+                // Avoid iterating: a window may hold thousands of keys, and this runs after every claim.
                 (Some(first), Some(last)) if self.reserved.is_empty() && band(first.0) == band(last.0) => {
                     head.add(first.0, keys.len());
                 }
@@ -98,7 +103,7 @@ impl Ready {
             }
         }
 
-        // A window full of work that waits for a limit is not read on, and must not hold up other work.
+        // A window full of work that waits for a limit is not refilled, so its unread part must not block other work.
         let may_rest = head.has_limit && !self.reserved.is_empty();
         head.unread = window.and_then(Window::unread_from).filter(|_| !may_rest).map(|(rank, _)| rank);
         // This is half of what a window still holds when its next scan begins.
