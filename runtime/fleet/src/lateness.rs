@@ -28,7 +28,11 @@ pub(crate) fn late_at(lease: &Lease) -> Option<TimestampMs> {
         }
         (_, Some(limit_ms)) => lease.arrived_at.plus(WAIT_MS_MAX.min(limit_ms / 10)),
     };
-    Some(last.plus(1))
+
+    // A task goes back only once for this reason, or a slow store would never let it start.
+    let may_return = matches!(stage, Stage::Scheduled { was_returned: false, .. });
+    let last_full_start = lease.limits.last_full_start().filter(|_| may_return);
+    Some(last_full_start.map_or(last, |at| at.min(last)).plus(1))
 }
 
 pub(crate) fn is_late(lease: &Lease, now: TimestampMs) -> bool {

@@ -10,15 +10,19 @@ const OVERDUE_RENEWAL_MS: u64 = 500;
 /// The time that a renewal may need to reach the engine.
 const TRANSIT_MS: u64 = 1000;
 
+/// The time for which a poll waits for work. A response that is this slow looks the same as a late claim.
+const POLL_WAIT_MS: u64 = 2000;
+
 /// The time limits of a task. They count from its claim, so the worker's wall clock plays no part.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub claimed_at: TimestampMs,
     pub timeout: Option<TimestampMs>,
-    /// True if renewals pause at the timeout for as long as the task has waited for its start.
-    pub makes_up_wait: bool,
-    /// The time by which that pause begins earlier, because the response to the poll was slow.
-    pub early_ms: u64,
+    /// The longest delay before the start that a pause in the renewals can make up for without losing the lease.
+    /// `None` unless the timeout allows prefetching.
+    pub slack_ms: Option<u64>,
+    /// The time that the poll took beyond its wait for work.
+    pub response_ms: u64,
     pub deadline: Option<TimestampMs>,
     /// Set only for the first start of an execution.
     pub start_by: Option<TimestampMs>,
@@ -33,8 +37,8 @@ impl Limits {
         Self {
             claimed_at,
             timeout: terms.and_then(|terms| terms.attempt_timeout_at).map(steady),
-            makes_up_wait,
-            early_ms: if makes_up_wait { assignment.transit.as_millis() as u64 } else { 0 },
+            slack_ms: makes_up_wait.then_some((assignment.claimed.lease_ttl_ms / 2).saturating_sub(TRANSIT_MS)),
+            response_ms: assignment.transit.as_millis() as u64,
             deadline: terms.and_then(|terms| terms.deadline_at).map(steady),
             start_by: terms.filter(|terms| terms.first_start).and_then(|terms| terms.start_by).map(steady),
         }
@@ -58,6 +62,11 @@ impl Limits {
     /// Returns the time at which half of the timeout has passed.
     pub fn halfway(&self) -> Option<TimestampMs> {
         Some(self.claimed_at.plus(self.timeout?.since(self.claimed_at) / 2))
+    }
+
+    /// Returns the last start whose delay can be made up in full. After a very slow response, it is in the past.
+    pub fn last_full_start(&self) -> Option<TimestampMs> {
+        Some(self.claimed_at.plus(self.slack_ms?).minus(self.response_ms))
     }
 
     /// Returns true if the deadline or the start deadline has passed.
@@ -98,6 +107,8 @@ pub(crate) struct Timing {
     calling_since: Option<TimestampMs>,
     /// The time before the start and in finished calls.
     waited_ms: u64,
+    /// The time by which the pause in the renewals begins earlier, because the claim may be older than it seems.
+    early_ms: u64,
     pub retries: Retries,
 }
 
@@ -105,8 +116,9 @@ impl Timing {
     pub fn start(&mut self, limits: &Limits, now: TimestampMs) {
         self.stage = Stage::Started;
         self.waited_ms = now.since(limits.claimed_at);
-        if limits.makes_up_wait {
-            self.retries.counted_ms = self.waited_ms;
+        if let Some(slack_ms) = limits.slack_ms {
+            self.retries.counted_ms = self.waited_ms.min(slack_ms);
+            self.early_ms = (limits.response_ms + POLL_WAIT_MS).min(slack_ms - self.retries.counted_ms);
         }
 
         // The two clocks may round to different milliseconds.
@@ -140,11 +152,11 @@ impl Timing {
 
     /// Returns true if a renewal could now time out a handler that is within its limit.
     pub fn must_skip_renewal(&self, limits: &Limits, has_returned: bool, now: TimestampMs) -> bool {
-        let Some(timeout) = limits.timeout.filter(|at| now.plus(TRANSIT_MS + limits.early_ms) >= *at) else {
+        let Some(timeout) = limits.timeout.filter(|at| now.plus(TRANSIT_MS + self.early_ms) >= *at) else {
             return false;
         };
         let lost_ms = self.retries.lost_ms(now);
-        has_returned || (lost_ms + limits.early_ms > 0 && now < timeout.plus(lost_ms))
+        has_returned || (lost_ms + self.early_ms > 0 && now < timeout.plus(lost_ms))
     }
 
     /// Returns true if the handler's own work has taken longer than its timeout.
@@ -188,20 +200,36 @@ impl Retries {
 mod tests {
     use super::{Limits, TimestampMs, Timing};
 
-    #[test]
-    fn renewals_pause_for_a_slow_response_and_for_the_wait_in_a_prefetch() {
-        let limits = Limits {
+    fn prefetched(response_ms: u64) -> Limits {
+        Limits {
             claimed_at: TimestampMs(0),
-            timeout: Some(TimestampMs(10_000)),
-            makes_up_wait: true,
-            early_ms: 3000,
+            timeout: Some(TimestampMs(600_000)),
+            slack_ms: Some(14_000),
+            response_ms,
             deadline: None,
             start_by: None,
-        };
-        let mut timing = Timing::default();
-        timing.start(&limits, TimestampMs(200));
-        let skipped = [5999, 6000, 10_199, 10_200].map(|ms| timing.must_skip_renewal(&limits, false, TimestampMs(ms)));
-        assert_eq!(skipped, [false, true, true, false]);
+        }
+    }
+
+    #[test]
+    fn renewals_pause_for_a_slow_response_and_a_wait_but_at_most_for_half_of_the_lease() {
+        for (response_ms, start, from, until) in [
+            (0, 0, 597_000, 600_000),
+            (3000, 200, 594_000, 600_200),
+            (120_000, 200, 585_200, 600_200),
+            (3000, 60_000, 599_000, 614_000),
+        ] {
+            let limits = prefetched(response_ms);
+            let mut timing = Timing::default();
+            timing.start(&limits, TimestampMs(start));
+            let is_skipped = |ms| timing.must_skip_renewal(&limits, false, TimestampMs(ms));
+            assert_eq!([from - 1, from, until - 1, until].map(is_skipped), [false, true, true, false], "{from}");
+        }
+    }
+
+    #[test]
+    fn a_slow_response_leaves_less_time_to_start() {
+        assert_eq!(prefetched(3000).last_full_start(), Some(TimestampMs(11_000)));
     }
 
     #[test]
@@ -210,8 +238,8 @@ mod tests {
         let limits = Limits {
             claimed_at: TimestampMs(0),
             timeout,
-            makes_up_wait: false,
-            early_ms: 0,
+            slack_ms: None,
+            response_ms: 0,
             deadline: None,
             start_by: None,
         };
