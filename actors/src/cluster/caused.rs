@@ -1,4 +1,4 @@
-//! Forwards commands together with the commit that has caused them (ADR 0096).
+//! Forwards commands together with the commit that has caused them (`docs/design/cluster.md`).
 
 use super::protocol::COMMANDS_ROUTE;
 use crate::env::Env;

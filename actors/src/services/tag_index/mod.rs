@@ -1,4 +1,4 @@
-//! Reads, builds and checks the index on tags (ADR 0098). The core writes its entries with each execution.
+//! Reads, builds and checks the index on tags. The core writes its entries with each execution.
 
 pub(crate) mod build;
 pub(crate) mod check;

@@ -1,4 +1,4 @@
-//! Numbers the children, undos and hooks that one execution creates under the same name (ADR 0095).
+//! Numbers the children, undos and hooks that one execution creates under the same name.
 //!
 //! A replay or a yield may happen on only one side of a restore. So it must change the seeds of only the work that it
 //! creates a second time. A name is tracked once it can be used again, and an execution without failures stores nothing.

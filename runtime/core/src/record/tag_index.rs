@@ -1,4 +1,4 @@
-//! Defines the index that finds executions by a tag's key and value (ADR 0098).
+//! Defines the index that finds executions by a tag's key and value (`docs/design/observability.md`).
 //!
 //! Entries live in their execution's partition and are a function of its record. An execution that has entries
 //! carries a mark, so every change knows which entries exist without reading them.
