@@ -146,4 +146,29 @@ def test_renewals_pause_for_a_slow_response_and_for_the_wait_in_a_prefetch(clock
     pause = RenewalPause(timing, 30, lambda: None)
     clock.now = 0.25
     pause.make_up_wait()
-    assert (pause.begins_at, pause.ends_at) == (6, 10.25)
+    assert (pause.begins_at, pause.ends_at) == (4, 10.25)
+
+
+@pytest.mark.parametrize("was_returned", [False, True])
+@pytest.mark.parametrize(
+    ("transit", "waited", "fits", "span"),
+    [
+        (0, 0, True, (3597, 3600)),
+        (13, 1, True, (3586, 3601)),
+        (20, 1, False, (3586, 3601)),
+        (0, 60, False, (3597, 3612)),
+    ],
+)
+def test_a_pause_fits_into_half_of_the_lease_or_the_task_goes_back_once(
+    clock, transit, waited, fits, span, was_returned
+):
+    terms = {"attempt_timeout_at": 3_600_000, "timeout_allows_prefetch": True}
+    delivery = Delivery(clock, 0, transit=transit, arrived_at=0)
+    timing = Timing(terms, 0, delivery, is_first=True, was_returned=was_returned)
+    pause = RenewalPause(timing, 30, lambda: None)
+    clock.now = waited
+    timing.extend_hold()
+    assert may_start(timing) == (fits or was_returned)
+
+    pause.make_up_wait()
+    assert (pause.begins_at, pause.ends_at) == span

@@ -168,7 +168,7 @@ test("a stop gives an earned queue back", async () => {
 test("no renewal enforces the timeout of a queued task before it has run for that long", async () => {
   const renewable: boolean[] = [];
   const { e, time, end, drained } = await stalled(TIMED, () => {
-    for (const ms of renewable.length === 0 ? [58_000, 1990, 20] : []) {
+    for (const ms of renewable.length === 0 ? [56_000, 3990, 20] : []) {
       time.pass(ms);
       renewable.push(current()!.lease.mayRenew);
     }

@@ -1,6 +1,8 @@
 // Holds back the renewals of a lease around its timeout. Only a renewal makes the server time an attempt out, so this
 // gives a task back the time that it has lost to retries or in a queue, and lets a delayed report arrive.
 import type { Lease } from "./lease.js";
+import { POLL_WAIT_MS } from "./polls.js";
+import { WAIT_MAX_MS } from "./start.js";
 
 /** A hold begins this long before the timeout, because a renewal needs time to arrive. */
 const MARGIN_MS = 1000;
@@ -16,6 +18,9 @@ interface Loss {
 /** All its times are the server's, as `Lease.now` estimates them. */
 export class RenewalHold {
   readonly beginsAt: number;
+  /** The longest wait before the start that it can make up for without losing the lease. */
+  readonly #waitMaxMs: number = Infinity;
+  readonly #coversResponse: boolean = true;
   /** The losses, ordered by their start. They may overlap. */
   readonly #losses: Loss[] = [];
   #isReporting = false;
@@ -25,7 +30,14 @@ export class RenewalHold {
     private readonly timeoutAt: number,
   ) {
     const { unreadMs, transitMs } = lease.start.delivery;
-    const earlyMs = lease.task.terms?.timeout_allows_prefetch ? Math.max(unreadMs, transitMs) : unreadMs;
+    let earlyMs = unreadMs;
+    if (lease.task.terms?.timeout_allows_prefetch) {
+      const slackMs = lease.task.lease_ttl_ms / 2 - MARGIN_MS;
+      // Within a poll's wait for work, a slow response looks the same as a late claim.
+      earlyMs = Math.min(Math.max(unreadMs, transitMs + POLL_WAIT_MS), slackMs - WAIT_MAX_MS);
+      this.#waitMaxMs = slackMs - earlyMs;
+      this.#coversResponse = Math.max(unreadMs, transitMs) <= earlyMs;
+    }
     this.beginsAt = timeoutAt - earlyMs - MARGIN_MS;
   }
 
@@ -34,11 +46,21 @@ export class RenewalHold {
     return now >= this.beginsAt && now < this.#endsAt;
   }
 
+  /** Returns true if half of the lease is enough to make up for the poll's response and for this wait. */
+  covers(waitedMs: number): boolean {
+    return this.#coversResponse && waitedMs <= this.#waitMaxMs;
+  }
+
+  /** Counts the wait since the poll's response as lost, as far as the lease allows. */
+  makeUpWait(waitedMs: number): void {
+    const from = this.lease.now() - waitedMs;
+    this.#addLoss({ from, to: from + Math.min(waitedMs, this.#waitMaxMs) });
+  }
+
   /** Counts the time since `from` as lost, until the returned function is called. */
   beginLoss(from: number): () => void {
     const loss = { from, to: Infinity };
-    this.#losses.splice(this.#losses.findLastIndex((other) => other.from <= from) + 1, 0, loss);
-    this.#tellKeeper();
+    this.#addLoss(loss);
 
     return () => {
       loss.to = this.lease.now();
@@ -49,6 +71,11 @@ export class RenewalHold {
   /** A run that has ended in time must not time out, however long its report takes. */
   setReporting(isReporting: boolean): void {
     this.#isReporting = isReporting;
+    this.#tellKeeper();
+  }
+
+  #addLoss(loss: Loss): void {
+    this.#losses.splice(this.#losses.findLastIndex((other) => other.from <= loss.from) + 1, 0, loss);
     this.#tellKeeper();
   }
 

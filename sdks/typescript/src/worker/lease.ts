@@ -37,6 +37,8 @@ export interface Host {
   readonly outbox: Outbox;
   readonly keeper: { backUp(lease: Lease, report: string): void };
   readonly blocks: BlockMonitor;
+  /** The executions that went back because their delay was too long to make up for. */
+  readonly delayedIds: Set<string>;
   readonly logger: Logger;
   readonly telemetry?: Telemetry;
   /** The time for which a body with an undo goes on after a cancel or its timeout. */
@@ -326,7 +328,7 @@ export class Lease {
   makeUpWait(): void {
     const waitedMs = Math.floor(this.ageMs) + 1;
     this.#serverWait.totalMs = waitedMs;
-    this.hold?.beginLoss(this.now() - waitedMs)();
+    this.hold?.makeUpWait(waitedMs);
   }
 
   /** Waits before the start, without using up the timeout. */

@@ -7,12 +7,9 @@ import { performance } from "../core/timers.js";
 import type { BlockMonitor } from "./blocks.js";
 import { ADVICE_MAX_MS, type Assignment } from "./lease.js";
 import type { Outbox, Outgoing } from "./outbox.js";
-import type { PollIds } from "./polls.js";
+import { POLL_WAIT_MS, type PollIds } from "./polls.js";
 import { type Ask, CREDITS_MAX, NO_ASK, type Slots } from "./slots.js";
 import type { Suspects } from "./suspects.js";
-
-/** A stop reads the open poll to its end, so this bounds its time. */
-export const POLL_WAIT_MS = 2000;
 
 const HELD_PAUSE_MS = 20;
 
@@ -46,6 +43,8 @@ interface Polled {
   tasks: Assignment[];
   ask: Ask;
   sentAt: number;
+  /** The `max_wait_ms` that was sent. */
+  waitMs: number;
   /** See `Delivery.unreadMs`. */
   unreadMs: number;
 }
@@ -113,10 +112,10 @@ export class Poller {
     const answer = await this.#claim(waits, isBusy, extra);
     if (!answer) return undefined;
 
-    const { tasks, ask, sentAt, unreadMs } = answer;
+    const { tasks, ask, sentAt, waitMs, unreadMs } = answer;
     const hasBacklog = slots.release(ask, tasks.length);
     const tookMs = performance.now() - sentAt;
-    const transitMs = isBusy ? tookMs : Math.max(tookMs - POLL_WAIT_MS, 0);
+    const transitMs = Math.max(tookMs - waitMs, 0);
     if (tasks.length > 0) host.begin(tasks, tookMs > host.plan.leaseMs / 3, unreadMs, transitMs);
     return { tasks, hasBacklog };
   }
@@ -128,6 +127,7 @@ export class Poller {
     let ask = slots.ask(NO_ASK, isBusy);
     let id = pollIds.first();
     let failures = 0;
+    let waitMs = 0;
     let hasWarned = false;
     let blockedBeforeMs = 0;
     // The time of the first try that may have claimed tasks, although it got no response.
@@ -137,10 +137,11 @@ export class Poller {
       // A repeat keeps an earned prefetch, because fewer credits would not recover all tasks of a lost answer.
       if (failures === 0 || ask.prefetch === 0) ask = slots.ask(ask, isBusy, failures > 0);
       poll.prefetch = ask.prefetch;
+      waitMs = isBusy || host.suspects.isIsolating ? 0 : POLL_WAIT_MS;
       return JSON.stringify({
         credits: Math.min(ask.credits + extra, CREDITS_MAX),
         lease_ttl_ms: host.plan.leaseMs,
-        max_wait_ms: isBusy || host.suspects.isIsolating ? 0 : POLL_WAIT_MS,
+        max_wait_ms: waitMs,
         payload_json: false,
         request_id: id,
         ...host.offer(),
@@ -150,7 +151,7 @@ export class Poller {
     for (; !stopping.aborted; failures++) {
       const sentAt = performance.now();
       // Beside a suspect, a poll is retried only to recover what it may have claimed.
-      if (lostAt === Infinity && host.suspects.isPaused) return { tasks: [], ask, sentAt, unreadMs: 0 };
+      if (lostAt === Infinity && host.suspects.isPaused) return { tasks: [], ask, sentAt, waitMs, unreadMs: 0 };
 
       const signal = host.hangUp();
       try {
@@ -160,7 +161,7 @@ export class Poller {
           : outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal }))) as { tasks: Assignment[] };
         if (hasWarned) logger.info("The server answers again.");
         const unreadMs = Math.max(host.blocks.measure() - blockedBeforeMs, sentAt - lostAt);
-        return { tasks, ask, sentAt, unreadMs };
+        return { tasks, ask, sentAt, waitMs, unreadMs };
       } catch (error) {
         if (stopping.aborted) break;
         if (signal.aborted) {
@@ -171,7 +172,7 @@ export class Poller {
         if (ask.prefetch > 0 && hasFault(error, "unknown_field")) {
           // It has claimed nothing. The next poll asks only for free slots.
           pollIds.takesPrefetch = false;
-          return { tasks: [], ask, sentAt, unreadMs: 0 };
+          return { tasks: [], ask, sentAt, waitMs, unreadMs: 0 };
         }
         if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
           throw error;

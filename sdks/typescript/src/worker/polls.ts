@@ -2,6 +2,9 @@
 import type { Connection } from "../api/connection.js";
 import { pause } from "../core/time.js";
 
+/** A stop reads the open poll to its end, so this bounds its time. */
+export const POLL_WAIT_MS = 2000;
+
 const VERSION_PAUSE_MS = 60_000;
 
 /** An id is the word `poll`, 64 random bits, and 1. A repeat ends in 0, and the server looks only that up. */

@@ -17,8 +17,8 @@ import { type Assignment, type Host, Lease } from "./lease.js";
 import { Outbox } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
 import { Pacer, stagger } from "./pacer.js";
-import { type Offer, POLL_WAIT_MS, Poller, type PollHost } from "./poller.js";
-import { PollIds } from "./polls.js";
+import { type Offer, Poller, type PollHost } from "./poller.js";
+import { POLL_WAIT_MS, PollIds } from "./polls.js";
 import { Presence } from "./presence.js";
 import { Slots } from "./slots.js";
 import { Delivery } from "./start.js";
@@ -75,6 +75,7 @@ export class Pool implements Host {
   readonly telemetry?: Telemetry;
   readonly keeper: Keeper;
   readonly suspects = new Suspects();
+  readonly delayedIds = new Set<string>();
   readonly blocks = new BlockMonitor((ms) => {
     for (const { pacer, running } of [this.#slots, this.#actorSlots]) pacer.noteBlock(ms, running);
   });

@@ -7,7 +7,9 @@ import { SharedReports } from "./shared-reports.js";
 /** A task leaves `waiting` once. The worker and the keeper's thread both try that with an atomic exchange. */
 export const START_STATES = { waiting: 0, started: 1, returned: 2 };
 
-const WAIT_MAX_MS = 1000;
+export const WAIT_MAX_MS = 1000;
+
+const DELAYED_IDS_MAX = 4096;
 
 /** The share of its time limit that a task may lose before it starts. */
 export const WAIT_SHARE = 0.1;
@@ -82,6 +84,7 @@ export class Start {
 
   /** Like `check`, but also marks the task as started, so that the keeper no longer returns it. */
   commit(): boolean {
+    if (!this.hasHappened) this.#refuseLongDelay();
     if (this.check() && this.#leaveWaiting(START_STATES.started)) {
       this.delivery.startedCount++;
       if (this.lease.task.terms?.timeout_allows_prefetch) this.lease.makeUpWait();
@@ -91,6 +94,20 @@ export class Start {
 
   refuse(): void {
     this.#leaveWaiting(START_STATES.returned);
+  }
+
+  /** A task does not go back twice in a row for this reason, or a slow store would never let it start. */
+  #refuseLongDelay(): void {
+    const { hold, host, task } = this.lease;
+    if (!hold || !this.check()) return;
+
+    const wasReturned = host.delayedIds.delete(task.execution_id);
+    if (wasReturned || hold.covers(this.waitedMs)) return;
+
+    // Other workers have already run most of these tasks.
+    if (host.delayedIds.size >= DELAYED_IDS_MAX) host.delayedIds.clear();
+    host.delayedIds.add(task.execution_id);
+    this.refuse();
   }
 
   #leaveWaiting(state: number): boolean {

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from time import monotonic
 
-from .timing import Timing
+from .timing import POLL_WAIT, WAIT_MAX, Timing
 
 MARGIN = 1
 """The seconds before the limit at which a pause begins, so that no renewal is still on its way then."""
@@ -26,11 +26,29 @@ class RenewalPause:
         self._on_change = on_change
         self._has_returned_in_time = False
 
+        self._wait_max = math.inf
+        """The longest wait before the start that it can make up for without losing the lease."""
+        if timing.makes_up_wait:
+            self._fit_into(lease_seconds / 2, timing)
+
         self._periods: list[tuple[float, float]] = []
         """The finished periods of lost time, in order and without overlaps."""
         self._periods_total = 0.0
         self._open_waits = 0
         self._open_since = math.inf
+
+    def _fit_into(self, seconds: float, timing: Timing) -> None:
+        """Limits the pause for delays before the start. A task that needs more goes back."""
+        slack = seconds - MARGIN
+        unread = timing.timeout_at - timing.earliest_timeout
+        transit = timing.delivery.transit
+        # Within a poll's wait for work, a slow response looks the same as a late claim.
+        early = min(max(unread, transit + POLL_WAIT), slack - WAIT_MAX)
+        self.begins_at = self._limit - early - MARGIN
+        self._wait_max = slack - early
+
+        covers_response = max(unread, transit) <= early
+        timing.require_start_by(self._arrived_at + self._wait_max if covers_response else -math.inf)
 
     @property
     def lost(self) -> float:
@@ -50,10 +68,10 @@ class RenewalPause:
         return self.begins_at <= monotonic() < self.ends_at
 
     def make_up_wait(self) -> None:
-        """Counts all the time before the handler's start as lost. The caller tells the keeper."""
-        now = monotonic()
-        self._periods = [(self._arrived_at, now)]
-        self._periods_total = now - self._arrived_at
+        """Counts the time before the start as lost, as far as the lease allows. The caller tells the keeper."""
+        waited = min(monotonic() - self._arrived_at, self._wait_max)
+        self._periods_total = max(self._periods_total, waited)
+        self._periods = [(self._arrived_at, self._arrived_at + self._periods_total)]
 
     def set_returned_in_time(self, has_returned_in_time: bool) -> None:
         if has_returned_in_time != self._has_returned_in_time:

@@ -31,16 +31,13 @@ from .schedules import Schedules
 from .slots import CREDITS_MAX, Credits, Slots, Turn
 from .starts import Throttle
 from .suspects import Suspects
-from .timing import Delivery
+from .timing import POLL_WAIT, Delivery
 
 if TYPE_CHECKING:
     from ..worker import Worker
 
 TIMEOUTS_CAPABILITY = "leasehold.timeouts"
 """Promises to renew a running task at its timeout. The server then sets no timer, so a crash times nothing out."""
-
-POLL_WAIT = 2
-"""The seconds of one poll. A stop reads the open poll to its end, because a proxy may hide a hang-up."""
 
 CANCEL_GRACE = 3
 """The seconds that cancelled handlers have to unwind, and their tasks to be given back."""
@@ -259,10 +256,11 @@ class Service:
         outages = 0
         stalls = self._starts.stalls
         stalled_before = 0.0
+        wait_ms = 0
         unanswered_since = math.inf
 
         def request() -> Json:
-            nonlocal stalled_before
+            nonlocal stalled_before, wait_ms
             stalled_before = stalls.total()
             slots.ask(credits, is_busy=is_busy, at_most=min(at_most, self._throttles[slots].credits))
             # A poll with a prefetch must not wait, because the next task may be one that it cannot take.
@@ -307,7 +305,7 @@ class Service:
             took = time.monotonic() - sent
             is_late = took > lease_ms / 3000
             delay = max(sent - unanswered_since, took - POLL_WAIT if is_late else 0, 0)
-            transit = took if credits.prefetch else max(took - POLL_WAIT, 0)
+            transit = max(took - wait_ms / 1000, 0)
             delivery = Delivery(stalls, stalled_before, delay, transit)
             return self._begin(slots, answer["tasks"], delivery, is_late=is_late)
         return []

@@ -14,6 +14,9 @@ from time import monotonic
 from .._values import Json
 from .stalls import Stalls
 
+POLL_WAIT = 2
+"""The seconds of one poll. A stop reads the open poll to its end, because a proxy may hide a hang-up."""
+
 WAIT_MAX = 1
 """The seconds that a task may lose before its start, unless a tenth of its limit is less."""
 
@@ -53,7 +56,8 @@ class Timing:
     """The time limits of one claimed task.
 
     The first task of a poll has two exemptions, so that a slow worker or server still makes progress. The time to
-    load its journal and payload never counts. And if it `was_returned` before, it may lose up to half of its limit.
+    load its journal and payload does not count as a wait. And if it `was_returned` before, it may lose up to half of
+    its limit.
     """
 
     def __init__(self, terms: Json, claimed_at: int, delivery: Delivery, *, is_first: bool, was_returned: bool) -> None:
@@ -65,6 +69,7 @@ class Timing:
         is_exempt = is_first and was_returned
         self.delivery = delivery
         self.is_first = is_first
+        self._is_exempt = is_exempt
         self.waited = 0 if is_exempt else delivery.delay
         """The seconds that it has lost apart from stalls, such as those in which its calls were retried."""
         self.wait_max = limit / 2 if is_exempt else min(WAIT_MAX, limit / 10)
@@ -75,8 +80,6 @@ class Timing:
         self.earliest_timeout = earliest_claim + timeout
         self.makes_up_wait = bool(terms.get("timeout_allows_prefetch"))
         """True if its renewals pause at the timeout for as long as it has waited for its start."""
-        if self.makes_up_wait:
-            self.earliest_timeout = min(self.earliest_timeout, self.timeout_at - delivery.transit)
         self.report_by = earliest_claim + limit
         self.renew_until = earliest_claim + timeout / 2
         """Until the start, no renewal is sent after this time. One that arrived too late would time the task out."""
@@ -91,6 +94,11 @@ class Timing:
     def extend_hold(self) -> None:
         self.held_until = monotonic() + max(FREEZE_MAX, self.wait_max)
         """The time after which the keeper gives it back, unless it has started."""
+
+    def require_start_by(self, time: float) -> None:
+        """Does not apply to a first task that has gone back before, or a slow store would never let one start."""
+        if not self._is_exempt:
+            self._start_by = min(self._start_by, time)
 
     def excuse(self, seconds: float) -> None:
         """Allows for a wait that the worker has imposed, and that another claim would only repeat."""
