@@ -9,8 +9,8 @@
 //!  ├── PartitionActor × n        the only writers of their records
 //!  │    ├── reconcilers          delivery, upkeep of limits, stored timers
 //!  │    ├╌╌ scanners             recovery, scans of queues and timers
-//!  │    └╌╌ workers              attempts under leases, keyed actors under the tenure
-//!  ├── duties × 9                cluster, census, retention and others; they outlast a life
+//!  │    └╌╌ workers              attempts under leases, keyed actors under the ownership term
+//!  ├── duties × 9                cluster, census, retention and others; they outlast an incarnation
 //!  ├── DispatcherActor           matches ready work with workers' credits
 //!  ├── InboxActor                takes in what outside writers left
 //!  ├╌╌ tasks                     committers, heartbeat, joint reads, feeds
@@ -21,7 +21,7 @@
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
 //!
-//! A *life* is the period in which a node has one identity and one lease.
+//! An *incarnation* is the period in which a node has one identity and one lease.
 //!
 //! # Authority
 //!
@@ -30,10 +30,10 @@
 //! # Failures
 //!
 //! A partition actor that panics restarts under a new epoch and loads as it does at start-up. If the
-//! committer, the dispatcher or the inbox stops, the node begins a new life. A reconciler, a duty or a keyed actor that
-//! panics starts again alone. `supervision/` has the policy.
+//! committer, the dispatcher or the inbox stops, the node begins a new incarnation. A reconciler, a duty or a keyed
+//! actor that panics starts again alone. `supervision/` has the policy.
 //!
-//! A fleet survives a new life and registers with the new dispatcher. It stops with its node. Stopping a fleet
+//! A fleet survives a new incarnation and registers with the new dispatcher. It stops with its node. Stopping a fleet
 //! stops nothing else.
 //!
 //! In a [`cluster`] the router carries a command to the node that owns its partition. The application's

@@ -153,11 +153,11 @@ impl Host for EngineHandle {
     }
 }
 
-/// A fleet's registration with the dispatcher of one life.
+/// A fleet's registration with the dispatcher of one incarnation.
 struct StandingCredits {
     dispatcher: DispatcherHandle,
     dispatchers: watch::Receiver<DispatcherHandle>,
-    /// `None` before the node's first life.
+    /// `None` before the node's first incarnation.
     key: Option<WorkerKey>,
 }
 

@@ -1,4 +1,4 @@
-//! Lets a move stop the keyed actors of one tenure, and delay their next start and their new tells.
+//! Lets a move stop the keyed actors of one ownership term, and delay their next start and their new tells.
 //!
 //! Actors stop in rounds. A stop hook may need another actor, and if it calls from a spawned task or through another
 //! node, its message looks like any other. So a round delays messages only for a limited time, and the actors that

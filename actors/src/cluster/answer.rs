@@ -3,12 +3,12 @@
 use super::callers::NOT_A_MEMBER;
 use super::caused::{self, CAUSED_ROUTE};
 use super::member::Member;
-use super::peer::cut;
+use super::peer::transport_error;
 use super::protocol::{
     AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen,
     Offer, OpenFeed, OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, ToActor, Want, Watch,
 };
-use super::{demand, moves, news, relay};
+use super::{moves, peer_status, relay, remote_claims};
 use crate::engine::remote_answers;
 use crate::write::messages::PartitionMsg;
 use bytes::Bytes;
@@ -31,7 +31,8 @@ pub(super) fn handler(member: Arc<Member>) -> Handler {
         let has_many = [Listen::ROUTE, FollowLog::ROUTE, OpenFeed::ROUTE].contains(&route);
         let answers = answer_unknown(member.clone(), from, route.to_owned(), body).flatten_stream().boxed();
         if has_many {
-            let item = |answer: Result<Bytes, String>| ready(answer.or_else(|text| encoded_error(cut(text))).ok());
+            let item =
+                |answer: Result<Bytes, String>| ready(answer.or_else(|text| encoded_error(transport_error(text))).ok());
             Answer::Many(answers.filter_map(item).boxed())
         } else {
             Answer::One(answers.into_future().map(|(first, _)| first.unwrap_or(Ok(Bytes::new()))).boxed())
@@ -68,7 +69,7 @@ fn refusal(route: &str, body: &[u8]) -> EngineResult<Answer> {
         let commands = caused::decode(route, body)?.0.commands;
         leasehold_protocol::encode_outcomes(&commands.iter().map(|_| Outcome::Elsewhere(None)).collect::<Vec<_>>())?
     } else {
-        encoded_error(cut(NOT_A_MEMBER))?
+        encoded_error(transport_error(NOT_A_MEMBER))?
     };
     Ok(Answer::One(ready(Ok(refusal)).boxed()))
 }
@@ -116,7 +117,7 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
             };
             Ok(Answer::One(decide.boxed()))
         }
-        Listen::ROUTE => many(body, |Listen {}| news::tell(member, from)),
+        Listen::ROUTE => many(body, |Listen {}| peer_status::stream_status(member, from)),
         Ping::ROUTE | PingData::ROUTE => one(body, |Ping {}| ready(Ok(()))),
         Want::ROUTE => one(body, |Want { lanes }| {
             router.read_lanes(&lanes);
@@ -124,9 +125,9 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         }),
         Offer::ROUTE => one(body, |offer: Offer| ready(Ok(moves::consider(&member, from, offer)))),
         Go::ROUTE => one(body, |go: Go| moves::receive(member, from, go)),
-        Claim::ROUTE => one(body, |claim: Claim| demand::claim_here(member, claim)),
+        Claim::ROUTE => one(body, |claim: Claim| remote_claims::claim_here(member, claim)),
         ClaimedBefore::ROUTE => one(body, |ClaimedBefore { request_id }| async move {
-            Ok(demand::leased_here(&member.engine, request_id).await)
+            Ok(remote_claims::leased_here(&member.engine, request_id).await)
         }),
         LeaseExpiry::ROUTE => {
             one(body, |LeaseExpiry { execution_id }| async move { router.lease_expires_here(execution_id).await })
@@ -138,7 +139,7 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
             ready(router.handle(partition).and_then(|actor| actor.send(PartitionMsg::Reload)))
         }),
         ReadHeads::ROUTE => one(body, |ReadHeads {}| ready(Ok(engine.env.log.own_heads()))),
-        FollowLog::ROUTE => many(body, |FollowLog {}| relay::tell(member)),
+        FollowLog::ROUTE => many(body, |FollowLog {}| relay::stream_entries(member)),
         Call::ROUTE => one(body, |call: Call| remote_answers::answer(engine.clone(), call)),
         OpenFeed::ROUTE => many(body, |open: OpenFeed| remote_answers::feed(engine.clone(), open).try_flatten_stream()),
         ToActor::ROUTE => one(body, |request: ToActor| crate::apps::keyed::answer(engine.clone(), request)),

@@ -56,7 +56,7 @@ impl Cluster {
         };
 
         // Request a new read. One that is already in flight may have started before the caller registered.
-        self.doubt_roster();
+        self.refresh_roster();
         loop {
             let read = self.roster_read.notified();
             if self.lists(caller) {

@@ -1,6 +1,6 @@
 //! Tracks lost and unresponsive nodes, for `leasehold cluster why` and to flag incomplete cluster statistics.
 
-use super::card::Card;
+use super::node_info::NodeInfo;
 use super::peer::Peer;
 use super::report::LostNode;
 use super::{Cluster, lock};
@@ -15,19 +15,19 @@ const REPORTED_MAX: usize = 32;
 
 impl Cluster {
     /// Records that the roster no longer lists a peer. The peer counts as lost unless it announced its shutdown.
-    pub(super) fn note_gone(&self, env: &Env, peer: &Peer, card: &Card) {
-        if card.weight > 0.0 {
+    pub(super) fn note_gone(&self, env: &Env, peer: &Peer, info: &NodeInfo) {
+        if info.weight > 0.0 {
             // The peer's counters are gone, so cluster-wide throughput is only accurate from now on.
             env.meters.restart_window(env.clock.monotonic());
         }
 
-        if !card.leaving && !peer.has_left() {
+        if !info.leaving && !peer.has_left() {
             let mut lost = lock(&self.lost);
             if lost.len() == REPORTED_MAX {
                 lost.pop_front();
             }
             let node =
-                LostNode { node: peer.node, label: card.label.clone(), address: card.address.clone(), ago_ms: 0 };
+                LostNode { node: peer.node, label: info.label.clone(), address: info.address.clone(), ago_ms: 0 };
             lost.push_back((node, env.clock.monotonic()));
         }
     }
@@ -50,8 +50,8 @@ impl Cluster {
                 && !answered.contains(node)
                 && (has_left || directory.owned(*node).next().is_some())
         };
-        let name = |(node, card): (&NodeId, &Option<Card>)| match card {
-            Some(card) => format!("{} at {}", card.label, card.address),
+        let name = |(node, info): (&NodeId, &Option<NodeInfo>)| match info {
+            Some(info) => format!("{} at {}", info.label, info.address),
             None => node.to_string(),
         };
         directory.members.iter().filter(|(node, _)| is_missing(node)).map(name).collect()

@@ -1,8 +1,8 @@
 //! Implements `describe_cluster` from the in-memory directory, without calling the store or a peer.
 
 use super::Cluster;
-use super::card::Card;
-use super::peer::Reach;
+use super::node_info::NodeInfo;
+use super::peer::Reachability;
 use crate::engine::EngineHandle;
 use leasehold_contract::{ClusterDescription, DescribeCluster, EngineResult, NodeDescription, NodeState};
 use leasehold_core::partition::PartitionFamily;
@@ -44,10 +44,10 @@ fn add_nodes(engine: &EngineHandle, cluster: &Cluster, view: &mut ClusterDescrip
     view.is_cluster = true;
     view.free_partitions = table.free().count() as u32;
     view.is_balanced = view.free_partitions == 0 && table.is_balanced();
-    view.hold = directory.wishes.hold.as_ref().map(|hold| format!("{}: {}", hold.by, hold.reason));
+    view.hold = directory.overrides.hold.as_ref().map(|hold| format!("{}: {}", hold.by, hold.reason));
 
     let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    for (id, card) in &directory.members {
+    for (id, info) in &directory.members {
         let mut node = NodeDescription::default();
         let reach = directory.peers.get(id).map(|peer| peer.reach());
         node.node_id = id.to_string();
@@ -57,20 +57,21 @@ fn add_nodes(engine: &EngineHandle, cluster: &Cluster, view: &mut ClusterDescrip
         let flows = table.owned(*id).filter(|partition| partition.family == PartitionFamily::Flow);
         node.flow_partitions = flows.map(|partition| partition.index).collect();
 
-        let is_leaving = matches!(reach, Some(Reach::Up { is_leaving: true })) || node.is_self && cluster.is_leaving();
-        node.trouble = if let Some(Reach::Doubtful(cause)) = reach { Some(cause) } else { None };
-        let is_drained = directory.wishes.drained.contains(id);
-        node.state = match card {
+        let is_leaving =
+            matches!(reach, Some(Reachability::Up { is_leaving: true })) || node.is_self && cluster.is_leaving();
+        node.trouble = if let Some(Reachability::Unreachable(cause)) = reach { Some(cause) } else { None };
+        let is_drained = directory.overrides.drained.contains(id);
+        node.state = match info {
             None => NodeState::Outside,
-            Some(card) if card.leaving || is_leaving => NodeState::Leaving,
+            Some(info) if info.leaving || is_leaving => NodeState::Leaving,
             Some(_) if node.trouble.is_some() => NodeState::Silent,
             Some(_) if is_drained && node.partitions > 0 => NodeState::Draining,
             Some(_) if is_drained => NodeState::Drained,
-            Some(card) if card.weight <= 0.0 => NodeState::Forwarding,
+            Some(info) if info.weight <= 0.0 => NodeState::Forwarding,
             Some(_) => NodeState::Serving,
         };
 
-        if let Some(Card { label, address, http_address, zone, version, started_at, .. }) = card {
+        if let Some(NodeInfo { label, address, http_address, zone, version, started_at, .. }) = info {
             node.label.clone_from(label);
             node.address = given(address);
             node.http_address = given(http_address);

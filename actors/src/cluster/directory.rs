@@ -4,9 +4,9 @@
 
 use super::Cluster;
 use super::callers::Callers;
-use super::card::{Card, Wishes};
-use super::peer::{Peer, Reach, cut};
-use super::placement::{self, Seat, Table};
+use super::node_info::{NodeInfo, PlacementOverrides};
+use super::peer::{Peer, Reachability, transport_error};
+use super::placement::{self, NodeRole, PlacementTable};
 use leasehold_backend::Owner;
 use leasehold_contract::EngineResult;
 use leasehold_core::ids::NodeId;
@@ -36,10 +36,10 @@ pub(super) struct Directory {
     /// This node's id, or `None` between incarnations.
     pub node: Option<NodeId>,
     /// The live nodes, this one included.
-    pub members: BTreeMap<NodeId, Option<Card>>,
+    pub members: BTreeMap<NodeId, Option<NodeInfo>>,
     /// The other members that have published their node info.
     pub peers: BTreeMap<NodeId, Arc<Peer>>,
-    pub wishes: Wishes,
+    pub overrides: PlacementOverrides,
     pub owners: BTreeMap<Partition, Owner>,
     /// Counts the partitions that this node has gained.
     pub gains: u64,
@@ -58,26 +58,26 @@ pub(super) struct Directory {
 impl Directory {
     /// Returns the newest version of records that a member writes.
     pub fn written(&self) -> u8 {
-        self.members.values().flatten().map(|card| card.writes).max().unwrap_or(0)
+        self.members.values().flatten().map(|info| info.writes).max().unwrap_or(0)
     }
 
     /// Returns each member's role in placement. A node too old to read the records in use is treated as leaving.
-    pub fn seats(&self) -> BTreeMap<NodeId, Seat> {
+    pub fn roles(&self) -> BTreeMap<NodeId, NodeRole> {
         let written = self.written();
-        let seat = |node: NodeId, card: Option<&Card>| match self.peers.get(&node).map(|peer| peer.reach()) {
-            Some(Reach::Doubtful(_)) => Seat::Fixed,
-            Some(Reach::Up { is_leaving: true }) => Seat::Leaving,
-            _ if card.is_some_and(|card| card.record < written) => Seat::Leaving,
-            _ => Seat::of(node, card, &self.wishes),
+        let role = |node: NodeId, info: Option<&NodeInfo>| match self.peers.get(&node).map(|peer| peer.reach()) {
+            Some(Reachability::Unreachable(_)) => NodeRole::Fixed,
+            Some(Reachability::Up { is_leaving: true }) => NodeRole::Leaving,
+            _ if info.is_some_and(|info| info.record < written) => NodeRole::Leaving,
+            _ => NodeRole::of(node, info, &self.overrides),
         };
-        self.members.iter().map(|(node, card)| (*node, seat(*node, card.as_ref()))).collect()
+        self.members.iter().map(|(node, info)| (*node, role(*node, info.as_ref()))).collect()
     }
 
     /// Builds the placement table for the current members, owners and pins.
-    pub fn table(&self, config: &PartitionConfig) -> Table {
-        let cards = self.members.iter().filter_map(|(node, card)| Some((*node, card.as_ref()?)));
+    pub fn table(&self, config: &PartitionConfig) -> PlacementTable {
+        let infos = self.members.iter().filter_map(|(node, info)| Some((*node, info.as_ref()?)));
         let owner_of = |partition| self.owners.get(&partition).map(|owner| owner.node);
-        Table::new(config, self.seats(), owner_of, placement::pins(&self.wishes, cards))
+        PlacementTable::new(config, self.roles(), owner_of, placement::pins(&self.overrides, infos))
     }
 
     /// Lists the partitions of a node.
@@ -121,7 +121,7 @@ impl Cluster {
         if let Some(node) = directory.node.filter(|_| affects_this_node) {
             let own = directory.owned(node).map(|owner| owner.partition);
             self.homes.set(own.filter(|at| at.holds_executions()).map(|at| at.index).collect());
-            self.news.note();
+            self.status_changed.note();
         }
         if has_changed {
             self.changed.notify_waiters();
@@ -130,7 +130,7 @@ impl Cluster {
     }
 
     /// Returns the peer that owns a partition, if it can be reached.
-    pub(crate) fn way_to(&self, partition: Partition) -> Option<Arc<Peer>> {
+    pub(crate) fn reachable_owner(&self, partition: Partition) -> Option<Arc<Peer>> {
         self.owner_of(partition).filter(|peer| peer.is_up())
     }
 
@@ -144,15 +144,17 @@ impl Cluster {
     pub(crate) fn others(&self) -> EngineResult<Vec<Other>> {
         let directory = self.directory();
         if directory.members.is_empty() {
-            return Err(cut("this node has not read the members of its cluster; it has lost its lease or its store"));
+            return Err(transport_error(
+                "this node has not read the members of its cluster; it has lost its lease or its store",
+            ));
         }
 
         let other = |node: &NodeId| match directory.peers.get(node) {
             Some(peer) => match peer.reach() {
-                Reach::Doubtful(cause) => (*node, peer.address.clone(), Err(cut(cause))),
+                Reachability::Unreachable(cause) => (*node, peer.address.clone(), Err(transport_error(cause))),
                 _ => (*node, peer.address.clone(), Ok(peer.clone())),
             },
-            None => (*node, String::new(), Err(cut("it has no address in the cluster"))),
+            None => (*node, String::new(), Err(transport_error("it has no address in the cluster"))),
         };
         Ok(directory.members.keys().filter(|node| Some(**node) != directory.node).map(other).collect())
     }

@@ -4,8 +4,8 @@
 
 use super::directory::Directory;
 use super::member::Member;
-use super::steward::Steward;
-use super::{Cluster, Life, answer, card, demand};
+use super::rebalancer::Rebalancer;
+use super::{Cluster, Incarnation, answer, node_info, remote_claims};
 use crate::engine::EngineHandle;
 use crate::env::Env;
 use futures::FutureExt;
@@ -32,7 +32,7 @@ impl Cluster {
 
         let secret = match &self.options.secret {
             Some(secret) => secret.clone(),
-            None => card::shared_secret(store, &*env.entropy).await?,
+            None => node_info::shared_secret(store, &*env.entropy).await?,
         };
         self.secret.get_or_init(|| secret.into());
         Ok(())
@@ -50,22 +50,24 @@ pub(crate) async fn first_round(engine: &EngineHandle) {
 pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     let run = async move {
         let cluster = engine.env.cluster.clone()?;
-        let mut lives = cluster.life.subscribe();
+        let mut incarnations = cluster.incarnation.subscribe();
         let mut former = None;
         loop {
-            let is_new = |life: &Option<Life>| life.as_ref().is_some_and(|life| !life.ended.is_cancelled());
-            let life = lives.wait_for(is_new).await.ok()?.clone()?;
+            let is_new = |incarnation: &Option<Incarnation>| {
+                incarnation.as_ref().is_some_and(|incarnation| !incarnation.ended.is_cancelled())
+            };
+            let incarnation = incarnations.wait_for(is_new).await.ok()?.clone()?;
 
             let endpoint = Endpoint {
                 network: cluster.options.network.clone(),
                 clock: engine.env.clock.clone(),
                 entropy: engine.env.entropy.clone(),
                 store: *engine.env.log.store.get()?,
-                node: life.node,
+                node: incarnation.node,
                 secret: cluster.secret.get()?.clone(),
             };
             let dispatcher = engine.node.dispatcher.get();
-            let member = Member { engine: engine.clone(), cluster: cluster.clone(), life, endpoint, dispatcher };
+            let member = Member { engine: engine.clone(), cluster: cluster.clone(), incarnation, endpoint, dispatcher };
             former = Some(run_incarnation(Arc::new(member), former).await);
         }
     };
@@ -87,16 +89,16 @@ impl Drop for DirectoryGuard<'_> {
 /// Runs until the incarnation ends. Returns the partitions that it owned, which the next one gets as `former`.
 async fn run_incarnation(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> BTreeSet<Partition> {
     let cluster = &*member.cluster;
-    let node = member.life.node;
+    let node = member.incarnation.node;
     *cluster.directory() = Directory { node: Some(node), ..Directory::default() };
     let _guard = DirectoryGuard(cluster);
 
     tokio::select! {
         biased;
-        () = member.life.ended.cancelled() => {}
+        () = member.incarnation.ended.cancelled() => {}
         never = leasehold_link::serve(member.endpoint.clone(), answer::handler(member.clone())) => match never {},
-        () = demand::run(&member) => {}
-        () = Steward::new(member.clone(), former).run() => {}
+        () = remote_claims::run(&member) => {}
+        () = Rebalancer::new(member.clone(), former).run() => {}
     }
 
     // Restart the throughput window, as the peers do when this incarnation disappears from the roster.

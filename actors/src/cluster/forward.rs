@@ -3,8 +3,8 @@
 //!
 //! A command is sent again only if it was certainly not decided. Otherwise its caller gets `outcome_unknown`.
 
-use super::patience::Patience;
 use super::peer::{Peer, unanswered};
+use super::timeouts::StoreTimeout;
 use super::{Cluster, caused};
 use crate::env::Env;
 use crate::supervision::Role;
@@ -18,7 +18,7 @@ use leasehold_core::command::Command;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::wire::{Commands, Outcome};
-use leasehold_link::{Failure, Lane};
+use leasehold_link::{Channel, Failure};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::futures::Notified;
 
 /// The longest that a caller waits for an owner. It covers the previous owner's last commits and the takeover.
-const HOLD: Patience = Patience { least: Duration::from_secs(2), calls: 12 };
+const HOLD: StoreTimeout = StoreTimeout { min: Duration::from_secs(2), calls: 12 };
 /// The most callers that wait at once.
 const HELD_MAX: usize = 10_000;
 /// A held caller tries again after this long without a change.
@@ -53,7 +53,7 @@ impl<'a> Holding<'a> {
     pub async fn wait(&mut self, changed: Notified<'_>, partition: Partition) -> bool {
         let now = self.env.clock.monotonic();
         let is_crowded = self.until.is_none() && self.cluster.held.fetch_add(1, Ordering::Relaxed) >= HELD_MAX;
-        if now >= *self.until.get_or_insert_with(|| now + HOLD.now(self.env)) || is_crowded {
+        if now >= *self.until.get_or_insert_with(|| now + HOLD.current(self.env)) || is_crowded {
             return false;
         }
         tokio::select! {
@@ -61,8 +61,8 @@ impl<'a> Holding<'a> {
             () = changed => {}
             () = self.env.clock.sleep(RETRY_EVERY) => {
                 // The recorded owner is reachable but did not serve the partition, so the directory may be stale.
-                if self.cluster.way_to(partition).is_some() {
-                    self.cluster.doubt_owners();
+                if self.cluster.reachable_owner(partition).is_some() {
+                    self.cluster.refresh_owners();
                 }
             }
         }
@@ -132,7 +132,7 @@ impl Router {
             let partition = self.partition_of(&submit.command);
             if self.routes().get(partition).is_some() {
                 local.entry(partition).or_default().push(submit);
-            } else if let Some(peer) = cluster.way_to(partition) {
+            } else if let Some(peer) = cluster.reachable_owner(partition) {
                 remote.entry(peer.node).or_insert_with(|| (peer, Vec::new())).1.push(submit);
             } else {
                 undecided.push(submit);
@@ -193,7 +193,7 @@ impl Router {
         let answer = match request {
             Ok((route, body)) => tokio::select! {
                 biased;
-                answer = peer.link.call(if renews { Lane::Control } else { Lane::Data }, route, body) => answer,
+                answer = peer.link.call(if renews { Channel::Control } else { Channel::Data }, route, body) => answer,
                 () = env.clock.sleep(time_left + Duration::from_millis(TOLERANCE_MS)) => {
                     Err(Failure::Broken("the deadline has passed".to_owned()))
                 }
@@ -282,15 +282,16 @@ impl Router {
         loop {
             let changed = cluster.changed.notified();
             let began = env.clock.monotonic();
-            let way = self.routes().get(partition).map(|_| None).or_else(|| cluster.way_to(partition).map(Some));
+            let way =
+                self.routes().get(partition).map(|_| None).or_else(|| cluster.reachable_owner(partition).map(Some));
             if let Some(peer) = way {
                 match ask(peer).await {
-                    Err(error) if Peer::has_missed(&error) => {}
+                    Err(error) if Peer::is_routing_error(&error) => {}
                     answer => return answer,
                 }
             }
 
-            if env.clock.monotonic() > began + HOLD.now(env) {
+            if env.clock.monotonic() > began + HOLD.current(env) {
                 // A long-running request, such as a watch, was served until now. It gets a new time limit.
                 holding = Holding::new(cluster, env);
             } else if let Some(until) = &mut holding.until {
@@ -305,6 +306,6 @@ impl Router {
 
     /// Returns the peer that serves a partition, if this node does not.
     pub(crate) fn peer_of(&self, partition: Partition) -> Option<Arc<Peer>> {
-        self.env().cluster.as_ref().filter(|_| self.routes().get(partition).is_none())?.way_to(partition)
+        self.env().cluster.as_ref().filter(|_| self.routes().get(partition).is_none())?.reachable_owner(partition)
     }
 }

@@ -1,8 +1,8 @@
 //! The cluster methods of `EngineHandle`: reporting this node's view, and leaving the cluster gracefully.
 
 use super::directory::Moving;
-use super::peer::Reach;
-use super::placement::Seat;
+use super::peer::Reachability;
+use super::placement::NodeRole;
 use super::report::{ClusterReport, LinkReport};
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult};
@@ -36,10 +36,10 @@ impl EngineHandle {
         let is_out_of_reach = |node: &&NodeId| {
             Some(**node) != directory.node && directory.peers.get(node).is_none_or(|peer| !peer.is_up())
         };
-        let link = |(node, reach): (NodeId, Reach)| LinkReport {
+        let link = |(node, reach): (NodeId, Reachability)| LinkReport {
             node,
-            is_up: matches!(reach, Reach::Up { .. }),
-            trouble: if let Reach::Doubtful(cause) = reach { Some(cause) } else { None },
+            is_up: matches!(reach, Reachability::Up { .. }),
+            trouble: if let Reachability::Unreachable(cause) = reach { Some(cause) } else { None },
         };
 
         Some(ClusterReport {
@@ -82,9 +82,9 @@ impl EngineHandle {
 
         crate::apps::keyed::begin_leaving(self, grace);
         cluster.is_leaving.store(true, Ordering::Release);
-        cluster.news.note();
+        cluster.status_changed.note();
         // Refresh the roster: a node that has just started could take partitions, but may not be listed yet.
-        cluster.doubt_roster();
+        cluster.refresh_roster();
 
         let mut timeout = self.env.clock.sleep(grace);
         loop {
@@ -92,10 +92,10 @@ impl EngineHandle {
             {
                 let directory = cluster.directory();
                 let Some(own) = directory.node else { return Ok(()) };
-                let seats = directory.seats();
-                let has_receiver = seats.values().any(|seat| matches!(seat, Seat::Sharing(_)));
+                let roles = directory.roles();
+                let has_receiver = roles.values().any(|role| matches!(role, NodeRole::Sharing(_)));
                 let is_empty = directory.owned(own).next().is_none() && directory.moving.is_empty();
-                if seats.get(&own) == Some(&Seat::Leaving) && (is_empty || !has_receiver) {
+                if roles.get(&own) == Some(&NodeRole::Leaving) && (is_empty || !has_receiver) {
                     return Ok(());
                 }
             }

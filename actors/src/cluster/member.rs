@@ -1,6 +1,6 @@
 //! The context that the cluster's tasks share during one incarnation, and the steps that follow acquiring a partition.
 
-use super::{Cluster, Life};
+use super::{Cluster, Incarnation};
 use crate::engine::EngineHandle;
 use crate::env::Env;
 use crate::node::NodeMsg;
@@ -18,7 +18,7 @@ const AHEAD_MAX_MS: u64 = 100;
 pub(super) struct Member {
     pub engine: EngineHandle,
     pub cluster: Arc<Cluster>,
-    pub life: Life,
+    pub incarnation: Incarnation,
     pub endpoint: Endpoint,
     pub dispatcher: DispatcherHandle,
 }
@@ -67,12 +67,12 @@ impl Member {
             return;
         }
 
-        let node = self.life.node;
+        let node = self.incarnation.node;
         let (port, served) = oneshot::channel();
         let serve = NodeMsg::Serve { node, taken: taken.to_vec(), port };
         let is_sent = self.engine.node.actor.as_ref().is_some_and(|actor| actor.cast(serve).is_ok());
 
-        if is_sent && served.await.is_ok() && !self.life.ended.is_cancelled() {
+        if is_sent && served.await.is_ok() && !self.incarnation.ended.is_cancelled() {
             self.cluster.learn(taken.iter().map(|one| Owner { partition: one.partition, node, epoch: one.epoch }));
             self.cluster.meters().took(reason, taken.len());
         }

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! heartbeat ── roster ──▶ rebalancer ── placement ──▶ takes free partitions, starts moves
-//!                             └── one task per peer ◀── news: owners, ready work, signs of life
+//!                             └── one task per peer ◀── peer status: owners, ready work, signs of life
 //! Router ── no local route ──▶ directory ──▶ peer ──▶ the owner's Router
 //! ```
 //!
@@ -12,7 +12,7 @@
 //!
 //! # Authority
 //!
-//! The store alone names the owner of a partition. The directory and the news only route, and may be stale.
+//! The store alone names the owner of a partition. The directory and the peer status only route, and may be stale.
 //! A node answers only callers that its own store lists.
 //!
 //! # Failures
@@ -22,9 +22,7 @@
 
 mod answer;
 mod callers;
-mod card;
 mod caused;
-pub(crate) mod demand;
 mod departures;
 pub(crate) mod describe;
 mod directory;
@@ -35,20 +33,22 @@ mod member;
 mod meters;
 mod metrics;
 mod moves;
-mod news;
-mod patience;
+mod node_info;
 mod peer;
+mod peer_status;
 #[doc(hidden)]
 pub mod placement;
 pub(crate) mod protocol;
 mod readiness;
+mod rebalancer;
 pub(crate) mod relay;
+pub(crate) mod remote_claims;
 mod report;
-mod steward;
+mod timeouts;
 
-#[doc(hidden)]
-pub use card::{Card, Hold, Wishes, shared_secret};
 pub(crate) use duty::{duty, first_round};
+#[doc(hidden)]
+pub use node_info::{Hold, NodeInfo, PlacementOverrides, shared_secret};
 pub(crate) use peer::Peer;
 #[doc(hidden)]
 pub use protocol::REPORT_ROUTE;
@@ -114,7 +114,7 @@ impl std::fmt::Debug for ClusterOptions {
 
 /// One incarnation of the node, as published by the node actor.
 #[derive(Clone)]
-pub(crate) struct Life {
+pub(crate) struct Incarnation {
     pub node: NodeId,
     pub nonce: u64,
     pub ended: CancellationToken,
@@ -130,7 +130,7 @@ pub(crate) struct Cluster {
     secret: OnceLock<Arc<[u8]>>,
     /// The flow partitions in which new ids are placed.
     pub homes: Arc<Homes>,
-    pub life: watch::Sender<Option<Life>>,
+    pub incarnation: watch::Sender<Option<Incarnation>>,
     directory: Mutex<Directory>,
     /// Wakes all who wait for an owner or a peer.
     changed: Notify,
@@ -139,7 +139,7 @@ pub(crate) struct Cluster {
     /// Wakes the unknown callers that wait for a roster.
     roster_read: Notify,
     /// Wakes the streams that send updates to peers.
-    pub news: Changes,
+    pub status_changed: Changes,
     /// The last heartbeat's roster, with the monotonic times of request and answer.
     heard: Mutex<Option<(Roster, Duration, Duration)>>,
     /// True if the rebalancer should read the roster again.
@@ -175,12 +175,12 @@ impl Cluster {
             process,
             secret: OnceLock::new(),
             homes: Arc::default(),
-            life: watch::Sender::new(None),
+            incarnation: watch::Sender::new(None),
             directory: Mutex::default(),
             changed: Notify::new(),
             wake: Notify::new(),
             roster_read: Notify::new(),
-            news: Changes::default(),
+            status_changed: Changes::default(),
             heard: Mutex::default(),
             doubts_roster: AtomicBool::new(false),
             doubts_owners: AtomicBool::new(false),
@@ -209,12 +209,12 @@ impl Cluster {
         self.wake.notify_one();
     }
 
-    fn doubt_roster(&self) {
+    fn refresh_roster(&self) {
         self.doubts_roster.store(true, Ordering::Release);
         self.wake();
     }
 
-    fn doubt_owners(&self) {
+    fn refresh_owners(&self) {
         self.doubts_owners.store(true, Ordering::Release);
         self.wake();
     }

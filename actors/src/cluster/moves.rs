@@ -14,13 +14,13 @@
 use super::directory::Moving;
 use super::lock;
 use super::member::Member;
-use super::patience::{Patience, move_size};
 use super::peer::Peer;
-use super::placement::{Gift, Seat};
-use super::protocol::{Go, Held, Offer};
+use super::placement::{NodeRole, PlannedMove};
+use super::protocol::{Go, Offer, PartitionEpoch};
+use super::timeouts::{StoreTimeout, move_size};
 use crate::apps::keyed;
 #[cfg(any(test, feature = "chaos"))]
-use crate::env::observer::{MoveStep, Sighting};
+use crate::env::observer::{MoveStep, Observation};
 use crate::supervision::Role;
 use crate::write::messages::PartitionMsg;
 use futures::future::{FutureExt, join_all};
@@ -38,9 +38,9 @@ use tokio::sync::oneshot;
 /// The timeout of an offer. It is fixed, because the receiver responds without calling the store.
 const OFFER_MAX: Duration = Duration::from_secs(1);
 /// The timeout for the other node's next step. A takeover makes up to four store calls and waits for commits.
-const STEP: Patience = Patience { least: Duration::from_secs(1), calls: 8 };
+const STEP: StoreTimeout = StoreTimeout { min: Duration::from_secs(1), calls: 8 };
 /// The time that a released partition waits for the others of its move. Slower ones are sent in a later `Go`.
-const GATHER: Patience = Patience { least: Duration::from_millis(100), calls: 3 };
+const GATHER: StoreTimeout = StoreTimeout { min: Duration::from_millis(100), calls: 3 };
 /// The time that the response to `Go` waits for the load. This limits the rate of moves on a fast store.
 const LOAD_MAX: Duration = Duration::from_millis(250);
 /// The maximum number of full-size moves whose partitions a node awaits or loads at once.
@@ -53,7 +53,7 @@ const POSTPONED_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Runs this node's outgoing moves, one at a time.
 #[derive(Default)]
-pub(super) struct Giver {
+pub(super) struct MoveRunner {
     is_busy: AtomicBool,
     /// The monotonic end time and the length of each receiver's backoff.
     backoffs: Mutex<BTreeMap<NodeId, (Duration, Duration)>>,
@@ -87,7 +87,7 @@ impl Drop for MoveGuard<'_> {
         let cluster = &self.member.cluster;
         let mut directory = cluster.directory();
         // The directory may already belong to a later incarnation.
-        if directory.node == Some(self.member.life.node) {
+        if directory.node == Some(self.member.incarnation.node) {
             directory.moving.retain(|at, stage| *stage != self.stage || !self.partitions.contains(at));
         }
         cluster.changed.notify_waiters();
@@ -95,25 +95,25 @@ impl Drop for MoveGuard<'_> {
     }
 }
 
-impl Giver {
+impl MoveRunner {
     /// Returns the time at which each receiver's backoff ends, or `None` while a move is in progress.
-    pub fn rests(&self) -> Option<BTreeMap<NodeId, Duration>> {
+    pub fn backoffs(&self) -> Option<BTreeMap<NodeId, Duration>> {
         let is_idle = !self.is_busy.load(Ordering::Acquire);
         is_idle.then(|| lock(&self.backoffs).iter().map(|(node, (until, _))| (*node, *until)).collect())
     }
 
     /// Starts a move in the background, and wakes the rebalancer when it finishes.
-    pub fn start(self: &Arc<Self>, member: &Arc<Member>, peer: Arc<Peer>, gift: Gift) {
+    pub fn start(self: &Arc<Self>, member: &Arc<Member>, peer: Arc<Peer>, planned_move: PlannedMove) {
         self.is_busy.store(true, Ordering::Release);
         let giver = self.clone();
         let owned = member.clone();
-        member.life.tasks.spawn(Role::Peer, async move {
+        member.incarnation.tasks.spawn(Role::Peer, async move {
             let member = &*owned;
-            let reason = if gift.is_needed { "leave" } else { "balance" };
-            let offered = gift.partitions.len();
+            let reason = if planned_move.is_needed { "leave" } else { "balance" };
+            let offered = planned_move.partitions.len();
             let mut moved = 0;
             let is_postponed = AtomicBool::new(false);
-            let given = give(member, &peer, gift, &mut moved, &is_postponed).await;
+            let given = give(member, &peer, planned_move, &mut moved, &is_postponed).await;
 
             let now = member.now();
             let mut backoffs = lock(&giver.backoffs);
@@ -128,7 +128,7 @@ impl Giver {
                 let longest = if is_postponed.into_inner() { POSTPONED_BACKOFF_MAX } else { BACKOFF_MAX };
                 let length = last_backoff.map_or(BACKOFF_MIN, |last| (last * 2).min(longest));
                 backoffs.insert(peer.node, (now + length, length));
-                member.cluster.doubt_owners();
+                member.cluster.refresh_owners();
             }
 
             member.cluster.meters().moved(reason, "moved", moved);
@@ -143,28 +143,32 @@ impl Giver {
 async fn give(
     member: &Member,
     peer: &Peer,
-    gift: Gift,
+    planned_move: PlannedMove,
     moved: &mut usize,
     is_postponed: &AtomicBool,
 ) -> EngineResult<()> {
     // The system partition's next owner can change the retention rules, so no retention pass may overlap this move.
-    let has_system = gift.partitions.contains(&Partition::SYSTEM);
+    let has_system = planned_move.partitions.contains(&Partition::SYSTEM);
     let _plan = if has_system { Some(member.env().retention.plan.lock().await) } else { None };
 
-    let offer = Offer { partitions: gift.partitions, is_needed: gift.is_needed };
+    let offer = Offer { partitions: planned_move.partitions, is_needed: planned_move.is_needed };
     #[cfg(any(test, feature = "chaos"))]
     {
-        member.env().sight(|| Sighting::Planned(offer.partitions.clone(), !offer.is_needed));
-        member.env().sight_move(MoveStep::Offering, [member.life.node, peer.node], offer.partitions.iter().copied());
+        member.env().sight(|| Observation::Planned(offer.partitions.clone(), !offer.is_needed));
+        member.env().sight_move(
+            MoveStep::Offering,
+            [member.incarnation.node, peer.node],
+            offer.partitions.iter().copied(),
+        );
     }
     let mut accepted = member.within(OFFER_MAX, peer.ask(&offer)).await.ok_or(timed_out("offer", OFFER_MAX))??;
     accepted.retain(|at| offer.partitions.contains(at));
     let began = member.now();
     #[cfg(any(test, feature = "chaos"))]
-    member.env().sight_move(MoveStep::Accepted, [member.life.node, peer.node], accepted.iter().copied());
+    member.env().sight_move(MoveStep::Accepted, [member.incarnation.node, peer.node], accepted.iter().copied());
 
     let release_when_ready = |partition| async move {
-        let Some(_ready) = keyed::prepare_move(&member.engine, partition, peer, gift.is_needed).await else {
+        let Some(_ready) = keyed::prepare_move(&member.engine, partition, peer, planned_move.is_needed).await else {
             is_postponed.store(true, Ordering::Relaxed);
             return None;
         };
@@ -181,7 +185,7 @@ async fn give(
                 released.extend(next);
             }
         };
-        member.within(GATHER.now(member.env()), gather).await;
+        member.within(GATHER.current(member.env()), gather).await;
 
         // After a failure, still wait for the other partitions' commits. Re-acquiring them now would fence those off.
         if given.is_ok() && !released.is_empty() {
@@ -196,12 +200,12 @@ async fn give(
 async fn hand_over(member: &Member, peer: &Peer, go: Go, began: Duration) -> EngineResult<usize> {
     #[cfg(any(test, feature = "chaos"))]
     {
-        go.given.iter().for_each(|held| member.env().sight(|| Sighting::GaveUp(held.partition, held.epoch)));
+        go.given.iter().for_each(|held| member.env().sight(|| Observation::GaveUp(held.partition, held.epoch)));
         let partitions = go.given.iter().map(|held| held.partition);
-        member.env().sight_move(MoveStep::Released, [member.life.node, peer.node], partitions);
+        member.env().sight_move(MoveStep::Released, [member.incarnation.node, peer.node], partitions);
     }
 
-    let timeout = STEP.now(member.env());
+    let timeout = STEP.current(member.env());
     let taken = member.within(timeout, peer.ask(&go)).await.ok_or(timed_out("go", timeout))??;
     member.cluster.learn(taken.iter().map(|held| held.by(peer.node)));
 
@@ -216,24 +220,24 @@ const fn timed_out(op: &'static str, waited: Duration) -> EngineError {
 }
 
 /// Stops a partition's actor once all its changes are durable. Returns `None` if the actor ended otherwise.
-async fn release(member: &Member, partition: Partition) -> Option<(Held, MoveGuard<'_>)> {
+async fn release(member: &Member, partition: Partition) -> Option<(PartitionEpoch, MoveGuard<'_>)> {
     let guard = MoveGuard::new(member, vec![partition], Moving::Out);
     let (port, epoch) = oneshot::channel();
     member.engine.router.routes().get(partition)?.send(PartitionMsg::Give(port)).ok()?;
-    Some((Held { partition, epoch: epoch.await.ok()? }, guard))
+    Some((PartitionEpoch { partition, epoch: epoch.await.ok()? }, guard))
 }
 
 /// Handles an `Offer` on the receiver. Returns the accepted partitions and reserves capacity for them.
 pub(super) fn consider(member: &Member, giver: NodeId, offer: Offer) -> Vec<Partition> {
-    let node = member.life.node;
+    let node = member.incarnation.node;
     let now = member.now();
     let config = &member.env().options.partitions;
     let arriving_max = ARRIVING_MOVES * move_size(member.env());
-    let awaited = Moving::Awaited { giver, until: now + STEP.now(member.env()) };
+    let awaited = Moving::Awaited { giver, until: now + STEP.current(member.env()) };
 
     let mut directory = member.cluster.directory();
     let table = directory.table(config);
-    if member.cluster.is_leaving() || !matches!(table.seat(node), Some(Seat::Sharing(_))) {
+    if member.cluster.is_leaving() || !matches!(table.role(node), Some(NodeRole::Sharing(_))) {
         return Vec::new();
     }
 
@@ -258,12 +262,12 @@ pub(super) fn consider(member: &Member, giver: NodeId, offer: Offer) -> Vec<Part
 }
 
 /// Handles a `Go` on the receiver. Returns the acquired partitions. A slow load continues after the response.
-pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> EngineResult<Vec<Held>> {
+pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> EngineResult<Vec<PartitionEpoch>> {
     let (port, answer) = oneshot::channel();
     let owned = member.clone();
 
     // Use a separate task: a cancelled request must not leave partitions acquired but without actors.
-    member.life.tasks.spawn(Role::Peer, async move {
+    member.incarnation.tasks.spawn(Role::Peer, async move {
         let _guard = MoveGuard::new(&owned, go.given.iter().map(|held| held.partition).collect(), Moving::In);
         let taken = match take(&owned, giver, go).await {
             Ok(taken) => taken,
@@ -273,7 +277,11 @@ pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> Engin
         let loaded = join_all(taken.iter().map(|held| owned.engine.router.loaded(held.partition))).shared();
         owned.within(LOAD_MAX, loaded.clone()).await;
         #[cfg(any(test, feature = "chaos"))]
-        owned.env().sight_move(MoveStep::Loaded, [giver, owned.life.node], taken.iter().map(|held| held.partition));
+        owned.env().sight_move(
+            MoveStep::Loaded,
+            [giver, owned.incarnation.node],
+            taken.iter().map(|held| held.partition),
+        );
         drop(port.send(Ok(taken)));
         loaded.await;
     });
@@ -281,26 +289,26 @@ pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> Engin
 }
 
 /// Acquires the partitions that `giver` still owns under the given epochs, and starts their actors.
-async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>> {
+async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<PartitionEpoch>> {
     let env = member.env();
-    let life = &member.life;
+    let incarnation = &member.incarnation;
     let given: Vec<_> = go.given.iter().map(|held| held.by(giver)).collect();
     #[cfg(any(test, feature = "chaos"))]
-    env.sight_move(MoveStep::Consented, [giver, life.node], given.iter().map(|one| one.partition));
+    env.sight_move(MoveStep::Consented, [giver, incarnation.node], given.iter().map(|one| one.partition));
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let failed = |error| {
         env.store_health.note(&error);
         // The call may have taken effect despite the error, so read the owners again.
-        member.cluster.doubt_owners();
+        member.cluster.refresh_owners();
         crate::env::store_error::engine_error("go", env.backend.tag(), error)
     };
 
-    let take = member.store().take_given(life.node, life.nonce, &given, floor);
-    let taken = life.tasks.guard(Role::Peer, take).await.map_err(failed)?;
+    let take = member.store().take_given(incarnation.node, incarnation.nonce, &given, floor);
+    let taken = incarnation.tasks.guard(Role::Peer, take).await.map_err(failed)?;
     #[cfg(any(test, feature = "chaos"))]
-    env.sight_move(MoveStep::Taken, [giver, life.node], taken.iter().map(|one| one.partition));
+    env.sight_move(MoveStep::Taken, [giver, incarnation.node], taken.iter().map(|one| one.partition));
 
     member.note_taken(&taken).await.map_err(failed)?;
     member.serve(&taken, "given").await;
-    Ok(taken.iter().map(|one| Held { partition: one.partition, epoch: one.epoch }).collect())
+    Ok(taken.iter().map(|one| PartitionEpoch { partition: one.partition, epoch: one.epoch }).collect())
 }

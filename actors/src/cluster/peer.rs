@@ -1,12 +1,12 @@
 //! The client for another node: sends typed requests to it and tracks whether it is reachable.
 
-use super::{Card, lock};
+use super::{NodeInfo, lock};
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::NodeId;
 use leasehold_core::wire;
-use leasehold_link::{CALLS_MAX, Failure, Lane, Link};
+use leasehold_link::{CALLS_MAX, Channel, Failure, Link};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Mutex;
@@ -18,32 +18,32 @@ const BACKEND: &str = "cluster";
 /// A request between nodes, with its route, its connection (control or data) and its response type.
 pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
     const ROUTE: &'static str;
-    const LANE: Lane;
+    const CHANNEL: Channel;
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 }
 
 /// The reachability of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum Reachability {
     /// The first connection is being made.
     Untried,
     Up {
         is_leaving: bool,
     },
     /// The peer does not respond. The text is the reason.
-    Doubtful(String),
+    Unreachable(String),
 }
 
 /// One incarnation of another node in the cluster.
 pub(crate) struct Peer {
     pub node: NodeId,
     pub address: String,
-    /// See [`Card::awaits_actors`].
+    /// See [`NodeInfo::awaits_actors`].
     pub awaits_actors: bool,
     /// True if it is in another zone than this node.
-    pub(super) is_far: bool,
+    pub(super) is_other_zone: bool,
     pub(super) link: Link,
-    reach: Mutex<Reach>,
+    reach: Mutex<Reachability>,
     has_left: AtomicBool,
 }
 
@@ -54,40 +54,40 @@ pub(super) fn unanswered(failure: Failure) -> EngineError {
             EngineError::ResourceExhausted { pool: "peer", max: CALLS_MAX as u64, retry_after_ms: Some(1000) }
         }
         Failure::Refused(text) => EngineError::invalid_input(format!("the owner's node refused the request: {text}")),
-        Failure::Unsent(message) | Failure::Broken(message) => cut(message),
+        Failure::Unsent(message) | Failure::Broken(message) => transport_error(message),
     }
 }
 
 /// Builds the transport error for a failed connection to a peer.
-pub(super) fn cut(message: impl Into<String>) -> EngineError {
+pub(super) fn transport_error(message: impl Into<String>) -> EngineError {
     EngineError::Transport { backend: BACKEND, kind: BackendErrorKind::Transport, message: message.into() }
 }
 
 impl Peer {
-    pub(super) fn new(node: NodeId, card: &Card, is_far: bool, link: Link) -> Self {
+    pub(super) fn new(node: NodeId, info: &NodeInfo, is_other_zone: bool, link: Link) -> Self {
         Self {
             node,
-            address: card.address.clone(),
-            awaits_actors: card.awaits_actors,
-            is_far,
+            address: info.address.clone(),
+            awaits_actors: info.awaits_actors,
+            is_other_zone,
             link,
-            reach: Mutex::new(Reach::Untried),
+            reach: Mutex::new(Reachability::Untried),
             has_left: AtomicBool::new(false),
         }
     }
 
     /// Returns true if the same request may succeed at the partition's next owner, or on the next connection.
-    pub fn has_missed(error: &EngineError) -> bool {
+    pub fn is_routing_error(error: &EngineError) -> bool {
         matches!(error, EngineError::PartitionUnavailable { .. } | EngineError::Transport { backend: BACKEND, .. })
     }
 
-    pub(super) fn reach(&self) -> Reach {
+    pub(super) fn reach(&self) -> Reachability {
         lock(&self.reach).clone()
     }
 
     /// Sets the reachability and returns the previous value.
-    pub(super) fn set_reach(&self, reach: Reach) -> Reach {
-        self.has_left.fetch_or(reach == Reach::Up { is_leaving: true }, Ordering::Relaxed);
+    pub(super) fn set_reach(&self, reach: Reachability) -> Reachability {
+        self.has_left.fetch_or(reach == Reachability::Up { is_leaving: true }, Ordering::Relaxed);
         std::mem::replace(&mut lock(&self.reach), reach)
     }
 
@@ -97,21 +97,21 @@ impl Peer {
     }
 
     pub fn is_up(&self) -> bool {
-        matches!(*lock(&self.reach), Reach::Up { .. })
+        matches!(*lock(&self.reach), Reachability::Up { .. })
     }
 
     /// Sends a request and waits for the response. It fails at the latest when the peer is marked unreachable.
     pub async fn ask<R: Request>(&self, request: &R) -> EngineResult<R::Answer> {
-        let answer = self.link.call(R::LANE, R::ROUTE, wire::encode(request)?).await;
+        let answer = self.link.call(R::CHANNEL, R::ROUTE, wire::encode(request)?).await;
         wire::decode_answer(&answer.map_err(unanswered)?)?
     }
 
-    /// Sends a request that must not run twice. [`Self::has_missed`] is true of its error only if it never ran.
+    /// Sends a request that must not run twice. [`Self::is_routing_error`] is true of its error only if it never ran.
     ///
     /// It is sent as a streaming request, so slow application code does not use up the link's limit on calls.
     pub async fn ask_once<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<R::Answer> {
         let unknown = EngineError::OutcomeUnknown { op };
-        let mut answers = match self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await {
+        let mut answers = match self.link.open(R::CHANNEL, R::ROUTE, wire::encode(request)?).await {
             Ok(answers) => answers,
             Err(Failure::Broken(_)) => return Err(unknown),
             Err(failure) => return Err(unanswered(failure)),
@@ -124,7 +124,7 @@ impl Peer {
     /// Sends a short request that must not run twice. Returns `None` if the peer's release cannot read it.
     pub async fn ask_if_known<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<Option<R::Answer>> {
         let unknown = EngineError::OutcomeUnknown { op };
-        match self.link.call(R::LANE, R::ROUTE, wire::encode(request)?).await {
+        match self.link.call(R::CHANNEL, R::ROUTE, wire::encode(request)?).await {
             Ok(answer) => wire::decode_answer(&answer).unwrap_or(Err(unknown)).map(Some),
             Err(Failure::Refused(_)) => Ok(None),
             Err(Failure::Broken(_)) => Err(unknown),
@@ -133,19 +133,19 @@ impl Peer {
     }
 
     /// Opens a streaming request, which stays open and can have many responses.
-    pub async fn open<R: Request>(&self, request: &R) -> EngineResult<Standing<R::Answer>> {
-        let answers = self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await.map_err(unanswered)?;
+    pub async fn open<R: Request>(&self, request: &R) -> EngineResult<ResponseStream<R::Answer>> {
+        let answers = self.link.open(R::CHANNEL, R::ROUTE, wire::encode(request)?).await.map_err(unanswered)?;
         let answers = stream::unfold(answers, |mut answers| async move { Some((answers.next().await?, answers)) });
-        Ok(Standing(answers.map(|answer| wire::decode_answer(&answer.map_err(unanswered)?)?).fuse().boxed()))
+        Ok(ResponseStream(answers.map(|answer| wire::decode_answer(&answer.map_err(unanswered)?)?).fuse().boxed()))
     }
 }
 
 /// The responses to a streaming request.
-pub(crate) struct Standing<T>(BoxStream<'static, EngineResult<T>>);
+pub(crate) struct ResponseStream<T>(BoxStream<'static, EngineResult<T>>);
 
-impl<T> Standing<T> {
+impl<T> ResponseStream<T> {
     /// Waits for the next response. The end of the stream is an error.
     pub async fn next(&mut self) -> EngineResult<T> {
-        self.0.next().await.unwrap_or_else(|| Err(cut("the node has ended the request")))
+        self.0.next().await.unwrap_or_else(|| Err(transport_error("the node has ended the request")))
     }
 }

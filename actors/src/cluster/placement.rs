@@ -4,7 +4,7 @@
 //! should own is its *share*. A partition stays where it is unless its owner is above its share. Rendezvous hashing
 //! breaks ties. Every move brings both nodes closer to their shares, so rebalancing terminates.
 
-use super::card::{Card, Wishes};
+use super::node_info::{NodeInfo, PlacementOverrides};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use std::cmp::Reverse;
@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 /// The version of this algorithm, published in the node info. The lowest version among the live nodes applies.
 pub const RULE: u32 = 1;
 /// The maximum number of partitions in one move, on a fast store.
-pub const LEAVING_MAX: usize = 8;
+pub const MOVE_SIZE_MAX: usize = 8;
 
 const FAMILIES: [PartitionFamily; 4] =
     [PartitionFamily::Flow, PartitionFamily::Budget, PartitionFamily::Quota, PartitionFamily::System];
 
 /// The role of a live node in placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seat {
+pub enum NodeRole {
     /// It has a share of this weight, which is above 0.
     Sharing(u32),
     /// It gives everything away.
@@ -29,20 +29,20 @@ pub enum Seat {
     Fixed,
 }
 
-impl Seat {
-    /// Returns the seat of a node that can be reached.
-    pub fn of(node: NodeId, card: Option<&Card>, wishes: &Wishes) -> Self {
-        match card {
+impl NodeRole {
+    /// Returns the role of a node that can be reached.
+    pub fn of(node: NodeId, info: Option<&NodeInfo>, overrides: &PlacementOverrides) -> Self {
+        match info {
             None => Self::Fixed,
-            Some(card) if card.leaving || card.weight <= 0.0 || wishes.drained.contains(&node) => Self::Leaving,
-            Some(card) => Self::Sharing(((card.weight * 1000.0).round() as u32).max(1)),
+            Some(info) if info.leaving || info.weight <= 0.0 || overrides.drained.contains(&node) => Self::Leaving,
+            Some(info) => Self::Sharing(((info.weight * 1000.0).round() as u32).max(1)),
         }
     }
 }
 
 /// Which free partitions a node may take. The scope widens the longer they stay free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
+pub enum TakeScope {
     /// Those for which it has the best score among the nodes below their share.
     Own,
     /// Any, up to its share.
@@ -53,7 +53,7 @@ pub enum Turn {
 
 /// A planned move of partitions to one receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gift {
+pub struct PlannedMove {
     /// The receiver.
     pub to: NodeId,
     /// The partitions.
@@ -64,8 +64,8 @@ pub struct Gift {
 
 /// A snapshot of the nodes and partition owners, with the shares computed from it.
 #[derive(Clone, Debug)]
-pub struct Table {
-    seats: BTreeMap<NodeId, Seat>,
+pub struct PlacementTable {
+    roles: BTreeMap<NodeId, NodeRole>,
     /// Every partition, with its owner if that node is live.
     owners: BTreeMap<Partition, Option<NodeId>>,
     /// Pinned partitions do not count toward the shares.
@@ -88,28 +88,28 @@ fn score(node: NodeId, number: i32) -> u64 {
 
 /// Resolves the label of each pin to a node that is not leaving. A pin without such a node is ignored.
 pub fn pins<'a>(
-    wishes: &Wishes,
-    cards: impl Iterator<Item = (NodeId, &'a Card)> + Clone,
+    overrides: &PlacementOverrides,
+    infos: impl Iterator<Item = (NodeId, &'a NodeInfo)> + Clone,
 ) -> BTreeMap<Partition, NodeId> {
     let resolve = |(number, label): (&i32, &String)| {
-        let (node, _) = cards.clone().find(|(_, card)| card.label == *label && !card.leaving)?;
+        let (node, _) = infos.clone().find(|(_, info)| info.label == *label && !info.leaving)?;
         Some((Partition::from_number((*number).into())?, node))
     };
-    wishes.pins.iter().filter_map(resolve).collect()
+    overrides.pins.iter().filter_map(resolve).collect()
 }
 
-impl Table {
-    /// Computes the shares. A partition whose owner has no seat is free.
+impl PlacementTable {
+    /// Computes the shares. A partition whose owner has no role is free.
     pub fn new(
         config: &PartitionConfig,
-        seats: BTreeMap<NodeId, Seat>,
+        roles: BTreeMap<NodeId, NodeRole>,
         owner_of: impl Fn(Partition) -> Option<NodeId>,
         mut pins: BTreeMap<Partition, NodeId>,
     ) -> Self {
-        let owners = config.all().map(|at| (at, owner_of(at).filter(|node| seats.contains_key(node)))).collect();
-        pins.retain(|at, node| config.contains(*at) && matches!(seats.get(node), Some(Seat::Sharing(_))));
+        let owners = config.all().map(|at| (at, owner_of(at).filter(|node| roles.contains_key(node)))).collect();
+        pins.retain(|at, node| config.contains(*at) && matches!(roles.get(node), Some(NodeRole::Sharing(_))));
 
-        let mut table = Self { seats, owners, pins, room: BTreeMap::new() };
+        let mut table = Self { roles, owners, pins, room: BTreeMap::new() };
         for (number, family) in (1..).zip(FAMILIES) {
             table.share_out(config, family, -number);
         }
@@ -123,7 +123,7 @@ impl Table {
 
         for partition in config.of_family(family).filter(|at| !self.pins.contains_key(at)) {
             if let Some(owner) = self.owners[&partition] {
-                if self.seats[&owner] == Seat::Fixed {
+                if self.roles[&owner] == NodeRole::Fixed {
                     continue;
                 }
                 *self.room.entry((owner, family)).or_default() -= 1;
@@ -141,15 +141,15 @@ impl Table {
     }
 
     fn sharing(&self) -> impl Iterator<Item = (NodeId, u32)> + '_ {
-        self.seats.iter().filter_map(|(node, seat)| match seat {
-            Seat::Sharing(weight) => Some((*node, *weight)),
+        self.roles.iter().filter_map(|(node, role)| match role {
+            NodeRole::Sharing(weight) => Some((*node, *weight)),
             _ => None,
         })
     }
 
-    /// Returns the seat of a node.
-    pub fn seat(&self, node: NodeId) -> Option<Seat> {
-        self.seats.get(&node).copied()
+    /// Returns the role of a node.
+    pub fn role(&self, node: NodeId) -> Option<NodeRole> {
+        self.roles.get(&node).copied()
     }
 
     /// Returns the number of partitions of a family by which a node is below its share.
@@ -180,8 +180,8 @@ impl Table {
     }
 
     /// Returns the free partitions that `node` should acquire.
-    pub fn to_take(&self, node: NodeId, turn: Turn) -> Vec<Partition> {
-        if !matches!(self.seat(node), Some(Seat::Sharing(_))) {
+    pub fn to_take(&self, node: NodeId, scope: TakeScope) -> Vec<Partition> {
+        if !matches!(self.role(node), Some(NodeRole::Sharing(_))) {
             return Vec::new();
         }
 
@@ -191,42 +191,43 @@ impl Table {
             if let Some(pinned) = self.pins.get(at) {
                 return *pinned == node;
             }
-            let rivals = self.sharing().map(|(rival, _)| rival).filter(|rival| turn == Turn::Own || *rival == node);
+            let rivals =
+                self.sharing().map(|(rival, _)| rival).filter(|rival| scope == TakeScope::Own || *rival == node);
             let below = rivals.filter(|rival| room.get(&(*rival, at.family)).is_some_and(|room| *room > 0));
             let Some(best) = below.max_by_key(|rival| score(*rival, at.number())) else { return false };
             *room.entry((best, at.family)).or_default() -= 1;
             best == node
         };
 
-        self.free().filter(|at| turn == Turn::All || is_taken(at)).collect()
+        self.free().filter(|at| scope == TakeScope::All || is_taken(at)).collect()
     }
 
     /// Plans the next move from `node` to a peer for which `receives` is true.
     ///
     /// Pinned partitions and those of a leaving node always move. Others move only if `balances` is true and no
     /// partition is free.
-    pub fn to_give(&self, node: NodeId, balances: bool, receives: impl Fn(NodeId) -> bool) -> Option<Gift> {
-        self.to_give_up_to(LEAVING_MAX, node, balances, receives)
+    pub fn to_give(&self, node: NodeId, balances: bool, receives: impl Fn(NodeId) -> bool) -> Option<PlannedMove> {
+        self.to_give_up_to(MOVE_SIZE_MAX, node, balances, receives)
     }
 
-    /// Like [`Self::to_give`], for up to `most` partitions. Above [`LEAVING_MAX`], a move may mix families.
+    /// Like [`Self::to_give`], for up to `most` partitions. Above [`MOVE_SIZE_MAX`], a move may mix families.
     pub fn to_give_up_to(
         &self,
         most: usize,
         node: NodeId,
         balances: bool,
         receives: impl Fn(NodeId) -> bool,
-    ) -> Option<Gift> {
-        let is_leaving = match self.seat(node)? {
-            Seat::Fixed => return None,
-            seat => seat == Seat::Leaving,
+    ) -> Option<PlannedMove> {
+        let is_leaving = match self.role(node)? {
+            NodeRole::Fixed => return None,
+            role => role == NodeRole::Leaving,
         };
 
         // Partitions that are pinned to another node move first.
         let pinned_to = |at: &Partition| self.pins.get(at).copied().filter(|to| *to == node || receives(*to));
         if let Some(to) = self.owned(node).filter_map(|at| pinned_to(&at)).find(|to| *to != node) {
             let partitions = self.owned(node).filter(|at| pinned_to(at) == Some(to)).take(most).collect();
-            return Some(Gift { to, partitions, is_needed: true });
+            return Some(PlannedMove { to, partitions, is_needed: true });
         }
 
         if !is_leaving && (!balances || self.free().next().is_some()) {
@@ -234,7 +235,7 @@ impl Table {
         }
 
         // In each family, the receiver is the node that is furthest below its share.
-        let mut gifts = FAMILIES.into_iter().filter_map(|family| {
+        let mut planned_moves = FAMILIES.into_iter().filter_map(|family| {
             let others = self.sharing().map(|(other, _)| other).filter(|other| *other != node && receives(*other));
             let to = others.max_by_key(|other| (self.room(*other, family), Reverse(*other)))?;
             let room = self.room(to, family);
@@ -242,7 +243,7 @@ impl Table {
             let count = match (is_leaving, room > 0) {
                 (true, true) => room,
                 // A leaving node must give its partitions away even if that puts the receiver above its share.
-                (true, false) => LEAVING_MAX as i64,
+                (true, false) => MOVE_SIZE_MAX as i64,
                 (false, _) => room.min(excess).max(0),
             };
 
@@ -250,15 +251,17 @@ impl Table {
             let mut partitions: Vec<_> = self.owned(node).filter(can_move).collect();
             partitions.sort_by_key(|at| score(node, at.number()));
             partitions.truncate(count as usize);
-            (!partitions.is_empty()).then_some(Gift { to, partitions, is_needed: is_leaving })
+            (!partitions.is_empty()).then_some(PlannedMove { to, partitions, is_needed: is_leaving })
         });
 
-        let mut gift = gifts.next()?;
-        if most > LEAVING_MAX {
-            gift.partitions.extend(gifts.filter(|next| next.to == gift.to).flat_map(|next| next.partitions));
+        let mut planned_move = planned_moves.next()?;
+        if most > MOVE_SIZE_MAX {
+            planned_move
+                .partitions
+                .extend(planned_moves.filter(|next| next.to == planned_move.to).flat_map(|next| next.partitions));
         }
-        gift.partitions.truncate(most);
-        Some(gift)
+        planned_move.partitions.truncate(most);
+        Some(planned_move)
     }
 }
 

@@ -17,7 +17,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::wire;
-use leasehold_link::Lane;
+use leasehold_link::Channel;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub const REPORT_ROUTE: &str = "report";
 
 /// Declares each request as `Connection Name(route) { fields } -> Response;`.
 macro_rules! requests {
-    ($($(#[$doc:meta])* $lane:ident $name:ident($route:expr) {
+    ($($(#[$doc:meta])* $channel:ident $name:ident($route:expr) {
         $($(#[$attribute:meta])* $field:ident: $type:ty),*
     } -> $answer:ty;)*) => {
         $(
@@ -39,7 +39,7 @@ macro_rules! requests {
 
             impl Request for $name {
                 const ROUTE: &'static str = $route;
-                const LANE: Lane = Lane::$lane;
+                const CHANNEL: Channel = Channel::$channel;
                 type Answer = $answer;
             }
         )*
@@ -52,7 +52,7 @@ macro_rules! requests {
 
 requests! {
     /// Streams the receiver's status, after each change and at least once per ping interval.
-    Control Listen("news") {} -> News;
+    Control Listen("news") {} -> PeerStatus;
     /// Checks that requests reach the peer. Its status updates prove only the other direction.
     Control Ping("ping") {} -> ();
     /// The same check for the data connection.
@@ -63,7 +63,7 @@ requests! {
     Control Offer("offer") { partitions: Vec<Partition>, is_needed: bool } -> Vec<Partition>;
     /// Permits the receiver to acquire released partitions. The response lists those it acquired, with their new
     /// epochs.
-    Control Go("go") { given: Vec<Held> } -> Vec<Held>;
+    Control Go("go") { given: Vec<PartitionEpoch> } -> Vec<PartitionEpoch>;
     /// Claims ready work for a worker of the sender, without waiting for more.
     ///
     /// With `searches`, it tries each partition for one task and skips work that a budget or quota blocks. `floors` is
@@ -123,12 +123,12 @@ requests! {
 
 /// A partition with the epoch under which it is owned.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Held {
+pub(crate) struct PartitionEpoch {
     pub partition: Partition,
     pub epoch: u64,
 }
 
-impl Held {
+impl PartitionEpoch {
     pub const fn of(owner: &Owner) -> Self {
         Self { partition: owner.partition, epoch: owner.epoch }
     }
@@ -140,10 +140,10 @@ impl Held {
 
 /// The status update that a node streams to its peers.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct News {
+pub(crate) struct PeerStatus {
     pub is_leaving: bool,
     /// All partitions of the node. Empty if it has neither gained one nor begun to leave since the last update.
-    pub owned: Vec<Held>,
+    pub owned: Vec<PartitionEpoch>,
     /// Its unclaimed work.
     pub needs: Needs,
 }

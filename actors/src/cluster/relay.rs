@@ -25,7 +25,7 @@ use tokio::sync::broadcast::error::TryRecvError;
 const ENTRIES_MAX: usize = 256;
 
 /// Yields the entries that this node commits.
-pub(super) fn tell(member: Arc<Member>) -> impl Stream<Item = EngineResult<Logged>> {
+pub(super) fn stream_entries(member: Arc<Member>) -> impl Stream<Item = EngineResult<Logged>> {
     let log = member.env().log.clone();
     // `is_broken` means that the peer may have missed entries. It starts as true, so the first message has the heads.
     let state = (log.pushes.subscribe(), log.relays.subscribe(), log, true);
@@ -59,12 +59,12 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
     let log = &member.env().log;
     loop {
         log.audience.present().await;
-        let mut standing = peer.open(&FollowLog {}).await?;
+        let mut responses = peer.open(&FollowLog {}).await?;
         loop {
             let logged = tokio::select! {
                 biased;
                 () = log.audience.absent() => break,
-                logged = standing.next() => logged?,
+                logged = responses.next() => logged?,
             };
 
             let hub = member.engine.node.events.as_ref().filter(|hub| hub.is_heard());

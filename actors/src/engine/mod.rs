@@ -8,6 +8,7 @@ pub(crate) mod arguments;
 mod derived;
 mod duties;
 mod named;
+mod ownership_term;
 pub(crate) mod paging;
 mod parts;
 pub(crate) mod records;
@@ -15,7 +16,6 @@ pub(crate) mod remote_answers;
 pub(crate) mod remote_calls;
 pub(crate) mod rotation;
 mod start;
-mod tenure;
 
 use crate::env::Env;
 pub use crate::services::events::LogTrimmed;

@@ -3,7 +3,7 @@
 use super::EngineHandle;
 use leasehold_contract::EngineResult;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptRange, Named, Record, RecordKey};
+use leasehold_core::record::{Named, Record, RecordKey, RecordRange};
 use std::sync::Arc;
 
 impl EngineHandle {
@@ -23,7 +23,7 @@ impl EngineHandle {
         &self,
         op: &'static str,
         partition: Partition,
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> EngineResult<Vec<Arc<T>>> {

@@ -20,7 +20,7 @@ pub struct Node {
     pub(crate) events: Option<EventHub>,
     pub(crate) fleets: Arc<Fleets>,
     pub(crate) kinds: Arc<crate::apps::keyed::Kinds>,
-    pub(crate) tenures: Arc<crate::apps::tenure::Tenures>,
+    pub(crate) terms: Arc<crate::apps::ownership_term::OwnershipTerms>,
     /// Cancelled when the node ends.
     pub(crate) stopped: CancellationToken,
 }

@@ -145,7 +145,7 @@ impl EngineHandle {
         Some(subscription)
     }
 
-    /// The identity of the node's present life.
+    /// The identity of the node's present incarnation.
     pub fn identity(&self) -> Option<NodeId> {
         self.node.identity.get()
     }

@@ -38,7 +38,7 @@ impl NodeFormat {
 }
 
 impl Env {
-    /// Reads the store's format before a life begins, and switches the store where this node must.
+    /// Reads the store's format before an incarnation begins, and switches the store where this node must.
     ///
     /// A node outside a cluster always switches. A member does so only if the store has lost an earlier switch.
     pub(crate) async fn open_format(&self) -> StoreResult<()> {

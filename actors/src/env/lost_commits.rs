@@ -1,7 +1,7 @@
 //! Compares the commits that the store has acknowledged with those that it still has, and reports the difference.
 //!
-//! A node checks before each new life, because every failover ends a life. It also checks when a partition commits
-//! under a new epoch, because Valkey keeps the head of only one earlier epoch.
+//! A node checks before each new incarnation, because every failover ends an incarnation. It also checks when a
+//! partition commits under a new epoch, because Valkey keeps the head of only one earlier epoch.
 
 use super::Env;
 use super::incidents::{Incidents, LostCommits};

@@ -40,7 +40,7 @@ use leasehold_core::token::SecretHex;
 #[cfg(any(test, feature = "chaos"))]
 use leasehold_core::{command::Command, decision::Decision, partition::Partition, time::TimestampMs};
 #[cfg(any(test, feature = "chaos"))]
-use observer::{MoveStep, Observer, Sighting};
+use observer::{MoveStep, Observation, Observer};
 use read_order::ReadOrder;
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -231,7 +231,7 @@ pub struct Env {
     /// The times in which no report could be stored.
     pub(crate) stalls: stalls::Stalls,
     /// The ids under which this engine has owned partitions. Its fleets outlast each of them.
-    pub(crate) lives: dashmap::DashSet<NodeId>,
+    pub(crate) incarnations: dashmap::DashSet<NodeId>,
     /// The commits that the store has acknowledged.
     pub(crate) commit_history: CommitHistory,
     /// Finds those that it has lost since.
@@ -298,7 +298,7 @@ impl Env {
             throttle: throttle::Throttle::default(),
             fired_timers: Arc::default(),
             stalls: stalls::Stalls::default(),
-            lives: dashmap::DashSet::new(),
+            incarnations: dashmap::DashSet::new(),
             commit_history: CommitHistory::new(&options.partitions),
             loss_check: lost_commits::LossCheck::default(),
             lag_reported_at: tokio::sync::Mutex::default(),
@@ -358,7 +358,7 @@ impl Env {
         self.tree.plant_panics(*role.expect("a kind of the tree"), count);
     }
 
-    pub(crate) fn sight(&self, sighting: impl FnOnce() -> Sighting) {
+    pub(crate) fn sight(&self, sighting: impl FnOnce() -> Observation) {
         if let Some(observer) = &self.observer {
             observer(sighting());
         }
@@ -370,7 +370,7 @@ impl Env {
         [giver, receiver]: [NodeId; 2],
         partitions: impl Iterator<Item = Partition>,
     ) {
-        self.sight(|| Sighting::Moving { step, giver, receiver, partitions: partitions.collect() });
+        self.sight(|| Observation::Moving { step, giver, receiver, partitions: partitions.collect() });
     }
 }
 

@@ -4,8 +4,8 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use std::sync::Arc;
 
-/// Receives each [`Sighting`] of a node before the node goes on.
-pub type Observer = Arc<dyn Fn(Sighting) + Send + Sync>;
+/// Receives each [`Observation`] of a node before the node goes on.
+pub type Observer = Arc<dyn Fn(Observation) + Send + Sync>;
 
 /// A step of a move. The giver reports the first three, the receiver the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum MoveStep {
 
 /// An act of a node.
 #[derive(Clone, Debug)]
-pub enum Sighting {
+pub enum Observation {
     /// It has decided a command in a partition, under an epoch. The auditor gets the decision next.
     Decided(NodeId, Partition, u64),
     /// It has given up an epoch of a partition.

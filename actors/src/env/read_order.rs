@@ -2,7 +2,7 @@
 //!
 //! A partition first reads its *head*: leases, unfinished flows and lane names. It reads the queue of a lane
 //! only once that lane has a worker. Both reads are merged with those of other partitions where the store can do
-//! that. Otherwise they pass a [`Gate`].
+//! that. Otherwise they pass a [`ReadLimiter`].
 
 use crate::env::joint::Joint;
 use crate::shared::watched::Watched;
@@ -40,14 +40,14 @@ const EMPTY_WAIT: Duration = Duration::from_secs(10);
 ///
 /// A read keeps its place until it ends or its server is silent. Silence is twice the time of the last good read,
 /// so a store that is only slow gets no more reads than a fast one.
-pub(crate) struct Gate {
+pub(crate) struct ReadLimiter {
     clock: Arc<dyn Clock>,
     places: Semaphore,
     hurried_places: Semaphore,
     last_read_ms: AtomicU64,
 }
 
-impl Gate {
+impl ReadLimiter {
     fn new(clock: Arc<dyn Clock>) -> Self {
         let (places, hurried_places) = (Semaphore::new(GATE_WIDTH), Semaphore::new(HURRIED_WIDTH));
         Self { clock, places, hurried_places, last_read_ms: AtomicU64::new(0) }
@@ -145,16 +145,16 @@ impl Drop for Loading {
 /// The gates and the wanted lanes of a node.
 pub(crate) struct ReadOrder {
     /// For heads of partitions and sweeps of timers.
-    pub(crate) heads: Gate,
+    pub(crate) heads: ReadLimiter,
     /// For the first scan of each queue.
-    pub(crate) queues: Gate,
+    pub(crate) queues: ReadLimiter,
     /// New epochs, by node and nonce.
     pub(crate) joint_takes: Joint<(NodeId, u64), Option<Taken>>,
     pub(crate) joint_heads: Joint<(), HeadPages>,
     /// First scans, by group and length.
     pub(crate) joint_queues: Joint<(Arc<ReadyGroup>, usize), Vec<Arc<Execution>>>,
     /// For the joint loads of records.
-    pub(super) loads: Gate,
+    pub(super) loads: ReadLimiter,
     pub(super) claims_and_waits: [AtomicU64; 2],
     wanted: Mutex<HashMap<LaneId, LaneRead>>,
     /// The wanted lanes, oldest first.
@@ -165,12 +165,12 @@ pub(crate) struct ReadOrder {
 impl ReadOrder {
     pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
         Self {
-            heads: Gate::new(clock.clone()),
-            queues: Gate::new(clock.clone()),
+            heads: ReadLimiter::new(clock.clone()),
+            queues: ReadLimiter::new(clock.clone()),
             joint_takes: Joint::default(),
             joint_heads: Joint::default(),
             joint_queues: Joint::default(),
-            loads: Gate::new(clock.clone()),
+            loads: ReadLimiter::new(clock.clone()),
             claims_and_waits: Default::default(),
             wanted: Mutex::default(),
             lanes: Watched::default(),
@@ -265,8 +265,8 @@ mod tests {
         std::future::pending()
     }
 
-    fn has_place(gate: &Gate) -> bool {
-        gate.pass(async { Ok(()) }).now_or_never().is_some()
+    fn has_place(limiter: &ReadLimiter) -> bool {
+        limiter.pass(async { Ok(()) }).now_or_never().is_some()
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Restarts the children of the node.
 //!
-//! A duty or a partition restarts alone. The end of the dispatcher, the inbox or a committer ends the life.
+//! A duty or a partition restarts alone. The end of the dispatcher, the inbox or a committer ends the incarnation.
 //! Nothing supervises the node, so past the bound it goes on restarting them, after the longest pause.
 
 use super::{NodeMsg, NodeState};
@@ -24,7 +24,7 @@ pub struct Duty {
 pub(super) struct Children {
     duties: Vec<(Duty, Child)>,
     partitions: BTreeMap<Partition, Restarts>,
-    lives: Restarts,
+    incarnations: Restarts,
 }
 
 impl NodeState {
@@ -41,13 +41,13 @@ impl NodeState {
             child.fail();
             return child.run(|_| (duty.start)());
         }
-        let Some(life) = self.life.as_mut() else { return };
-        if let Some(role) = life.role_of(id) {
+        let Some(incarnation) = self.incarnation.as_mut() else { return };
+        if let Some(role) = incarnation.role_of(id) {
             self.args.env.tree.fail(role, None, cause);
-            self.life_failed(myself);
-        } else if let Some(partition) = life.forget(id).filter(|_| cause != HANDED_OVER) {
+            self.incarnation_failed(myself);
+        } else if let Some(partition) = incarnation.forget(id).filter(|_| cause != HANDED_OVER) {
             self.args.routes.set(partition, None);
-            life.dispatcher_handle().gone(partition);
+            incarnation.dispatcher_handle().gone(partition);
             self.partition_ended(myself, partition, cause);
         }
     }
@@ -62,17 +62,17 @@ impl NodeState {
         }
         let restarts = self.children.partitions.entry(partition).or_default();
         let pause = restarts.fail(env.clock.monotonic());
-        if restarts.is_past_bound() {
+        if restarts.is_over_limit() {
             tracing::error!(%partition, cause, "released after too many failures; the next heartbeat tries again");
         } else {
             self.send_after(pause, myself, NodeMsg::Retake);
         }
     }
 
-    pub(super) fn life_failed(&mut self, myself: &ActorRef<NodeMsg>) {
+    pub(super) fn incarnation_failed(&mut self, myself: &ActorRef<NodeMsg>) {
         tracing::error!("a part of the node has failed; beginning a new life");
-        self.end_life();
-        let pause = self.children.lives.fail(self.args.env.clock.monotonic());
+        self.end_incarnation();
+        let pause = self.children.incarnations.fail(self.args.env.clock.monotonic());
         self.send_after(pause, myself, NodeMsg::Begin(None));
     }
 }

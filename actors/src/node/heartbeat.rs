@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The interval at which a stopped heartbeat looks for a sign of life.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The heartbeat of one life.
+/// The heartbeat of one incarnation.
 pub(super) struct Heartbeat {
     is_heard: Arc<AtomicBool>,
 }

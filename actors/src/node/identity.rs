@@ -3,19 +3,19 @@
 use leasehold_core::ids::NodeId;
 use std::sync::{PoisonError, RwLock};
 
-/// The identity of the present life.
+/// The identity of the present incarnation.
 #[derive(Debug, Default)]
 pub struct Identity {
     node: RwLock<Option<NodeId>>,
 }
 
 impl Identity {
-    /// The present life; none before the first.
+    /// The present incarnation; none before the first.
     pub fn get(&self) -> Option<NodeId> {
         *self.node.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A new life.
+    /// A new incarnation.
     pub fn set(&self, node: NodeId) {
         *self.node.write().unwrap_or_else(PoisonError::into_inner) = Some(node);
     }

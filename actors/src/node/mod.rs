@@ -2,7 +2,7 @@
 //!
 //! # Model
 //!
-//! A *life* is the period in which the node has one identity and one lease. Heartbeats renew that lease.
+//! An *incarnation* is the period in which the node has one identity and one lease. Heartbeats renew that lease.
 //! The partitions, the dispatcher, the inbox, the committers and the heartbeat end with it. The duties outlast it.
 //!
 //! # Authority
@@ -12,13 +12,13 @@
 //!
 //! # Failures
 //!
-//! A node that loses its lease begins a new life at once. `children.rs` handles all other failures.
+//! A node that loses its lease begins a new incarnation at once. `children.rs` handles all other failures.
 
 mod children;
 mod heartbeat;
 pub mod identity;
+mod incarnation;
 pub mod lease;
-mod life;
 
 use crate::env::Env;
 use crate::shared::hub::EventHub;
@@ -27,17 +27,17 @@ use crate::write::router::Router;
 use crate::write::routes::Routes;
 use children::Children;
 pub use children::Duty;
+use incarnation::Incarnation;
+pub(crate) use incarnation::{advertise, note_taken};
 use lease::NodeLease;
-use leasehold_backend::{Silence, StoreError, StoreResult, Taken};
+use leasehold_backend::{StoreError, StoreResult, StretchedLeases, Taken};
 use leasehold_core::ids::NodeId;
-use life::Life;
-pub(crate) use life::{advertise, note_taken};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// The pause before a life that could not begin is tried again.
+/// The pause before an incarnation that could not begin is tried again.
 const BEGIN_PAUSE: Duration = Duration::from_millis(200);
 
 /// A snapshot of a node's state.
@@ -57,9 +57,9 @@ pub struct NodeStatus {
 
 /// A message to the node actor.
 pub enum NodeMsg {
-    /// Begin a life; whoever asked is told when it serves.
+    /// Begin an incarnation; whoever asked is told when it serves.
     Begin(Option<oneshot::Sender<StoreResult<()>>>),
-    /// A life was registered.
+    /// An incarnation was registered.
     Begun {
         /// Its identity and nonce.
         result: StoreResult<(NodeId, u64)>,
@@ -68,7 +68,7 @@ pub enum NodeMsg {
     },
     /// A heartbeat was answered.
     Beat {
-        /// Of which life.
+        /// Of which incarnation.
         node: NodeId,
         /// The uptime at which it was sent.
         sent: Duration,
@@ -77,21 +77,21 @@ pub enum NodeMsg {
     },
     /// Partitions were taken again.
     Retaken {
-        /// Of which life.
+        /// Of which incarnation.
         node: NodeId,
         /// The partitions that it got.
         result: StoreResult<Vec<Taken>>,
     },
-    /// The cluster's steward has taken partitions.
+    /// The cluster's rebalancer has taken partitions.
     Serve {
-        /// Of which life.
+        /// Of which incarnation.
         node: NodeId,
         /// The partitions to serve.
         taken: Vec<Taken>,
         /// Is answered once they have their routes.
         port: oneshot::Sender<()>,
     },
-    /// A task of this life has panicked, such as a committer.
+    /// A task of this incarnation has panicked, such as a committer.
     TaskFailed(NodeId),
     /// The pause after the failure of a partition is over.
     Retake,
@@ -99,7 +99,7 @@ pub enum NodeMsg {
     Supervise(Vec<Duty>),
     /// Requests the node's status.
     Status(oneshot::Sender<NodeStatus>),
-    /// End this life, bury the node and stop.
+    /// End this incarnation, bury the node and stop.
     Shutdown(oneshot::Sender<()>),
 }
 
@@ -116,23 +116,23 @@ pub struct NodeArgs {
     pub routes: Arc<Routes>,
     /// Receives durable events.
     pub events: EventHub,
-    /// The dispatcher of the current life, for workers.
+    /// The dispatcher of the current incarnation, for workers.
     pub dispatcher: Arc<crate::write::dispatcher::CurrentDispatcher>,
     /// The lease to keep.
     pub lease: Arc<NodeLease>,
-    /// The identity of the present life.
+    /// The identity of the present incarnation.
     pub identity: Arc<crate::node::identity::Identity>,
 }
 
 /// The state of a node actor.
 pub struct NodeState {
     args: NodeArgs,
-    life: Option<Life>,
+    incarnation: Option<Incarnation>,
     children: Children,
     /// Ends the tasks of the environment with this actor.
     tasks: Tasks,
     retaking: Retaking,
-    silence: Arc<Silence>,
+    stretched_leases: Arc<StretchedLeases>,
     /// The caller of [`start`], until the node serves for the first time.
     starter: Option<oneshot::Sender<StoreResult<()>>>,
 }
@@ -162,10 +162,10 @@ impl Actor for NodeActor {
         Ok(NodeState {
             tasks: Tasks(args.env.tasks.clone()),
             args,
-            life: None,
+            incarnation: None,
             children: Children::default(),
             retaking: Retaking::No,
-            silence: Arc::default(),
+            stretched_leases: Arc::default(),
             starter: None,
         })
     }
@@ -193,7 +193,7 @@ impl Actor for NodeActor {
     }
 
     async fn post_stop(&self, _: ActorRef<Self::Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
-        state.end_life();
+        state.end_incarnation();
         Ok(())
     }
 }
@@ -209,27 +209,27 @@ impl NodeState {
             NodeMsg::Beat { node, sent, result } => self.beat(myself, node, sent, result),
             NodeMsg::Retaken { node, result } => self.retaken(myself, node, result).await,
             NodeMsg::Serve { node, taken, port } => {
-                if self.life.as_ref().is_some_and(|life| life.node == node) {
+                if self.incarnation.as_ref().is_some_and(|incarnation| incarnation.node == node) {
                     self.serve(myself, taken).await;
                     port.send(()).unwrap_or(());
                 }
             }
             NodeMsg::TaskFailed(node) => {
-                if self.life.as_ref().is_some_and(|life| life.node == node) {
-                    self.life_failed(myself);
+                if self.incarnation.as_ref().is_some_and(|incarnation| incarnation.node == node) {
+                    self.incarnation_failed(myself);
                 }
             }
             NodeMsg::Retake => {
-                if let Some(node) = self.life.as_ref().map(|life| life.node) {
+                if let Some(node) = self.incarnation.as_ref().map(|incarnation| incarnation.node) {
                     self.retake(myself, node);
                 }
             }
             NodeMsg::Supervise(duties) => self.supervise(myself, duties),
             NodeMsg::Status(port) => drop(port.send(self.status())),
             NodeMsg::Shutdown(port) => {
-                let node = self.life.as_ref().map(|life| life.node);
+                let node = self.incarnation.as_ref().map(|incarnation| incarnation.node);
                 self.children = Children::default();
-                self.end_life();
+                self.end_incarnation();
                 let env = self.args.env.clone();
                 let myself = myself.clone();
                 self.tasks.spawn(Role::Ownership, async move {
@@ -251,7 +251,7 @@ impl NodeState {
         let unserved =
             self.args.routes.unserved().iter().filter(|partition| partition.holds_executions()).count() as u16;
         NodeStatus {
-            node: self.life.as_ref().map(|life| life.node),
+            node: self.incarnation.as_ref().map(|incarnation| incarnation.node),
             served: partitions.saturating_sub(unserved),
             partitions,
             lease_holds: self.args.lease.holds(),
@@ -270,7 +270,7 @@ impl NodeState {
             // A takeover may overwrite the heads that show a loss.
             env.check_for_lost_commits().await;
             let sent = lease.sending();
-            let result = env.tasks.guard(Role::Ownership, Box::pin(life::register(&env, node))).await;
+            let result = env.tasks.guard(Role::Ownership, Box::pin(incarnation::register(&env, node))).await;
             drop(myself.cast(NodeMsg::Begun { result: result.map(|()| (node, nonce)), sent }));
         });
     }
@@ -288,8 +288,8 @@ impl NodeState {
         self.args.identity.set(node);
 
         // Start the heartbeat before taking partitions. On a slow store, the takeover lasts longer than the lease.
-        let life = match Life::start(&self.args, myself, node, nonce).await {
-            Ok(life) => self.life.insert(life),
+        let incarnation = match Incarnation::start(&self.args, myself, node, nonce).await {
+            Ok(incarnation) => self.incarnation.insert(incarnation),
             Err(error) => {
                 tracing::error!(%error, "a node's actors could not start");
                 return self.begin_failed(myself, StoreError::busy(error.to_string()));
@@ -297,9 +297,14 @@ impl NodeState {
         };
 
         let Some(cluster) = &self.args.env.cluster else { return self.retake(myself, node) };
-        // In a cluster, the steward takes the partitions.
-        let shared = crate::cluster::Life { node, nonce, ended: life.ended.clone(), tasks: life.tasks.clone() };
-        cluster.life.send_replace(Some(shared));
+        // In a cluster, the rebalancer takes the partitions.
+        let shared = crate::cluster::Incarnation {
+            node,
+            nonce,
+            ended: incarnation.ended.clone(),
+            tasks: incarnation.tasks.clone(),
+        };
+        cluster.incarnation.send_replace(Some(shared));
         self.args.env.announcements.hint();
         self.report_start(Ok(()));
     }
@@ -329,12 +334,12 @@ impl NodeState {
 
     /// Starts actors for partitions that were taken.
     async fn serve(&mut self, myself: &ActorRef<NodeMsg>, taken: Vec<Taken>) {
-        let Some(life) = self.life.as_mut() else { return };
+        let Some(incarnation) = self.incarnation.as_mut() else { return };
         if !taken.is_empty() {
-            tracing::info!(count = taken.len(), of = self.args.routes.count(), node = %life.node, "partitions gained");
+            tracing::info!(count = taken.len(), of = self.args.routes.count(), node = %incarnation.node, "partitions gained");
         }
         for taken in taken {
-            if let Err(error) = life.serve(&self.args, myself, taken).await {
+            if let Err(error) = incarnation.serve(&self.args, myself, taken).await {
                 tracing::error!(partition = %taken.partition, %error, "a partition's actor could not start");
             }
         }
@@ -343,8 +348,10 @@ impl NodeState {
     }
 
     fn beat(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId, sent: Duration, result: StoreResult<bool>) {
-        let Some(life) = self.life.as_ref().filter(|life| life.node == node) else { return };
-        life.heartbeat.heard();
+        let Some(incarnation) = self.incarnation.as_ref().filter(|incarnation| incarnation.node == node) else {
+            return;
+        };
+        incarnation.heartbeat.heard();
         self.args.env.failure_log.flush();
         match result {
             Ok(true) => {
@@ -355,11 +362,11 @@ impl NodeState {
                 self.args.env.loads.allowance.beat();
                 self.renewed(sent);
                 self.retake(myself, node);
-                life::advertise(&self.args.routes);
+                incarnation::advertise(&self.args.routes);
             }
             Ok(false) => {
                 tracing::error!(%node, "the node's lease is lost; beginning a new life");
-                self.end_life();
+                self.end_incarnation();
                 self.begin(myself);
             }
             Err(error) => {
@@ -381,23 +388,23 @@ impl NodeState {
             return cluster.wake();
         }
         let unserved = self.args.routes.unserved();
-        let Some(life) = self.life.as_ref().filter(|_| !unserved.is_empty()) else { return };
+        let Some(incarnation) = self.incarnation.as_ref().filter(|_| !unserved.is_empty()) else { return };
         if self.retaking != Retaking::No {
             self.retaking = Retaking::Again;
             return;
         }
         self.retaking = Retaking::Once;
-        let (env, myself, nonce) = (self.args.env.clone(), myself.clone(), life.nonce);
-        let silence = self.silence.clone();
+        let (env, myself, nonce) = (self.args.env.clone(), myself.clone(), incarnation.nonce);
+        let stretched_leases = self.stretched_leases.clone();
         self.tasks.spawn(Role::Ownership, async move {
-            let take = life::take(&env, &silence, node, nonce, &unserved);
+            let take = incarnation::take(&env, &stretched_leases, node, nonce, &unserved);
             let result = env.tasks.guard(Role::Ownership, Box::pin(take)).await;
             drop(myself.cast(NodeMsg::Retaken { node, result }));
         });
     }
 
     async fn retaken(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId, result: StoreResult<Vec<Taken>>) {
-        if self.life.as_ref().is_none_or(|life| life.node != node) {
+        if self.incarnation.as_ref().is_none_or(|incarnation| incarnation.node != node) {
             return;
         }
         let again = std::mem::replace(&mut self.retaking, Retaking::No) == Retaking::Again;
@@ -416,12 +423,12 @@ impl NodeState {
         }
     }
 
-    fn end_life(&mut self) {
+    fn end_incarnation(&mut self) {
         self.args.env.failure_log.flush();
         self.args.lease.end();
         self.retaking = Retaking::No;
-        if let Some(life) = self.life.take() {
-            life.end(&self.args.routes);
+        if let Some(incarnation) = self.incarnation.take() {
+            incarnation.end(&self.args.routes);
         }
     }
 }

@@ -14,7 +14,7 @@ use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Named;
 use leasehold_core::record::group::{GROUP_TAG, GroupCancel};
-use leasehold_core::search::{Filter, Place};
+use leasehold_core::search::{Filter, SearchCursor};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 enum Stage {
     Store,
     /// Ends the members below a place.
-    Sweep(Option<Place>),
+    Sweep(Option<SearchCursor>),
 }
 
 impl Stage {
@@ -110,7 +110,8 @@ async fn fix_cut_off(engine: &EngineHandle, mut cancel: GroupCancel) -> EngineRe
         admit_roots(engine, &cancel).await?;
     }
     // Another node's clock may be ahead, or the store's may have stepped back.
-    let newest = scan(engine, &Filter::default(), |_, _| true, None, 1, |found| Some(Place::of(found).0)).await?;
+    let newest =
+        scan(engine, &Filter::default(), |_, _| true, None, 1, |found| Some(SearchCursor::of(found).0)).await?;
     cancel.cut_off = newest.items.into_iter().fold(cancel.cut_off, TimestampMs::max);
     engine.router.submit(StoreCutOff { partition: Partition::SYSTEM, cancel: Arc::new(cancel) }).await
 }
@@ -149,7 +150,7 @@ async fn store(engine: &EngineHandle, cancel: &Arc<GroupCancel>) -> EngineResult
 async fn sweep(
     engine: &EngineHandle,
     cancel: &GroupCancel,
-    below: Option<Place>,
+    below: Option<SearchCursor>,
     cancelled: &mut u64,
 ) -> EngineResult<Option<Stage>> {
     let filter = Filter {

@@ -13,7 +13,7 @@ use crate::engine::EngineHandle;
 use crate::supervision::Role;
 use crate::write::messages::PartitionMsg;
 use crate::write::router::Router;
-use leasehold_backend::{AuditPlace, FlawKind};
+use leasehold_backend::{AuditCursor, FlawKind};
 use leasehold_contract::{EngineError, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled, ReconcileIndex};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
@@ -37,7 +37,7 @@ pub(crate) async fn reconcile_execution_index(
     if !(1..=LIMIT_MAX).contains(&left) {
         return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}")));
     }
-    let place = args.cursor.as_deref().map_or_else(|| Some(AuditPlace::default()), place_of);
+    let place = args.cursor.as_deref().map_or_else(|| Some(AuditCursor::default()), place_of);
     let mut place = place.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` of an earlier call"))?;
     let mut outcome = IndexReconciled::default();
     let mut reloads = Reloads(&engine.router, BTreeSet::new());
@@ -61,11 +61,11 @@ pub(crate) async fn reconcile_execution_index(
 /// Checks one page of the store's own indexes, and returns the next place.
 async fn audit_page(
     engine: &EngineHandle,
-    place: &AuditPlace,
+    place: &AuditCursor,
     dry_run: bool,
     outcome: &mut IndexReconciled,
     reloads: &mut Reloads<'_>,
-) -> EngineResult<Option<AuditPlace>> {
+) -> EngineResult<Option<AuditCursor>> {
     let backend = &engine.env.backend;
     let page = backend.audit(place).await.map_err(engine.store_failed(OP))?;
     outcome.processed += page.checked as u32;
@@ -91,9 +91,9 @@ async fn audit_page(
     Ok(page.next)
 }
 
-fn place_of(cursor: &str) -> Option<AuditPlace> {
+fn place_of(cursor: &str) -> Option<AuditCursor> {
     let mut numbers = cursor.split('.');
-    Some(AuditPlace {
+    Some(AuditCursor {
         partition: numbers.next()?.parse().ok()?,
         pass: numbers.next()?.parse().ok()?,
         after: numbers.map(|byte| byte.parse().ok()).collect::<Option<_>>()?,

@@ -1,4 +1,4 @@
-//! Remembers which commits the store has acknowledged to this process, across the lives of its node.
+//! Remembers which commits the store has acknowledged to this process, across the incarnations of its node.
 
 use leasehold_backend::Acknowledged;
 use leasehold_core::partition::{Partition, PartitionConfig};

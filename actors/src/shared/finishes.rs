@@ -24,9 +24,9 @@ struct Numbers {
 }
 
 /// Counts a finish as under way while it lives.
-pub(crate) struct UnderWay<'a>(&'a Finishes, u64);
+pub(crate) struct InFlightGuard<'a>(&'a Finishes, u64);
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.0.change(|numbers| {
             numbers.open.remove(&self.1);
@@ -35,14 +35,14 @@ impl Drop for UnderWay<'_> {
 }
 
 impl Finishes {
-    pub fn begin(&self) -> UnderWay<'_> {
+    pub fn begin(&self) -> InFlightGuard<'_> {
         let mut number = 0;
         self.0.change(|numbers| {
             numbers.last += 1;
             number = numbers.last;
             numbers.open.insert(number);
         });
-        UnderWay(self, number)
+        InFlightGuard(self, number)
     }
 
     /// Waits for the finishes that have begun by now, if a worker with these capabilities runs actors.

@@ -26,7 +26,7 @@ pub enum Received {
 pub struct Subscription {
     receiver: broadcast::Receiver<Arc<Event>>,
     /// Has the events of other nodes relayed.
-    pub(crate) attending: Option<super::logs::Attending>,
+    pub(crate) attending: Option<super::logs::SubscriberGuard>,
 }
 
 impl EventHub {

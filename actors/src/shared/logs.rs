@@ -51,10 +51,10 @@ pub(crate) struct Logs {
     pub pushes: broadcast::Sender<Push>,
     /// The identity of the store, which cursors carry.
     pub store: OnceLock<Uuid>,
-    pub seats: Arc<Semaphore>,
+    pub permits: Arc<Semaphore>,
     pub reads: Semaphore,
     /// The subscribers for whom the logs of other nodes are followed.
-    pub audience: Audience,
+    pub audience: SubscriberCount,
     /// Has a receiver for each other node that follows this one's logs.
     pub relays: watch::Sender<()>,
 }
@@ -67,15 +67,15 @@ impl Logs {
             tips: partitions.all().map(|partition| (partition, Mutex::new(tip))).collect(),
             pushes: broadcast::Sender::new(buffer.max(1)),
             store: OnceLock::new(),
-            seats: Arc::new(Semaphore::new(SUBSCRIPTIONS_MAX)),
+            permits: Arc::new(Semaphore::new(SUBSCRIPTIONS_MAX)),
             reads: Semaphore::new(READS_MAX),
-            audience: Audience::default(),
+            audience: SubscriberCount::default(),
             relays: watch::Sender::new(()),
         })
     }
 
     pub fn subscribers(&self) -> usize {
-        SUBSCRIPTIONS_MAX - self.seats.available_permits()
+        SUBSCRIPTIONS_MAX - self.permits.available_permits()
     }
 
     pub fn tips(&self) -> Vec<(Partition, Tip)> {
@@ -171,16 +171,16 @@ fn lock(tip: &Mutex<Tip>) -> MutexGuard<'_, Tip> {
 
 /// Counts subscribers.
 #[derive(Default)]
-pub(crate) struct Audience(Watched<usize>);
+pub(crate) struct SubscriberCount(Watched<usize>);
 
 /// Counts as one subscriber while it lives.
 #[derive(Debug)]
-pub(crate) struct Attending(Watched<usize>);
+pub(crate) struct SubscriberGuard(Watched<usize>);
 
-impl Audience {
-    pub fn attend(&self) -> Attending {
+impl SubscriberCount {
+    pub fn attend(&self) -> SubscriberGuard {
         self.0.change(|count| *count += 1);
-        Attending(self.0.clone())
+        SubscriberGuard(self.0.clone())
     }
 
     /// Waits until there is a subscriber.
@@ -194,7 +194,7 @@ impl Audience {
     }
 }
 
-impl Drop for Attending {
+impl Drop for SubscriberGuard {
     fn drop(&mut self) {
         self.0.change(|count| *count -= 1);
     }

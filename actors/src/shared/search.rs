@@ -17,7 +17,8 @@ pub(crate) struct SearchState {
     pub(crate) bulk_open: Notify,
     /// Wakes callers that wait for the end of a job.
     pub(crate) bulk_ended: Notify,
-    /// The life in which the node has seen a complete tag index. A restore or a failover may undo that, and ends the life.
+    /// The incarnation in which the node has seen a complete tag index.
+    /// A restore or a failover may undo that, and ends the incarnation.
     pub(crate) tags_complete_in: Mutex<Option<NodeId>>,
 }
 

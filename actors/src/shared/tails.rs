@@ -144,16 +144,24 @@ impl Tails {
     }
 
     /// Registers a tail. It reads the store only afterwards, so that it misses nothing.
-    pub(crate) fn open(self: &Arc<Self>, execution_id: ExecutionId) -> Result<Seat, EngineError> {
-        self.seat(None, execution_id)
+    pub(crate) fn open(self: &Arc<Self>, execution_id: ExecutionId) -> Result<TailPermit, EngineError> {
+        self.acquire_permit(None, execution_id)
     }
 
     /// Registers a tail of an actor's state.
-    pub(crate) fn open_actor(self: &Arc<Self>, home: Partition, address: &MailboxAddress) -> Result<Seat, EngineError> {
-        self.seat(Some(home), id_of(address))
+    pub(crate) fn open_actor(
+        self: &Arc<Self>,
+        home: Partition,
+        address: &MailboxAddress,
+    ) -> Result<TailPermit, EngineError> {
+        self.acquire_permit(Some(home), id_of(address))
     }
 
-    fn seat(self: &Arc<Self>, home: Option<Partition>, execution_id: ExecutionId) -> Result<Seat, EngineError> {
+    fn acquire_permit(
+        self: &Arc<Self>,
+        home: Option<Partition>,
+        execution_id: ExecutionId,
+    ) -> Result<TailPermit, EngineError> {
         self.places.try_acquire().map_err(|_| exhausted("stream_tails", TAILS_MAX))?.forget();
         let mut buffers = self.lock();
         let buffer = buffers.entry(execution_id).or_default();
@@ -161,7 +169,7 @@ impl Tails {
         let tails = &mut buffer.tails;
         let number = tails.last_key_value().map_or(0, |(last, _)| last + 1);
         tails.insert(number, None);
-        Ok(Seat { tails: self.clone(), execution_id, number })
+        Ok(TailPermit { tails: self.clone(), execution_id, number })
     }
 
     /// Passes a durable change on. Takes no lock on a node without tails.
@@ -191,13 +199,13 @@ impl Tails {
 }
 
 /// The registration of one tail. Dropping it frees its place.
-pub(crate) struct Seat {
+pub(crate) struct TailPermit {
     tails: Arc<Tails>,
     execution_id: ExecutionId,
     number: u64,
 }
 
-impl Seat {
+impl TailPermit {
     /// Returns the version of the buffer. A tail takes it before it reads the store.
     pub(crate) fn version(&self) -> u64 {
         self.tails.lock().get(&self.execution_id).map_or(0, |buffer| buffer.version)
@@ -238,7 +246,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for TailPermit {
     fn drop(&mut self) {
         let mut buffers = self.tails.lock();
         if let Some(buffer) = buffers.get_mut(&self.execution_id) {
@@ -259,11 +267,11 @@ mod tests {
     fn reads_and_tails_have_separate_bounds_and_give_their_places_back() {
         let tails = Arc::new(Tails::default());
         let open = |number: usize| tails.open(ExecutionId::from_parts(number as u16 % 7, uuid::Uuid::nil()));
-        let seats: Vec<_> = (0..10_000).map(|number| open(number).unwrap()).collect();
+        let permits: Vec<_> = (0..10_000).map(|number| open(number).unwrap()).collect();
         assert_eq!(open(0).err(), Some(exhausted("stream_tails", 10_000)));
         let reads: Vec<_> = (0..64).map(|_| tails.admit_read().unwrap()).collect();
         assert_eq!(tails.admit_read().err(), Some(exhausted("stream_ops", 64)));
-        drop((seats, reads));
+        drop((permits, reads));
         assert!(tails.lock().is_empty());
         assert!(tails.count() == 0 && tails.admit_read().is_ok());
     }

@@ -6,7 +6,7 @@
 use super::restarts::Restarts;
 use super::roles::Role;
 use super::tasks::{Scope, Tasks};
-use super::tree::{Presence, Tree};
+use super::tree::{RunningGuard, Tree};
 use futures::future::BoxFuture;
 use leasehold_core::partition::Partition;
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
@@ -92,8 +92,8 @@ impl Child {
     }
 
     /// Returns true if the child has exceeded the restart limit.
-    pub fn is_past_bound(&self) -> bool {
-        self.restarts.is_past_bound()
+    pub fn is_over_limit(&self) -> bool {
+        self.restarts.is_over_limit()
     }
 }
 
@@ -105,14 +105,14 @@ struct ChildActor {
 
 impl Actor for ChildActor {
     type Msg = (Scope, Job);
-    type State = Presence;
+    type State = RunningGuard;
     type Arguments = ();
 
-    async fn pre_start(&self, _: ActorRef<Self::Msg>, (): ()) -> Result<Presence, ActorProcessingErr> {
+    async fn pre_start(&self, _: ActorRef<Self::Msg>, (): ()) -> Result<RunningGuard, ActorProcessingErr> {
         Ok(self.tree.enter(self.role, 1))
     }
 
-    async fn post_start(&self, _: ActorRef<Self::Msg>, _: &mut Presence) -> Result<(), ActorProcessingErr> {
+    async fn post_start(&self, _: ActorRef<Self::Msg>, _: &mut RunningGuard) -> Result<(), ActorProcessingErr> {
         if self.tree.clock.monotonic() < self.resumes_at {
             self.tree.clock.sleep_until(self.resumes_at).await;
         }
@@ -123,7 +123,7 @@ impl Actor for ChildActor {
         &self,
         _: ActorRef<Self::Msg>,
         (scope, job): Self::Msg,
-        _: &mut Presence,
+        _: &mut RunningGuard,
     ) -> Result<(), ActorProcessingErr> {
         scope.spawn_job(self.role, job);
         Ok(())

@@ -14,4 +14,4 @@ pub(crate) use child::{Child, Job, ended};
 pub(crate) use restarts::Restarts;
 pub(crate) use roles::Role;
 pub(crate) use tasks::{Scope, Task, Tasks};
-pub(crate) use tree::{Presence, RECENT, Tree};
+pub(crate) use tree::{RECENT, RunningGuard, Tree};

@@ -20,7 +20,7 @@ impl Restarts {
     /// Records a failure at a monotonic time. Returns the delay before the restart, which is at most about 5 s.
     pub fn fail(&mut self, now: Duration) -> Duration {
         self.failures.retain(|at| now.saturating_sub(*at) <= WINDOW);
-        if self.is_past_bound() {
+        if self.is_over_limit() {
             self.failures.pop_front();
         }
 
@@ -30,7 +30,7 @@ impl Restarts {
     }
 
     /// Returns true if the last failure exceeded the restart limit.
-    pub fn is_past_bound(&self) -> bool {
+    pub fn is_over_limit(&self) -> bool {
         self.failures.len() > RESTARTS_MAX
     }
 }
@@ -42,7 +42,7 @@ mod tests {
     #[test]
     fn pauses_double_up_to_the_bound_and_a_quiet_minute_resets_them() {
         let mut restarts = Restarts::default();
-        let mut fail = |second| (restarts.fail(Duration::from_secs(second)).as_millis(), restarts.is_past_bound());
+        let mut fail = |second| (restarts.fail(Duration::from_secs(second)).as_millis(), restarts.is_over_limit());
         for pause in [0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560] {
             assert_eq!(fail(0), (pause, false));
         }

@@ -1,7 +1,7 @@
 //! Spawns tasks that are cancelled with their owner and report panics to it. No other file of this crate may spawn.
 
 use super::roles::Role;
-use super::tree::{Presence, Tree};
+use super::tree::{RunningGuard, Tree};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_backend::background::Background;
@@ -92,7 +92,7 @@ impl Scope {
     fn start(
         &self,
         role: Role,
-        presence: Option<Presence>,
+        running_guard: Option<RunningGuard>,
         ended: CancellationToken,
         work: BoxFuture<'static, ()>,
     ) -> JoinHandle<()> {
@@ -106,7 +106,7 @@ impl Scope {
 
         let scope = self.clone();
         tokio::spawn(async move {
-            let _presence = presence;
+            let _running_guard = running_guard;
             #[cfg(any(test, feature = "chaos"))]
             let work = async {
                 scope.0.tree.panic_if_planted(role);

@@ -48,10 +48,10 @@ impl Tree {
     }
 
     /// Adds `count` to the role's running total until the returned guard is dropped.
-    pub fn enter(self: &Arc<Self>, role: Role, count: u64) -> Presence {
-        let mut presence = Presence { tree: self.clone(), role, count: 0 };
-        presence.set(count);
-        presence
+    pub fn enter(self: &Arc<Self>, role: Role, count: u64) -> RunningGuard {
+        let mut running_guard = RunningGuard { tree: self.clone(), role, count: 0 };
+        running_guard.set(count);
+        running_guard
     }
 
     /// Records a failure.
@@ -98,13 +98,13 @@ impl Tree {
 }
 
 /// A guard that counts actors or tasks as running until it is dropped.
-pub(crate) struct Presence {
+pub(crate) struct RunningGuard {
     tree: Arc<Tree>,
     role: Role,
     count: u64,
 }
 
-impl Presence {
+impl RunningGuard {
     pub fn set(&mut self, count: u64) {
         if count != self.count {
             // With wrapping arithmetic, one addition handles both an increase and a decrease.
@@ -114,7 +114,7 @@ impl Presence {
     }
 }
 
-impl Drop for Presence {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
         self.set(0);
     }

@@ -18,7 +18,7 @@ const SHARE_ROWS_MIN: usize = 256;
 
 /// The outcome of a partition's commit.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Settled {
+pub enum CommitOutcome {
     /// It is durable.
     Durable,
     /// The store's response was lost, but the commit was applied. The partition continues under a new epoch.
@@ -33,7 +33,7 @@ pub enum Settled {
         /// The new epoch, if the partition was re-acquired.
         epoch: Option<u64>,
         /// The cause, which decides which commands are retried.
-        blame: Blame,
+        blame: FailureCause,
     },
     /// Another node owns the partition.
     Lost,
@@ -41,7 +41,7 @@ pub enum Settled {
 
 /// The cause of a failed commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blame {
+pub enum FailureCause {
     /// No command is at fault: the store itself failed.
     Nothing,
     /// One of the commands caused the failure. The others can be retried.
@@ -53,7 +53,7 @@ pub enum Blame {
 /// Receives the outcomes of a partition's commits.
 pub trait CommitListener: Send + Sync {
     /// Reports the outcome of the commit with this number.
-    fn settled(&self, commit: u64, settled: Settled);
+    fn settled(&self, commit: u64, settled: CommitOutcome);
 }
 
 /// A partition's staged changes, and the listener for their commit.

@@ -3,7 +3,7 @@
 //! # Model
 //!
 //! A node runs as many committers as the store specifies. Each has one batch in flight, and reports the outcome of
-//! each part to its partition as a [`Settled`]. The [`CommitQueue`] gives a partition to one at a time.
+//! each part to its partition as a [`CommitOutcome`]. The [`CommitQueue`] gives a partition to one at a time.
 //!
 //! # Authority
 //!
@@ -25,7 +25,7 @@
 use crate::env::Env;
 use crate::env::allowance::is_timeout;
 use crate::env::store_error::engine_error;
-use crate::write::commit_queue::{Blame, Client, CommitQueue, Settled};
+use crate::write::commit_queue::{Client, CommitOutcome, CommitQueue, FailureCause};
 use crate::write::gather::Gather;
 use crate::write::slot::size_of;
 use leasehold_backend::{Acknowledged, Batch, Part, PartOutcome, Prerequisite, StoreError};
@@ -191,9 +191,9 @@ impl Committer {
                 PartOutcome::Applied => {
                     self.env.store_health.wrote(|| job.part.grows());
                     self.note_applied(&job.part, seq);
-                    job.tell(Settled::Durable);
+                    job.tell(CommitOutcome::Durable);
                 }
-                PartOutcome::Refused => job.tell(Settled::Lost),
+                PartOutcome::Refused => job.tell(CommitOutcome::Lost),
                 PartOutcome::Failed(StoreError::Busy { .. }) => busy.push(job),
                 PartOutcome::Failed(error @ StoreError::Unknown { .. }) => {
                     self.env.store_health.note(&error);
@@ -219,7 +219,7 @@ impl Committer {
             self.env.store_health.note(cause);
             self.env.stalls.note(self.env.clock.monotonic());
             for job in &jobs {
-                job.fail(ContentionKind::RetryExhausted.into(), Blame::Nothing);
+                job.fail(ContentionKind::RetryExhausted.into(), FailureCause::Nothing);
             }
             return None;
         }
@@ -230,8 +230,11 @@ impl Committer {
     /// Fails a job that the store has rejected.
     fn refuse(&self, job: &Job, error: StoreError) {
         self.env.store_health.note(&error);
-        let blame =
-            if matches!(error, StoreError::Full { .. }) && job.part.grows() { Blame::Growth } else { Blame::Command };
+        let blame = if matches!(error, StoreError::Full { .. }) && job.part.grows() {
+            FailureCause::Growth
+        } else {
+            FailureCause::Command
+        };
         job.fail(engine_error("commit", self.env.backend.tag(), error), blame);
     }
 
@@ -259,18 +262,18 @@ impl Committer {
                     let epochs: BTreeMap<_, _> = taken.iter().map(|taken| (taken.partition, taken.epoch)).collect();
                     for (job, landed) in jobs.iter().zip(landed) {
                         match epochs.get(&job.partition) {
-                            None => job.tell(Settled::Lost),
+                            None => job.tell(CommitOutcome::Lost),
                             Some(&epoch) if landed => {
                                 job.client.slot.renew(epoch);
                                 self.note_applied(&job.part, seq);
-                                job.tell(Settled::Recovered { epoch });
+                                job.tell(CommitOutcome::Recovered { epoch });
                             }
                             Some(&epoch) => {
                                 job.client.slot.poison();
-                                job.tell(Settled::Failed {
+                                job.tell(CommitOutcome::Failed {
                                     error: EngineError::OutcomeUnknown { op: "commit" },
                                     epoch: Some(epoch),
-                                    blame: Blame::Nothing,
+                                    blame: FailureCause::Nothing,
                                 });
                             }
                         }
@@ -287,7 +290,7 @@ impl Committer {
 
         // The node cannot tell what it owns. These partitions stop, and their next owner reads the stored state.
         for job in jobs {
-            job.tell(Settled::Lost);
+            job.tell(CommitOutcome::Lost);
         }
     }
 }
@@ -312,15 +315,15 @@ impl Job {
         Part { changes, ..self.part }
     }
 
-    fn tell(&self, settled: Settled) {
-        if settled == Settled::Lost {
+    fn tell(&self, settled: CommitOutcome) {
+        if settled == CommitOutcome::Lost {
             self.client.slot.poison();
         }
         self.client.listener.settled(self.commit, settled);
     }
 
-    fn fail(&self, error: EngineError, blame: Blame) {
+    fn fail(&self, error: EngineError, blame: FailureCause) {
         self.client.slot.poison();
-        self.client.listener.settled(self.commit, Settled::Failed { error, epoch: None, blame });
+        self.client.listener.settled(self.commit, CommitOutcome::Failed { error, epoch: None, blame });
     }
 }

@@ -10,7 +10,7 @@ use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::command::limits::{ApplyEffects, StopLease};
 use leasehold_core::command::{Command, Defer, Operation, ReceivePosts, RunDeferred};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Effect, Intent, KeptKind, Named, PostPlace, Record, Timer};
+use leasehold_core::record::{Effect, Intent, Named, PostPosition, Record, RecordKind, Timer};
 use leasehold_core::time::TimestampMs;
 use leasehold_protocol::decode_command;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(crate) async fn deliver(
         for (index, effect) in (0..).zip(&intent.effects) {
             match effect.clone() {
                 Effect::Post(post) => {
-                    posts.push((PostPlace { epoch: intent.epoch, number: intent.number, index }, post));
+                    posts.push((PostPosition { epoch: intent.epoch, number: intent.number, index }, post));
                 }
                 other => effects.push(other),
             }
@@ -103,7 +103,7 @@ pub(crate) async fn fire_due(
     let mut page_size = FIRST_TIMERS;
 
     let next_timer_at = loop {
-        let page = match env.backend.scan_kept(home, KeptKind::Timer.into(), after.as_ref(), page_size).await {
+        let page = match env.backend.scan_kept(home, RecordKind::Timer.into(), after.as_ref(), page_size).await {
             Ok(page) => page,
             Err(error) => {
                 needs_retry = true;

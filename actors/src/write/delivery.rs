@@ -8,7 +8,7 @@ use crate::env::Env;
 use crate::supervision::Role;
 use crate::write::dispatcher::{DispatcherHandle, WorkerKey, WorkerSpec};
 use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
-use crate::write::poll_room::PollRoom;
+use crate::write::poll_budget::PollBudget;
 use crate::write::router::Router;
 use futures::future::try_join_all;
 use leasehold_contract::{Assignment, EngineResult};
@@ -78,14 +78,14 @@ pub(crate) struct PollInbox {
     tasks: mpsc::Receiver<Vec<Assignment>>,
     /// Tasks received so far. Any that are not taken return to the queue.
     held: Vec<Assignment>,
-    pub room: PollRoom,
+    pub room: PollBudget,
 }
 
 impl PollInbox {
     /// Creates an inbox that receives from `tasks`, without registering a worker with the dispatcher.
     pub(crate) fn new(router: Router, dispatcher: DispatcherHandle, tasks: mpsc::Receiver<Vec<Assignment>>) -> Self {
         let nodes = 1 + router.env().cluster.iter().flat_map(|cluster| cluster.peers()).count();
-        let room = PollRoom::new((POLL_BYTES_MAX / nodes).max(NODE_BYTES_MIN));
+        let room = PollBudget::new((POLL_BYTES_MAX / nodes).max(NODE_BYTES_MIN));
         Self { router, dispatcher, worker: WorkerKey::NONE, credits: 0, tasks, held: Vec::new(), room }
     }
 

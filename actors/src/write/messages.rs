@@ -1,10 +1,10 @@
 //! Defines the messages to a partition actor and the handle that sends them.
 
 use crate::env::read_order::LaneTicket;
-use crate::write::commit_queue::Settled;
+use crate::write::admission_queue::QueuePosition;
+use crate::write::commit_queue::CommitOutcome;
 use crate::write::dispatcher::Demand;
 use crate::write::gather::Round;
-use crate::write::line::Place;
 use crate::write::permits::{Permit, Permits};
 use leasehold_backend::{Acknowledged, DueEntry, Loaded, ReadyGroup, StoreResult, Taken, Wanted};
 use leasehold_contract::{Assignment, EngineResult};
@@ -64,14 +64,14 @@ pub struct ClaimRequest {
     pub(crate) horizon: i64,
     /// The most that its executions may demand of the worker.
     pub(crate) allows: Demand,
-    /// Its position in the line of claims that may compete for a quota.
-    pub place: Option<Arc<Place>>,
+    /// Its position in the admission queue of claims that may compete for a quota.
+    pub position: Option<Arc<QueuePosition>>,
     /// Makes a committer wait until this claim has reached its partition.
     pub(crate) round: Option<Round>,
     /// Counts toward the limit on claims in flight, which applies while the store is slow, until it is dropped.
     pub(crate) in_flight: Option<Arc<dyn std::fmt::Debug + Send + Sync>>,
     /// The space left in the response to its poll.
-    pub(crate) room: Option<crate::write::poll_room::PollRoom>,
+    pub(crate) room: Option<crate::write::poll_budget::PollBudget>,
 }
 
 /// A key of a quota policy that has refused a claim.
@@ -116,7 +116,7 @@ pub enum PartitionMsg {
         /// The loaded records and blobs.
         result: StoreResult<Loaded>,
         /// The partition's generation at the time of the request.
-        life: u64,
+        generation: u64,
     },
     /// Ready executions were read before their claims.
     ReadAhead {
@@ -136,7 +136,7 @@ pub enum PartitionMsg {
         /// The executions found.
         result: StoreResult<Vec<Arc<Execution>>>,
         /// The partition's generation at the time of the request.
-        life: u64,
+        generation: u64,
     },
     /// The due window's scan has ended.
     DueScanned {
@@ -145,23 +145,23 @@ pub enum PartitionMsg {
         /// The timers found.
         result: StoreResult<Vec<DueEntry>>,
         /// The partition's generation at the time of the request.
-        life: u64,
+        generation: u64,
     },
     /// Active leases and ready groups were read at the start of a generation.
     Recovered {
         /// The recovered state.
         result: StoreResult<Recovered>,
         /// The partition's generation at the time of the request.
-        life: u64,
+        generation: u64,
     },
     /// A commit has ended.
     Settled {
         /// Its number in this partition.
         commit: u64,
         /// The commit's outcome.
-        settled: Settled,
+        settled: CommitOutcome,
         /// The generation that staged the commit.
-        life: u64,
+        generation: u64,
     },
     /// A page of timers came for the sweep after a step of the clock.
     Swept {
@@ -179,20 +179,20 @@ pub enum PartitionMsg {
         /// The executions of this partition.
         page: Vec<Arc<Execution>>,
         /// The place up to which the page reaches.
-        edge: crate::shared::meters::CensusPlace,
+        edge: crate::shared::meters::CensusCursor,
         /// Is answered when the page is counted.
         port: oneshot::Sender<()>,
     },
     /// Runs the watchdog, which counts stuck executions by reason.
     Stuck(oneshot::Sender<Option<[(&'static str, u64); 4]>>),
     /// Requests what the partition does and waits for.
-    Outlook(oneshot::Sender<Outlook>),
+    Snapshot(oneshot::Sender<PartitionSnapshot>),
     /// A claim's request to a limit has ended.
-    Errand {
+    AdmissionReplied {
         /// Its result.
-        news: Box<crate::write::limits::News>,
+        reply: Box<crate::write::limits::AdmissionReply>,
         /// The partition's generation at the time of the request.
-        life: u64,
+        generation: u64,
     },
     /// A reconciler has ended a turn.
     Reconciled {
@@ -220,7 +220,7 @@ pub enum PartitionMsg {
     /// Reloads the partition, because the stored index was repaired.
     Reload,
     /// Requests the ownership term. The reply channel is dropped if there is none.
-    Tenure(oneshot::Sender<crate::apps::tenure::Tenure>),
+    OwnershipTerm(oneshot::Sender<crate::apps::ownership_term::OwnershipTerm>),
     /// Hand the partition over. The port receives its epoch once all changes are durable.
     Give(oneshot::Sender<u64>),
     /// Panic inside the actor, so that a test sees it recover.
@@ -279,7 +279,7 @@ impl PartitionHandle {
 /// The state of a partition between two messages.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Outlook {
+pub struct PartitionSnapshot {
     /// True while a load, a commit, a delivery or a step of a flow is under way.
     pub is_busy: bool,
     /// Differs after every staged change.

@@ -6,6 +6,8 @@
 //!                        dispatcher┘     └▶ delivery of claimed tasks
 //! ```
 
+mod admission_order;
+pub(crate) mod admission_queue;
 pub(crate) mod commit_queue;
 pub mod committer;
 mod deferred;
@@ -15,13 +17,11 @@ pub(crate) mod failover;
 pub(crate) mod gather;
 pub(crate) mod last_suspension;
 pub(crate) mod limits;
-pub(crate) mod line;
-mod line_order;
 pub(crate) mod messages;
 mod owner_reads;
 pub mod partition;
 pub mod permits;
-mod poll_room;
+mod poll_budget;
 pub mod router;
 pub mod routes;
 pub mod slot;

@@ -48,9 +48,9 @@ struct Inner {
 }
 
 /// Counts a call as in flight until it is dropped. [`Router::drain`] waits for these calls.
-pub(crate) struct UnderWay<'a>(&'a Inner);
+pub(crate) struct InFlightGuard<'a>(&'a Inner);
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         if self.0.under_way.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.0.quiet.notify_waiters();
@@ -101,9 +101,9 @@ impl Router {
         self.inner.env.options.partitions.num_flow_partitions
     }
 
-    pub(crate) fn enter(&self) -> UnderWay<'_> {
+    pub(crate) fn enter(&self) -> InFlightGuard<'_> {
         self.inner.under_way.fetch_add(1, Ordering::AcqRel);
-        UnderWay(&self.inner)
+        InFlightGuard(&self.inner)
     }
 
     pub(crate) fn handle(&self, partition: Partition) -> EngineResult<PartitionHandle> {
@@ -362,7 +362,7 @@ impl Router {
 struct Waiting<'a> {
     op: &'static str,
     reply: oneshot::Receiver<EngineResult<Reply>>,
-    under_way: UnderWay<'a>,
+    under_way: InFlightGuard<'a>,
 }
 
 async fn receive(op: &'static str, reply: oneshot::Receiver<EngineResult<Reply>>) -> EngineResult<Reply> {

@@ -9,7 +9,7 @@ use leasehold_contract::{
 use leasehold_core::access::AUDIT_KEEP_MS;
 use leasehold_core::command::{Operation, StoreApiKey};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_memory::CommitFault;
 
 async fn with_keys(count: u64) -> Fixture {
@@ -33,7 +33,7 @@ fn reads(fixture: &Fixture) -> (u64, u64) {
 #[tokio::test]
 async fn a_node_with_ten_thousand_keys_reads_none_at_its_start_or_while_it_is_idle() {
     let (mut few, mut many) = (with_keys(1).await, with_keys(10_000).await);
-    assert_eq!(many.count_of(Partition::SYSTEM, KeptKind::ApiKey), 10_000);
+    assert_eq!(many.count_of(Partition::SYSTEM, RecordKind::ApiKey), 10_000);
     for fixture in [&mut few, &mut many] {
         fixture.crash().await;
         fixture.pass(120).await;
@@ -104,8 +104,8 @@ async fn old_entries_go_by_themselves_also_after_a_restart() {
         fixture.clock.advance(ms);
         fixture.crash().await;
         fixture.pass(3).await;
-        assert_eq!(fixture.count_of(Partition::SYSTEM, KeptKind::AuditEntry), left);
-        assert_eq!(fixture.count_of(Partition::SYSTEM, KeptKind::Timer), left.min(1));
+        assert_eq!(fixture.count_of(Partition::SYSTEM, RecordKind::AuditEntry), left);
+        assert_eq!(fixture.count_of(Partition::SYSTEM, RecordKind::Timer), left.min(1));
     }
 }
 

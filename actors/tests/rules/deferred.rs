@@ -8,7 +8,7 @@ use leasehold_core::command::{Defer, SetExecutionTag};
 use leasehold_core::ids::{BudgetId, ExecutionId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Budget, LimitId};
-use leasehold_core::record::{AT_ONCE, KeptKind, Record, RecordKey, Storable, StoredCommand, Timer};
+use leasehold_core::record::{AT_ONCE, Record, RecordKey, RecordKind, Storable, StoredCommand, Timer};
 use leasehold_memory::CommitFault;
 
 const BUDGET: BudgetId = BudgetId::from_uuid(uuid::Uuid::nil());
@@ -53,7 +53,7 @@ impl Fixture {
         record.as_execution().unwrap().tags.get("test.label").cloned()
     }
 
-    pub fn count_of(&self, home: Partition, kind: KeptKind) -> usize {
+    pub fn count_of(&self, home: Partition, kind: RecordKind) -> usize {
         self.store.keys(home).0.iter().filter(|key| matches!(key, RecordKey::Named(key) if key.kind == kind)).count()
     }
 }
@@ -75,7 +75,7 @@ async fn a_timer_fires_once_at_its_time_also_after_a_restart() {
     assert_eq!(node.resets(home).await, 3);
     node.crash().await;
     node.pass(2).await;
-    assert_eq!((node.resets(home).await, node.count_of(home, KeptKind::Timer)), (3, 0));
+    assert_eq!((node.resets(home).await, node.count_of(home, RecordKind::Timer)), (3, 0));
 }
 
 #[tokio::test]
@@ -91,7 +91,7 @@ async fn a_timer_takes_effect_once_whatever_becomes_of_its_commit() {
             node.crash().await;
         }
         node.pass(7).await;
-        assert_eq!((node.resets(home).await, node.count_of(home, KeptKind::Timer)), (1, 0), "{fault:?} {crashes}");
+        assert_eq!((node.resets(home).await, node.count_of(home, RecordKind::Timer)), (1, 0), "{fault:?} {crashes}");
     }
 }
 
@@ -113,7 +113,7 @@ async fn a_timer_is_replaced_and_cancelled_by_its_key() {
     node.pass(2).await;
     assert_eq!(node.resets(home).await, 0);
     node.pass(1).await;
-    assert_eq!((node.resets(home).await, node.count_of(home, KeptKind::Timer)), (1, 0));
+    assert_eq!((node.resets(home).await, node.count_of(home, RecordKind::Timer)), (1, 0));
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn far_and_refused_timers_cause_no_further_reads() {
         let before = node.backend.reads();
         node.pass(20).await;
         reads.push(node.backend.reads() - before);
-        assert_eq!(node.count_of(FLOWS, KeptKind::Timer), usize::from(has_timers));
+        assert_eq!(node.count_of(FLOWS, RecordKind::Timer), usize::from(has_timers));
     }
     assert_eq!(reads[0], reads[1]);
 }
@@ -147,7 +147,7 @@ async fn a_timer_that_fails_stays_and_holds_up_no_other() {
     assert!((1..=12).contains(&failed), "it is tried once a second: {failed}");
     node.plan.cure(poisoned);
     node.pass(2).await;
-    assert_eq!((node.label_of(poisoned).await, node.count_of(FLOWS, KeptKind::Timer)), (Some("a".into()), 0));
+    assert_eq!((node.label_of(poisoned).await, node.count_of(FLOWS, RecordKind::Timer)), (Some("a".into()), 0));
 }
 
 #[tokio::test]
@@ -157,7 +157,7 @@ async fn a_timer_for_another_partition_becomes_an_intent() {
     node.defer(Defer::new(Partition::SYSTEM).set(Timer::new(AT_ONCE, b"a", label(id, "a")))).await;
     node.engine.limits_settled().await;
     assert_eq!(node.label_of(id).await.as_deref(), Some("a"));
-    assert_eq!([KeptKind::Timer, KeptKind::Intent].map(|kind| node.count_of(Partition::SYSTEM, kind)), [0, 0]);
+    assert_eq!([RecordKind::Timer, RecordKind::Intent].map(|kind| node.count_of(Partition::SYSTEM, kind)), [0, 0]);
 }
 
 #[tokio::test]
@@ -172,14 +172,14 @@ async fn commands_arrive_in_order_past_refusals_and_outlive_their_node() {
         let commands = [vec![label(id, "first"), nowhere], vec![large; 6], vec![label(id, "last")]].concat();
         node.defer(commands.into_iter().fold(Defer::new(Partition::SYSTEM), Defer::send)).await;
         node.pass(2).await;
-        assert_eq!((node.label_of(id).await, node.count_of(Partition::SYSTEM, KeptKind::Intent)), (None, 3));
+        assert_eq!((node.label_of(id).await, node.count_of(Partition::SYSTEM, RecordKind::Intent)), (None, 3));
         if crashes {
             node.crash().await;
         } else {
             node.engine.router().routes().set(FLOWS, route);
         }
         node.pass(2).await;
-        let found = (node.label_of(id).await, node.count_of(Partition::SYSTEM, KeptKind::Intent));
+        let found = (node.label_of(id).await, node.count_of(Partition::SYSTEM, RecordKind::Intent));
         assert_eq!(found, (Some("last".into()), 0));
     }
 }

@@ -8,7 +8,7 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::Rfc3339;
 use leasehold_memory::{CommitFault, HeartbeatFault, MemoryStore};
@@ -47,7 +47,7 @@ fn children(node: &Fixture) -> usize {
 }
 
 /// Lets the node notice a failover.
-async fn begin_new_life(node: &Fixture) {
+async fn begin_new_incarnation(node: &Fixture) {
     node.plan.next_heartbeat(HeartbeatFault::Lost);
     node.pass(6).await;
 }
@@ -73,7 +73,7 @@ async fn lost_commits_are_listed_with_their_period_for_a_day() {
         node.create().await;
         node.pass(1).await;
     }
-    begin_new_life(&node).await;
+    begin_new_incarnation(&node).await;
     assert_eq!(findings(&node, "commits_lost").await, []);
 
     let task = claim(&node).await;
@@ -83,7 +83,7 @@ async fn lost_commits_are_listed_with_their_period_for_a_day() {
     node.pass(3).await;
     node.create().await;
     restore();
-    begin_new_life(&node).await;
+    begin_new_incarnation(&node).await;
 
     node.crash().await;
     let [from, until] = [48_000, 51_000].map(|ms| Rfc3339(START.plus(ms)));
@@ -107,7 +107,7 @@ async fn children_wait_for_the_senders_replica_also_after_a_takeover() {
 
     node.store.set_lagging(None);
     node.pass(1).await;
-    assert_eq!((children(&node), node.count_of(HOME, KeptKind::Intent)), (CHILDREN, 0));
+    assert_eq!((children(&node), node.count_of(HOME, RecordKind::Intent)), (CHILDREN, 0));
 }
 
 #[tokio::test]
@@ -123,10 +123,10 @@ async fn children_that_the_targets_shard_loses_are_delivered_again() {
 
     fail_over();
     assert!(children(&node) < CHILDREN);
-    begin_new_life(&node).await;
+    begin_new_incarnation(&node).await;
     node.store.set_lagging(None);
     node.pass(1).await;
-    assert_eq!((children(&node), node.count_of(HOME, KeptKind::Intent)), (CHILDREN, 0));
+    assert_eq!((children(&node), node.count_of(HOME, RecordKind::Intent)), (CHILDREN, 0));
 }
 
 #[tokio::test]
@@ -280,7 +280,7 @@ async fn each_loss_has_a_series_of_its_own() {
         let restore = node.store.back_up();
         node.create().await;
         restore();
-        begin_new_life(&node).await;
+        begin_new_incarnation(&node).await;
         node.engine.metrics().await;
         node.pass(70).await;
 

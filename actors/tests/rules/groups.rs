@@ -4,7 +4,7 @@ use crate::fixture::{Fixture, settle};
 use leasehold_backend::prelude::*;
 use leasehold_contract::{Bulk, CancelGroup, CreateExecution, Executions};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_memory::inbox;
 
 const DAY_MS: u64 = 86_400_000;
@@ -25,9 +25,9 @@ async fn cancel(fixture: &Fixture) -> u64 {
 /// Counts the cut-off and the timers in the first partition.
 async fn rows(fixture: &Fixture) -> usize {
     let home = Partition::flow(0);
-    let key = KeptKind::GroupCancel.key(&[root(fixture).namespace.as_str().as_bytes(), b"\0g"]);
+    let key = RecordKind::GroupCancel.key(&[root(fixture).namespace.as_str().as_bytes(), b"\0g"]);
     let records = fixture.backend.load(home, &[key], &[]).await.unwrap().records;
-    let timers = fixture.backend.scan_kept(home, KeptKind::Timer.into(), None, 10).await.unwrap();
+    let timers = fixture.backend.scan_kept(home, RecordKind::Timer.into(), None, 10).await.unwrap();
     records.iter().flatten().count() + timers.len()
 }
 

@@ -12,8 +12,8 @@ use leasehold_core::command::limits::{ApplyEffects, DeleteLimit, TakeKeySlots, T
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::limits::{Effect, Gate, LimitId, Quota, QuotaKey};
-use leasehold_core::record::{Extensions, KeptKind, Kinded, RecordKey};
+use leasehold_core::record::limits::{AdmissionState, Effect, LimitId, Quota, QuotaKey};
+use leasehold_core::record::{Extensions, Kinded, RecordKey, RecordKind};
 use leasehold_core::state::PublicState;
 use leasehold_memory::inbox;
 use serde_json::json;
@@ -84,8 +84,13 @@ pub(crate) fn home(node: &Fixture) -> Partition {
 
 /// Counts the stored quotas, slots, waiters and alarms.
 pub(crate) fn records(node: &Fixture) -> usize {
-    let kinds =
-        [KeptKind::Quota, KeptKind::QuotaSlots, KeptKind::PooledSlots, KeptKind::LimitWaiter, KeptKind::LimitAlarm];
+    let kinds = [
+        RecordKind::Quota,
+        RecordKind::QuotaSlots,
+        RecordKind::PooledSlots,
+        RecordKind::LimitWaiter,
+        RecordKind::LimitAlarm,
+    ];
     let (keys, _) = node.store.keys(home(node));
     keys.iter().filter(|key| matches!(key, RecordKey::Named(key) if kinds.contains(&key.kind))).count()
 }
@@ -157,9 +162,9 @@ async fn a_returned_slot_costs_no_commit_for_the_deletion_of_its_intent() {
         rest(&node).await;
     }
     let parts = node.store.take_commits().into_iter().filter(|part| part.expected.partition == Partition::flow(0));
-    assert_eq!((parts.count(), node.count_of(Partition::flow(0), KeptKind::Intent)), (6, 1));
+    assert_eq!((parts.count(), node.count_of(Partition::flow(0), RecordKind::Intent)), (6, 1));
     node.pass(6).await;
-    assert_eq!(node.count_of(Partition::flow(0), KeptKind::Intent), 0);
+    assert_eq!(node.count_of(Partition::flow(0), RecordKind::Intent), 0);
 }
 
 async fn active(node: &Fixture, key: &str) -> u64 {
@@ -173,7 +178,7 @@ async fn a_pooled_slot_whose_claim_never_came_returns() {
         let mut node = limited(1).await;
         let (execution_id, home) = (submit(&node, "a", 1).await[0], home(&node));
         let key = QuotaKey { policy_id: QUOTA, name: "a".into() };
-        let (id, asks) = (key.id(), vec![(execution_id, Gate::default())]);
+        let (id, asks) = (key.id(), vec![(execution_id, AdmissionState::default())]);
         let takes = vec![TakeSlots { home, id, asks, ranks: None, key: Some(key) }];
         node.engine.router().submit(TakeKeySlots { home, takes }).await.unwrap();
         assert_eq!(active(&node, "a").await, 1);

@@ -9,7 +9,7 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Record, RecordKey};
+use leasehold_core::record::{Record, RecordKey, RecordKind};
 use leasehold_core::state::LaneState;
 use leasehold_memory::CommitFault;
 use std::sync::Arc;
@@ -122,7 +122,7 @@ async fn listed_slots(fixture: &Fixture) -> Vec<u32> {
 }
 
 async fn registrations(fixture: &Fixture) -> Vec<Record> {
-    fixture.store_view().scan_kept(Partition::SYSTEM, KeptKind::Registration.into(), None, 9).await.unwrap()
+    fixture.store_view().scan_kept(Partition::SYSTEM, RecordKind::Registration.into(), None, 9).await.unwrap()
 }
 
 #[tokio::test]

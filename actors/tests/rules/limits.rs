@@ -11,8 +11,8 @@ use leasehold_core::command::{IssueGrantAndClaim, Operation};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{BudgetId, ExecutionId, LaneId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::limits::{Effect, Gate, LimitId};
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::limits::{AdmissionState, Effect, LimitId};
+use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
 
@@ -52,7 +52,8 @@ fn seize(node: &Fixture, execution_id: ExecutionId) -> IssueGrantAndClaim {
 async fn a_slot_whose_claim_never_came_returns_and_its_ticket_is_void() {
     for crashes in [true, false] {
         let (mut node, home, ids) = limited(1).await;
-        let take = TakeSlots { home, id: QUOTA, asks: vec![(ids[0], Gate::default()); 2], ranks: None, key: None };
+        let take =
+            TakeSlots { home, id: QUOTA, asks: vec![(ids[0], AdmissionState::default()); 2], ranks: None, key: None };
         assert_eq!(node.engine.router().submit(take).await.unwrap(), [Ok(Some(1)), Ok(Some(1))]);
         assert_eq!(load(&node).await, [1, 1]);
         let apply = |effect| ApplyEffects { home, effects: vec![effect] };
@@ -80,7 +81,7 @@ async fn one_intent_carries_the_ends_of_a_commit_and_outlives_its_node() {
     futures::future::try_join_all(handles.iter().map(|handle| node.engine.complete(handle, None))).await.unwrap();
     let intents = |node: &Fixture| {
         let (keys, _) = node.store.keys(Partition::flow(0));
-        keys.iter().filter(|key| matches!(key, RecordKey::Named(key) if key.kind == KeptKind::Intent)).count()
+        keys.iter().filter(|key| matches!(key, RecordKey::Named(key) if key.kind == RecordKind::Intent)).count()
     };
     assert_eq!((handles.len(), intents(&node)), (8, 1));
     node.crash().await;

@@ -4,7 +4,7 @@ use crate::fixture::{Fixture, settle};
 use crate::steps::{claim, result, write};
 use leasehold_contract::{Assignment, ChildRequest, EngineResult, EntryKind, JsonText, NewEntry, Streams, Task};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_memory::CommitFault;
 
 const HOME: Partition = Partition::flow(0);
@@ -40,7 +40,7 @@ async fn posts_land_once_whatever_becomes_of_their_commit() {
             node.crash().await;
         }
         node.pass(7).await;
-        let counts = [KeptKind::Intent, KeptKind::StepEntry].map(|kind| node.count_of(HOME, kind));
+        let counts = [RecordKind::Intent, RecordKind::StepEntry].map(|kind| node.count_of(HOME, kind));
         assert_eq!((children(&node), counts), (3, [0, 3]), "{fault:?} {crashes}");
     }
 }

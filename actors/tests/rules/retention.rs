@@ -12,7 +12,7 @@ use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, NodeId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Idempotency, IdempotencyKey, KeptKind, Record, RecordKey};
+use leasehold_core::record::{Idempotency, IdempotencyKey, Record, RecordKey, RecordKind};
 use leasehold_core::retention::DAY_MS;
 use leasehold_memory::{CommitFault, Damage, MemoryStore};
 use std::sync::Arc;
@@ -272,7 +272,7 @@ async fn the_id_of_a_removed_flow_is_a_duplicate_for_the_window_of_a_key() {
         fixture.clock.advance(window_ms - 4000);
         fixture.pass(2).await;
         let kinds = fixture.store.keys(HOME).0.iter().filter_map(|key| Some(key.kept()?.0)).collect::<Vec<_>>();
-        assert!(!kinds.contains(&KeptKind::RemovedFlow) && !kinds.contains(&KeptKind::Reminder), "{kinds:?}");
+        assert!(!kinds.contains(&RecordKind::RemovedFlow) && !kinds.contains(&RecordKind::Reminder), "{kinds:?}");
         assert!(matches!(fixture.engine.submit_flow(spec).await, Ok(SubmitFlowOutcome::Submitted { .. })));
     }
 }

@@ -6,7 +6,7 @@ use leasehold_contract::{
     ResumeSchedule, ScheduleState, ScheduleView, ScheduledExecution,
 };
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_memory::CommitFault;
 
 const HOME: Partition = Partition::flow(0);
@@ -42,7 +42,7 @@ async fn each_time_fires_once_whatever_becomes_of_its_commit_and_its_node() {
         let schedule = shown(&node, "a").await;
         let times: Vec<_> = schedule.runs.iter().rev().map(|run| run.scheduled_at.0.since(START) / 5000).collect();
         assert_eq!(times, (1..=if crashes { 7 } else { 3 }).collect::<Vec<_>>(), "{fault:?} {crashes}");
-        assert_eq!((executions(&node), node.count_of(HOME, KeptKind::Timer)), (times.len(), 1));
+        assert_eq!((executions(&node), node.count_of(HOME, RecordKind::Timer)), (times.len(), 1));
     }
 }
 
@@ -82,7 +82,7 @@ async fn a_declaration_reaches_its_schedules_after_a_crash() {
     node.engine.router().routes().set(HOME, None);
     node.engine.declare_schedules(DeclareSchedules::new("app", vec![every(5, CatchUp::All)])).await.unwrap();
     settle().await;
-    assert_eq!(node.count_of(HOME, KeptKind::Schedule), 0);
+    assert_eq!(node.count_of(HOME, RecordKind::Schedule), 0);
     node.crash().await;
     node.pass(6).await;
     assert_eq!((shown(&node, "app:a").await.state, executions(&node)), (ScheduleState::Active, 1));

@@ -9,7 +9,7 @@ use leasehold_contract::{
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_core::state::PublicState;
 use leasehold_memory::{CallFault, CommitFault};
 use std::sync::Arc;
@@ -123,7 +123,7 @@ async fn retention_removes_entries_parts_and_keys_once_the_unwinding_is_over() {
     node.engine.set_retention(SetRetention { max_age_ms: Some(1000), ..SetRetention::default() }).await.unwrap();
     node.engine.cancel_execution(cancellation(id)).await.unwrap();
     let counts = || {
-        [KeptKind::StepEntry, KeptKind::StepBytes, KeptKind::MessageKey]
+        [RecordKind::StepEntry, RecordKind::StepBytes, RecordKind::MessageKey]
             .map(|kind| stored(&node, |key| key.kept().is_some_and(|(own, _)| own == kind)))
     };
     node.pass(70).await;

@@ -15,7 +15,7 @@ use leasehold_core::command::limits::{ApplyEffects, TakeSlots};
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Timer;
-use leasehold_core::record::limits::{Effect, Gate, LimitId};
+use leasehold_core::record::limits::{AdmissionState, Effect, LimitId};
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -95,7 +95,8 @@ impl<'a> Callers<'a> {
         }
         // Only the upkeep of the quota frees this slot, whose claim never comes.
         let home = LimitId::Quota(QUOTA).home(&node.options.partitions);
-        let take = TakeSlots { home, id: QUOTA, asks: vec![(ids[7], Gate::default())], ranks: None, key: None };
+        let take =
+            TakeSlots { home, id: QUOTA, asks: vec![(ids[7], AdmissionState::default())], ranks: None, key: None };
         self.insist(async || node.engine.router().submit(take.clone()).await).await;
         let doubt = ApplyEffects { home, effects: vec![Effect::Doubt(QUOTA, ids[7])] };
         self.insist(async || node.engine.router().submit(doubt.clone()).await).await;

@@ -8,7 +8,7 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::mailbox::MailboxAddress;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use serde_json::{Value, json};
 
 /// Returns a create in a random partition.
@@ -36,7 +36,7 @@ pub async fn search_all(fixture: &Fixture, mut filter: Value) -> Vec<ExecutionId
 
 pub async fn count_entries(fixture: &Fixture) -> usize {
     let partitions: Vec<_> = fixture.options.partitions.flows().collect();
-    fixture.store_view().scan_kept_many(&partitions, KeptKind::TagEntry.into(), None, 1000).await.unwrap().len()
+    fixture.store_view().scan_kept_many(&partitions, RecordKind::TagEntry.into(), None, 1000).await.unwrap().len()
 }
 
 pub async fn fill(fixture: &Fixture, count: usize, create: impl Fn(usize) -> CreateExecution) {

@@ -7,7 +7,7 @@ use leasehold_contract::{
     ReadQuotaPolicyLimits, ReconcileQuotaCounters, ResumeQuotaPolicy, Stats, StopQuotaPolicy, Task,
 };
 use leasehold_core::command::limits::{AdjustQuota, QuotaChange, RecountTotal, SetTotal};
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_core::record::limits::OwnTerms;
 use serde_json::json;
 
@@ -58,7 +58,7 @@ async fn keys_take_turns_after_priority_and_leave_no_record() {
     assert_eq!(total(&node).await.waiting_keys, 4);
     assert_eq!(order(&node, tasks).await, "aUUabcabaaa");
     node.pass(22).await;
-    assert_eq!((records(&node), node.count_of(home(&node), KeptKind::WaitingKey)), (1, 0));
+    assert_eq!((records(&node), node.count_of(home(&node), RecordKind::WaitingKey)), (1, 0));
 }
 
 #[tokio::test]

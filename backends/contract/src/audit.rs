@@ -8,7 +8,7 @@ pub const AUDIT_PAGE: usize = 128;
 
 /// The cursor of an audit. Each store defines what the fields mean.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuditPlace {
+pub struct AuditCursor {
     /// The number of the pass.
     pub pass: u8,
     /// The number of a partition.
@@ -17,7 +17,7 @@ pub struct AuditPlace {
     pub after: Vec<u8>,
 }
 
-impl AuditPlace {
+impl AuditCursor {
     /// Returns the cursor after `last`, the last row of a full page. Without one, returns the start of the next pass,
     /// or `None` after the final pass.
     pub fn next(&self, last: Option<(Partition, Uuid)>, passes: u8) -> Option<Self> {
@@ -38,7 +38,7 @@ pub struct AuditPage {
     /// The inconsistencies that were found.
     pub flaws: Vec<Flaw>,
     /// The cursor for the next call; `None` when the audit is complete.
-    pub next: Option<AuditPlace>,
+    pub next: Option<AuditCursor>,
 }
 
 /// The kinds of inconsistency.

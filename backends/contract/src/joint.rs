@@ -3,7 +3,7 @@
 use crate::{DueEntry, Loaded, ReadyGroup, StoreResult};
 use async_trait::async_trait;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{BlobKey, Execution, KeptKind, Record, RecordKey};
+use leasehold_core::record::{BlobKey, Execution, Record, RecordKey, RecordKind};
 use std::sync::Arc;
 
 /// Reads the first pages of many partitions at once, for stores where round trips are expensive.
@@ -35,7 +35,7 @@ pub struct HeadLimits {
     /// For timers of executions.
     pub due: usize,
     /// For each requested record kind. Only kinds that support scans are allowed.
-    pub kept: Vec<(KeptKind, usize)>,
+    pub kept: Vec<(RecordKind, usize)>,
 }
 
 /// The first pages of a partition's indexes.

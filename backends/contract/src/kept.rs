@@ -7,7 +7,7 @@
 use crate::{StoreError, StoreResult};
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Record, RecordKey, RecordKind, RecordRange};
 use std::fmt;
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ use std::ops::Range;
 /// # Errors
 ///
 /// [`StoreError::Permanent`] for a record that has columns of its own.
-pub fn kept_name(key: &RecordKey) -> StoreResult<(KeptKind, Vec<u8>)> {
+pub fn kept_name(key: &RecordKey) -> StoreResult<(RecordKind, Vec<u8>)> {
     key.kept().ok_or_else(|| StoreError::permanent(format!("{key:?} is not kept under a name")))
 }
 
@@ -41,7 +41,7 @@ pub fn kept_row(record: &Record) -> StoreResult<(Vec<u8>, Vec<u8>)> {
 ///
 /// [`StoreError::Corrupt`], with the partition and the name, if the bytes do not decode as this kind or the record
 /// belongs under a different name.
-pub fn kept_record(partition: Partition, kind: KeptKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
+pub fn kept_record(partition: Partition, kind: RecordKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
     Record::from_kept(kind, name, bytes).map_err(|error| {
         let place = format!("kept[{}/{}]", partition.number(), Hex(name));
         EngineError::corruption(&place, "record", &error.to_string()).into()
@@ -53,7 +53,7 @@ pub fn kept_record(partition: Partition, kind: KeptKind, name: &[u8], bytes: &[u
 /// # Errors
 ///
 /// [`StoreError::Permanent`] if the kind does not support scans, or the key is outside the range.
-pub fn kept_bounds(range: KeptRange, after: Option<&RecordKey>) -> StoreResult<Range<Vec<u8>>> {
+pub fn kept_bounds(range: RecordRange, after: Option<&RecordKey>) -> StoreResult<Range<Vec<u8>>> {
     if !range.kind.is_listed() {
         return Err(StoreError::permanent(format!("records of the kind {:?} are not listed", range.kind)));
     }
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn a_record_reads_back_under_its_name_and_is_reported_with_any_other() {
         let (name, bytes) = kept_row(&bytes_of_a_signal(1)).unwrap();
-        let read = |name: &[u8], bytes: &[u8]| kept_record(Partition::flow(7), KeptKind::SignalBytes, name, bytes);
+        let read = |name: &[u8], bytes: &[u8]| kept_record(Partition::flow(7), RecordKind::SignalBytes, name, bytes);
         assert_eq!(read(&name, &bytes).unwrap(), bytes_of_a_signal(1));
         let (other, _) = kept_row(&bytes_of_a_signal(255)).unwrap();
         for (name, bytes) in [(&other, &bytes[..]), (&other, &[][..])] {

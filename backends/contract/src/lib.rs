@@ -31,9 +31,9 @@ pub mod log;
 mod membership;
 mod read_gate;
 mod scan;
-mod silence;
 #[doc(hidden)]
 pub mod sql;
+mod stretched_leases;
 #[doc(hidden)]
 pub mod transfer;
 #[doc(hidden)]
@@ -41,7 +41,10 @@ pub mod upgrade;
 #[doc(hidden)]
 pub mod urgency;
 
-pub use audit::{AUDIT_PAGE, AuditPage, AuditPlace, Flaw, FlawKind};
+pub use audit::{AUDIT_PAGE, AuditCursor, AuditPage, Flaw, FlawKind};
+// The released name.
+#[doc(hidden)]
+pub use audit::AuditCursor as AuditPlace;
 pub use batch::{
     Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Prerequisite, Replication, replaces_execution,
 };
@@ -59,14 +62,14 @@ pub use scan::{
     DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, KeyPage, Loaded, LoggedEvent, NodeRow, ReadyGroup,
     StoreIdentity, Taken, key_cursor, newest_place, split_key_cursor,
 };
-pub use silence::Silence;
+pub use stretched_leases::StretchedLeases;
 
 use async_trait::async_trait;
 use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Attempt, BlobKey, Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -253,7 +256,7 @@ pub trait Scans {
     async fn scan_kept(
         &self,
         partition: Partition,
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>>;
@@ -264,7 +267,7 @@ pub trait Scans {
     async fn scan_kept_many(
         &self,
         partitions: &[Partition],
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
@@ -346,8 +349,8 @@ pub trait Lists {
 /// Compares derived data with the records, while commits go on.
 #[async_trait]
 pub trait Audits {
-    /// Checks one page of the store. A full audit starts at the default [`AuditPlace`].
-    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage>;
+    /// Checks one page of the store. A full audit starts at the default [`AuditCursor`].
+    async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage>;
 
     /// Repairs a flaw atomically, if its record has not changed since the audit. Returns true if anything was written.
     ///

@@ -4,7 +4,7 @@
 //! [`prepare`](crate::Lifecycle::prepare), and registers no node except the one that the mark names.
 //! Only stores of format 7 or later are marked, so programs that do not know about marks reject them too.
 
-use crate::upgrade::Turn;
+use crate::upgrade::UpgradeBatch;
 use crate::{Backend, Expected, Obstacle, StoreError, StoreIdentity, StoreResult};
 use async_trait::async_trait;
 use leasehold_core::error::EngineError;
@@ -37,7 +37,12 @@ pub trait Transfer: Backend {
     async fn swap_mark(&self, expected: Option<&Mark>, new: Option<&Mark>) -> StoreResult<bool>;
 
     /// Reads about `limit` kept records of all kinds, listed or not, in any order. A record may come twice.
-    async fn scan_all_kept(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize) -> StoreResult<Turn>;
+    async fn scan_all_kept(
+        &self,
+        partition: Partition,
+        cursor: Option<&[u8]>,
+        limit: usize,
+    ) -> StoreResult<UpgradeBatch>;
 
     /// Gives partitions any epochs, even lower ones, so that commits can append events under their original ids.
     ///

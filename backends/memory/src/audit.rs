@@ -1,7 +1,7 @@
 //! Compares the index entries with the records, one partition at a time.
 
 use crate::backend::MemoryBackend;
-use leasehold_backend::{AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_backend::{AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKey;
@@ -20,7 +20,7 @@ const fn execution_of(key: &RecordKey) -> Option<Uuid> {
 
 #[async_impl]
 impl Audits for MemoryBackend {
-    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+    async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
         self.read(|data| {
             let mut left =
                 data.partitions.iter().filter(|(at, _)| at.holds_executions() && at.number() >= from.partition);
@@ -32,7 +32,7 @@ impl Audits for MemoryBackend {
                 record => (!found.entries.agree(id, record))
                     .then(|| Flaw::of(FlawKind::Misindexed, "entries", (partition, id))),
             };
-            let next = left.next().map(|(at, _)| AuditPlace { partition: at.number(), ..AuditPlace::default() });
+            let next = left.next().map(|(at, _)| AuditCursor { partition: at.number(), ..AuditCursor::default() });
             Ok(AuditPage { checked: ids.len(), flaws: ids.iter().filter_map(flaw).collect(), next })
         })
         .await

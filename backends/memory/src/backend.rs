@@ -15,7 +15,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::fmt;
@@ -397,7 +397,7 @@ impl Scans for MemoryBackend {
     async fn scan_kept_many(
         &self,
         partitions: &[Partition],
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
@@ -415,7 +415,7 @@ impl Scans for MemoryBackend {
     async fn scan_kept(
         &self,
         partition: Partition,
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {

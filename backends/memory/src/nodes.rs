@@ -5,7 +5,7 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Nodes, their leases and their cards.
+/// Nodes, their leases and their node info.
 #[derive(Debug, Default)]
 pub struct Nodes {
     rows: BTreeMap<NodeId, NodeRow>,
@@ -59,7 +59,7 @@ impl Nodes {
         self.rows.get(&node).is_some_and(|row| !row.dead)
     }
 
-    /// Stores the card of a node that is known and not buried.
+    /// Stores the node info of a node that is known and not buried.
     pub fn publish(&mut self, node: NodeId, card: &[u8]) {
         if self.is_alive(node) {
             self.cards.insert(node, card.to_vec());

@@ -14,7 +14,7 @@ use crate::refusal::Cause;
 use crate::session;
 use crate::stats::Counters;
 use crate::timeouts::Timeouts;
-use crate::wire::{Manner, Purpose, Wire, within};
+use crate::wire::{ConnectionSettings, Purpose, Wire, within};
 use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{Clock, Obstacle, StoreError, StoreResult, SystemClock};
 use sqlx::postgres::{PgConnectOptions, PgConnection};
@@ -44,7 +44,7 @@ pub(crate) struct Dialer {
     pub(crate) heartbeats: Heartbeats,
     /// Measures the time for which connections are idle.
     pub(crate) clock: Arc<dyn Clock>,
-    manner: Arc<Manner>,
+    settings: Arc<ConnectionSettings>,
     pooler: AtomicBool,
     /// The host that was used last. It is tried first.
     host: AtomicUsize,
@@ -61,7 +61,7 @@ impl Dialer {
         let pooled_begin = session::pooled_begin(&timeouts);
         Ok(Self {
             pooler: (options.pooler || address.pooler).into(),
-            manner: Arc::new(Manner { purpose, pooled_begin, trip: timeouts.trip(), counters }),
+            settings: Arc::new(ConnectionSettings { purpose, pooled_begin, trip: timeouts.trip(), counters }),
             clock: options.clock.clone().unwrap_or_else(|| Arc::new(SystemClock::default())),
             address,
             timeouts,
@@ -131,7 +131,7 @@ impl Dialer {
             let (cause, text) = match self.probe(&login).await {
                 Ok(probed) if !probed.standby && !probed.read_only => return Ok(self.adopt(host, probed)),
                 // Another read-only host may be a former primary with old data.
-                Ok(probed) if !probed.standby && host == last || self.manner.purpose == Purpose::Inspect => {
+                Ok(probed) if !probed.standby && host == last || self.settings.purpose == Purpose::Inspect => {
                     readable.get_or_insert((host, probed));
                     continue;
                 }
@@ -150,10 +150,10 @@ impl Dialer {
         loop {
             let pooler = self.has_pooler();
             let options = session::at_connect(login.clone(), &self.timeouts, pooler);
-            Counters::add(&self.manner.counters.connects, 1);
+            Counters::add(&self.settings.counters.connects, 1);
             match within(self.heartbeats.login_time(self.timeouts.connect), options.connect()).await.map_err(sorted) {
                 Ok(mut connection) => {
-                    let rows = within(self.manner.trip, connection.fetch_all(sqlx::raw_sql(PROBE))).await;
+                    let rows = within(self.settings.trip, connection.fetch_all(sqlx::raw_sql(PROBE))).await;
                     let rows = rows.map_err(|error| match &error {
                         sqlx::Error::Io(cause) if cause.kind() == ErrorKind::TimedOut => (Cause::Queued, error),
                         _ => sorted(error),
@@ -176,7 +176,7 @@ impl Dialer {
         if self.started.swap(probed.started, SeqCst) != probed.started {
             self.retire_all();
         }
-        Wire::over(probed.connection, Arc::clone(&self.manner), probed.pooler, self.generation())
+        Wire::over(probed.connection, Arc::clone(&self.settings), probed.pooler, self.generation())
     }
 
     fn failure(&self, failures: Vec<(Cause, String)>) -> StoreError {

@@ -1,8 +1,8 @@
 //! Renews and ends a node's lease.
 //!
 //! A heartbeat has its own table and its own connection, and does not wait for the disk. Slow commits therefore
-//! cannot end a node's life. A server that crashes may forget a heartbeat. The lease then ends earlier in the store
-//! than the node counts, until the next heartbeat renews it or finds it lapsed. Epochs fence commits meanwhile.
+//! cannot end a node's incarnation. A server that crashes may forget a heartbeat. The lease then ends earlier in the
+//! store than the node counts, until the next heartbeat renews it or finds it lapsed. Epochs fence commits meanwhile.
 //!
 //! The first heartbeat opens the connection, so the runtime that sends heartbeats also drives it. While its login
 //! fails or is slow, heartbeats borrow the connection over which the node has registered.
@@ -121,7 +121,7 @@ async fn renew(
     let rows = store.write_again(pool, statement, binds).await?;
     let Some(row) = rows.first() else { return Ok(None) };
     let column = Column::of(row, "leases", &node);
-    if store.place().is_lost(node, column.int(1, "started")?) {
+    if store.restart_detector().is_lost(node, column.int(1, "started")?) {
         tracing::warn!(%node, "the store may have less than it had; the node begins anew");
         bury(store, pool, node, true).await?;
         return Ok(None);

@@ -14,7 +14,7 @@
 //! | call | round trips |
 //! |---|---|
 //! | `commit` | 1; one more after each takeover, and two more where that comes at the same moment |
-//! | heartbeats, `bury_node`, `now`, `ping`, cards, settings, `roster`, `owners` | 1 |
+//! | heartbeats, `bury_node`, `now`, `ping`, node info, settings, `roster`, `owners` | 1 |
 //! | `register_node` | 2 |
 //! | `take_partitions`, `take_given` | 2 |
 //! | every load, scan and list, also of many partitions | 1 |
@@ -56,11 +56,11 @@ mod membership;
 mod open;
 mod options;
 mod ownership;
-mod place;
 mod pool;
 mod prepare;
 mod read;
 mod refusal;
+mod restart_detector;
 mod restore;
 mod row;
 mod schema;
@@ -90,8 +90,8 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use open::Pools;
-use place::Place;
 use pool::{Pool, Transaction};
+use restart_detector::RestartDetector;
 use row::Row;
 use stats::{Counters, Recorder};
 use std::sync::Arc;
@@ -100,7 +100,7 @@ use std::time::Duration;
 use texts::Texts;
 use tokio::sync::RwLock;
 use wire::Purpose;
-use write::{Packs, Shapes, Standings};
+use write::{OwnershipCache, Packs, Shapes};
 
 /// Bounds the wait for the heartbeats' connection to close.
 const GOODBYE: Duration = Duration::from_millis(100);
@@ -115,8 +115,8 @@ pub struct PostgresBackend {
     exclusive: bool,
     /// The last write found no room.
     full: AtomicBool,
-    place: Place,
-    standings: Arc<Standings>,
+    restart_detector: RestartDetector,
+    ownership_cache: Arc<OwnershipCache>,
     has_heads: AtomicBool,
     packs: Arc<Packs>,
     shapes: Shapes,
@@ -160,8 +160,8 @@ impl PostgresBackend {
             recorder: Recorder::default(),
             exclusive: options.exclusive,
             full: false.into(),
-            place: Place::default(),
-            standings: Arc::default(),
+            restart_detector: RestartDetector::default(),
+            ownership_cache: Arc::default(),
             shapes: Shapes::default(),
             has_heads: false.into(),
             packs: Arc::default(),
@@ -196,12 +196,12 @@ impl PostgresBackend {
         &self.counters
     }
 
-    fn place(&self) -> &Place {
-        &self.place
+    fn restart_detector(&self) -> &RestartDetector {
+        &self.restart_detector
     }
 
-    fn standings(&self) -> &Standings {
-        &self.standings
+    fn ownership_cache(&self) -> &OwnershipCache {
+        &self.ownership_cache
     }
 
     /// The time to go by, where it is not the server's.

@@ -11,7 +11,7 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 
-/// Stores a card. It locks the row of the lease, so like a heartbeat it does not wait for the disk.
+/// Stores node info. It locks the row of the lease, so like a heartbeat it does not wait for the disk.
 const PUBLISH: &str =
     "UPDATE @leases SET card = ? WHERE node = ? RETURNING set_config('synchronous_commit', 'off', true)";
 
@@ -102,7 +102,7 @@ impl Membership for PostgresBackend {
     }
 }
 
-/// Decodes the rows of a roster. Only the first holds the wishes.
+/// Decodes the rows of a roster. Only the first holds the placement overrides.
 fn roster(now: TimestampMs, rows: &[Row]) -> StoreResult<Roster> {
     let mut roster = Roster { now, ..Roster::default() };
     for row in rows {

@@ -4,7 +4,7 @@ use crate::dialer::Dialer;
 use crate::options::PostgresOptions;
 use crate::pool::Pool;
 use crate::stats::Counters;
-use crate::watch::{Ear, Watch};
+use crate::watch::{ListenerContext, Watch};
 use crate::wire::Purpose;
 use leasehold_backend::{StoreResult, SystemClock};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub(crate) async fn open(options: &PostgresOptions, purpose: Purpose, counters: 
     let pool = |name, size| Pool::new(name, size, Arc::clone(&dialer));
     let commits = pool("commits", 1);
     commits.put_back(dialer.connect().await?);
-    let ear = (options.listen && !dialer.has_pooler()).then(|| Ear {
+    let context = (options.listen && !dialer.has_pooler()).then(|| ListenerContext {
         dialer: Arc::clone(&dialer),
         channel: options.schema.clone(),
         connect: dialer.timeouts.connect,
@@ -43,7 +43,7 @@ pub(crate) async fn open(options: &PostgresOptions, purpose: Purpose, counters: 
         ownership: pool("ownership", 1),
         heartbeats: Arc::new(pool("heartbeats", 1)),
         readers: Arc::new(pool("reads", options.readers)),
-        watch: Watch::new(ear),
+        watch: Watch::new(context),
         dialer,
     })
 }

@@ -76,7 +76,7 @@ impl Ownership for PostgresBackend {
         // one, which will show.
         let started = self.own_again(STARTED, Binds::default).await?;
         let started = started.first().map(|row| Column::of(row, "server", &"started").int(0, "started")).transpose()?;
-        self.place().begin(started);
+        self.restart_detector().begin(started);
         let rows = self.own_again(REGISTER, || {
             let mut binds = Binds::default();
             binds.maybe_int(self.given_time());

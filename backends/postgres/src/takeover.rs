@@ -96,7 +96,7 @@ impl Taker {
         let transaction = store.ownership_transaction().await?;
         // It waits for the commit of each committer in turn. With the limits of one it would never end on a slow server.
         let rows = transaction.commit_with(&store.texts().qualified(&text), COMMITTERS as u32).await;
-        store.standings().forget();
+        store.ownership_cache().forget();
         // The row of the lock has no columns.
         rows?.iter().filter(|row| !row.0.is_empty()).map(taken).collect()
     }

@@ -7,7 +7,7 @@ use crate::write::number;
 use crate::{PostgresBackend, prepare};
 use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
-use leasehold_backend::upgrade::Turn;
+use leasehold_backend::upgrade::UpgradeBatch;
 use leasehold_backend::{Expected, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -67,7 +67,12 @@ impl Transfer for PostgresBackend {
         transaction.commit().await.map(|()| true)
     }
 
-    async fn scan_all_kept(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize) -> StoreResult<Turn> {
+    async fn scan_all_kept(
+        &self,
+        partition: Partition,
+        cursor: Option<&[u8]>,
+        limit: usize,
+    ) -> StoreResult<UpgradeBatch> {
         let rows = self.read(ALL_KEPT, || {
             let mut binds = Binds::default();
             binds.partition(partition);
@@ -94,7 +99,7 @@ impl Transfer for PostgresBackend {
         });
 
         let updated = update.await;
-        self.standings().forget();
+        self.ownership_cache().forget();
         updated.map(drop)
     }
 

@@ -5,7 +5,7 @@ use crate::pool::Transaction;
 use crate::schema::{MIGRATIONS, UNCONVERTED, WITH_LEASES, shutting_out};
 use crate::{PostgresBackend, inspect, ownership, prepare};
 use leasehold_backend::sql::Column;
-use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
+use leasehold_backend::upgrade::{Move, TURN_RECORDS, Upgrade, UpgradeBatch};
 use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_macros::async_impl;
@@ -59,7 +59,7 @@ impl Upgrade for PostgresBackend {
         partition: Partition,
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
-    ) -> StoreResult<Turn> {
+    ) -> StoreResult<UpgradeBatch> {
         let rows = self
             .read(OLD, || {
                 let mut binds = Binds::default();
@@ -74,7 +74,7 @@ impl Upgrade for PostgresBackend {
             let column = Column::of(row, "kept", &partition);
             Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))
         });
-        rows.collect::<StoreResult<_>>().map(Turn::ordered)
+        rows.collect::<StoreResult<_>>().map(UpgradeBatch::ordered)
     }
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {

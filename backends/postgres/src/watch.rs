@@ -50,7 +50,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const PROBE_EVERY: Duration = Duration::from_secs(20);
 
 /// The settings and shared state of a listener.
-pub(crate) struct Ear {
+pub(crate) struct ListenerContext {
     pub(crate) dialer: Arc<Dialer>,
     /// The notification channel, named after the store's schema.
     pub(crate) channel: String,
@@ -85,10 +85,10 @@ struct Shared {
 }
 
 impl Watch {
-    /// Without an ear nothing is heard and nothing is told.
-    pub(crate) fn new(ear: Option<Ear>) -> Self {
+    /// Without a context nothing is heard and nothing is told.
+    pub(crate) fn new(context: Option<ListenerContext>) -> Self {
         let shared = Arc::<Shared>::default();
-        let task = ear.map(|ear| tokio::spawn(keep_listening(ear, Arc::clone(&shared))).abort_handle());
+        let task = context.map(|context| tokio::spawn(keep_listening(context, Arc::clone(&shared))).abort_handle());
         Self { shared, task }
     }
 
@@ -123,18 +123,18 @@ impl Drop for Watch {
     }
 }
 
-async fn keep_listening(ear: Ear, shared: Arc<Shared>) {
+async fn keep_listening(context: ListenerContext, shared: Arc<Shared>) {
     shared.wanted.notified().await;
     let mut pause = BACKOFF;
-    while !ear.dialer.has_pooler() {
+    while !context.dialer.has_pooler() {
         let mut stood = false;
-        let Err(error) = listen(&ear, &shared, &mut stood).await;
+        let Err(error) = listen(&context, &shared, &mut stood).await;
         if stood {
             tracing::warn!(%error, "the connection that listens was lost");
             pause = BACKOFF;
         } else {
             tracing::debug!(%error, ?pause, "nobody listens for word from outside writers; trying again");
-            ear.clock.sleep(pause).await;
+            context.clock.sleep(pause).await;
             pause = (pause * 2).min(BACKOFF_MAX);
         }
     }
@@ -155,28 +155,32 @@ enum Next {
 }
 
 /// Listens for as long as the connection stands.
-async fn listen(ear: &Ear, shared: &Shared, stood: &mut bool) -> Result<std::convert::Infallible, sqlx::Error> {
-    let options = ear.dialer.session_options().await;
+async fn listen(
+    context: &ListenerContext,
+    shared: &Shared,
+    stood: &mut bool,
+) -> Result<std::convert::Infallible, sqlx::Error> {
+    let options = context.dialer.session_options().await;
     let options = options.map_err(|obstacle| sqlx::Error::Configuration(obstacle.to_string().into()))?;
     // One of its own each time: what is left of a connection that hangs must
     // not keep the next one waiting.
     let pool = PgPoolOptions::new().max_connections(1).max_lifetime(None).idle_timeout(None);
-    let pool = pool.acquire_timeout(ear.connect).connect_lazy_with(options);
-    Counters::add(&ear.counters.connects, 1);
-    let mut listener = within(ear.connect, PgListener::connect_with(&pool)).await?;
+    let pool = pool.acquire_timeout(context.connect).connect_lazy_with(options);
+    Counters::add(&context.counters.connects, 1);
+    let mut listener = within(context.connect, PgListener::connect_with(&pool)).await?;
     listener.eager_reconnect(false);
     let own_pid = sqlx::query_scalar::<_, i32>("SELECT pg_backend_pid()").fetch_one(&mut listener);
-    let own_pid = within(ear.trip, own_pid).await?.cast_unsigned();
-    within(ear.trip, listener.listen(&ear.channel)).await?;
+    let own_pid = within(context.trip, own_pid).await?.cast_unsigned();
+    within(context.trip, listener.listen(&context.channel)).await?;
     *stood = true;
     shared.hinter.hint();
-    let mut rested = ear.clock.monotonic();
+    let mut rested = context.clock.monotonic();
     loop {
         let next = tokio::select! {
             heard = tokio::time::timeout(PROBE_EVERY, listener.try_recv()) => {
                 heard.map_or(Next::Silence, |heard| Next::Heard(heard.map(|word| word.map(|word| word.process_id()))))
             }
-            () = told(ear, shared, rested) => Next::News,
+            () = told(context, shared, rested) => Next::News,
         };
         let text = match next {
             Next::Heard(Ok(Some(pid))) => {
@@ -189,17 +193,17 @@ async fn listen(ear: &Ear, shared: &Shared, stood: &mut bool) -> Result<std::con
             Next::Heard(Err(error)) => return Err(error),
             Next::Silence if shared.is_covered.load(Relaxed) && !shared.was_needed.swap(false, Relaxed) => continue,
             Next::Silence => "SELECT 1".to_owned(),
-            Next::News => notify(&ear.channel),
+            Next::News => notify(&context.channel),
         };
-        Counters::add(&ear.counters.statements, 1);
-        Counters::add(&ear.counters.round_trips, 1);
-        within(ear.trip, listener.execute(AssertSqlSafe(text))).await?;
-        rested = ear.clock.monotonic() + REST;
+        Counters::add(&context.counters.statements, 1);
+        Counters::add(&context.counters.round_trips, 1);
+        within(context.trip, listener.execute(AssertSqlSafe(text))).await?;
+        rested = context.clock.monotonic() + REST;
     }
 }
 
 /// Ends when something is to be told, and not before the rest is over.
-async fn told(ear: &Ear, shared: &Shared, rested: Duration) {
-    ear.clock.sleep_until(rested).await;
+async fn told(context: &ListenerContext, shared: &Shared, rested: Duration) {
+    context.clock.sleep_until(rested).await;
     shared.news.notified().await;
 }

@@ -33,7 +33,7 @@ pub(crate) enum Purpose {
 
 /// The settings and state that all connections of a store share.
 #[derive(Debug)]
-pub(crate) struct Manner {
+pub(crate) struct ConnectionSettings {
     pub(crate) purpose: Purpose,
     /// Opens a transaction behind a pooler.
     pub(crate) pooled_begin: String,
@@ -45,7 +45,7 @@ pub(crate) struct Manner {
 /// A connection.
 pub(crate) struct Wire {
     connection: PgConnection,
-    manner: Arc<Manner>,
+    settings: Arc<ConnectionSettings>,
     /// True if a pooler stands before the server.
     pub(crate) pooler: bool,
     /// The dialer's generation when the connection was made.
@@ -60,10 +60,15 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    pub(crate) fn over(connection: PgConnection, manner: Arc<Manner>, pooler: bool, generation: u64) -> Self {
+    pub(crate) fn over(
+        connection: PgConnection,
+        settings: Arc<ConnectionSettings>,
+        pooler: bool,
+        generation: u64,
+    ) -> Self {
         Self {
             connection,
-            manner,
+            settings,
             pooler,
             generation,
             idle_since: Duration::ZERO,
@@ -88,9 +93,9 @@ impl Wire {
     /// Opens a transaction.
     pub(crate) async fn begin(&mut self) -> Result<(), Failed> {
         self.phase = Phase::Within;
-        let manner = Arc::clone(&self.manner);
-        let rows = self.send_plain(if self.pooler { &manner.pooled_begin } else { "BEGIN" }).await?;
-        if !rows.is_empty() && manner.purpose == Purpose::Serve {
+        let settings = Arc::clone(&self.settings);
+        let rows = self.send_plain(if self.pooler { &settings.pooled_begin } else { "BEGIN" }).await?;
+        if !rows.is_empty() && settings.purpose == Purpose::Serve {
             return Err(self.failed(std::io::Error::other(STANDBY).into()));
         }
         Ok(())
@@ -118,8 +123,8 @@ impl Wire {
     }
 
     async fn send(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<Row>, Failed> {
-        let manner = Arc::clone(&self.manner);
-        let counters = &manner.counters;
+        let settings = Arc::clone(&self.settings);
+        let counters = &settings.counters;
         Counters::add(&counters.bytes_bound, binds.bytes_bound());
         let args = binds.finish().map_err(Failed::before)?;
         let is_new = self.pooler || self.prepared.insert(text.as_ptr() as usize);
@@ -141,16 +146,16 @@ impl Wire {
             }
             Ok(rows)
         };
-        let answer = within(manner.trip, answer).await;
+        let answer = within(settings.trip, answer).await;
         drop(stream);
         answer.map_err(|source| self.failed(source))
     }
 
     async fn send_plain(&mut self, text: &str) -> Result<Vec<Row>, Failed> {
-        Counters::add(&self.manner.counters.statements, statements_of(text));
-        Counters::add(&self.manner.counters.round_trips, 1);
+        Counters::add(&self.settings.counters.statements, statements_of(text));
+        Counters::add(&self.settings.counters.round_trips, 1);
         let query = sqlx::raw_sql(AssertSqlSafe(text));
-        let answer = within(self.manner.trip + self.extra_time, self.connection.fetch_all(query)).await;
+        let answer = within(self.settings.trip + self.extra_time, self.connection.fetch_all(query)).await;
         let rows = answer.map_err(|source| self.failed(source))?;
         Ok(rows.into_iter().map(Row).collect())
     }
@@ -161,7 +166,7 @@ impl Wire {
 
     /// Says goodbye to the server.
     pub(crate) async fn close(self) {
-        let closed = within(self.manner.trip, sqlx::Connection::close(self.connection)).await;
+        let closed = within(self.settings.trip, sqlx::Connection::close(self.connection)).await;
         if let Err(error) = closed {
             tracing::debug!(%error, "closing a connection failed");
         }

@@ -8,8 +8,8 @@ use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::keyspace::{self, Keyspace};
 use crate::options::Durability;
 use crate::server::Server;
-use crate::values::{self, Place};
-use crate::wire::{Call, How, Lane, Primary, Role, error_of};
+use crate::values::{self, Origin};
+use crate::wire::{Call, Channel, How, Primary, Role, error_of};
 use crate::{RedisBackend, RedisOptions, library, nodes, server};
 use leasehold_backend::transfer::{Mark, Transfer as _};
 use leasehold_backend::upgrade::{FORMAT_BEFORE_SWITCH, Remaining};
@@ -94,15 +94,15 @@ impl Contents {
     /// Why the engine must not run on it with these partition counts, if it
     /// must not.
     pub fn obstacle(&self, prefix: &str, config: &PartitionConfig) -> Option<Obstacle> {
-        let place = format!("The store under `{prefix}:`");
+        let origin = format!("The store under `{prefix}:`");
         match self {
             Self::Foreign(why) => Some(Obstacle::new(
                 format!("The keys that begin with `{prefix}:` belong to another program ({why})"),
                 "Give the engine a prefix of its own, in the store's option `prefix`",
             )),
-            Self::Newer(version) => Some(Obstacle::newer_schema(place, *version, SCHEMA_VERSION)),
+            Self::Newer(version) => Some(Obstacle::newer_schema(origin, *version, SCHEMA_VERSION)),
             Self::Store { partitions, .. } if partitions != config => {
-                Some(Obstacle::other_partitions(place, *partitions, *config, "prefix"))
+                Some(Obstacle::other_partitions(origin, *partitions, *config, "prefix"))
             }
             Self::Empty | Self::Store { .. } => None,
         }
@@ -238,7 +238,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
 pub(crate) async fn functions(primary: &Primary) -> StoreResult<Functions> {
     let pattern = format!("{}*", library::STEM);
     let list = redis::cmd("FUNCTION").arg("LIST").arg("LIBRARYNAME").arg(pattern).arg("WITHCODE").clone();
-    let answers = primary.send(Lane::Ownership, [&list]).await.map_err(|cut| server::of_cut(&cut))?;
+    let answers = primary.send(Channel::Ownership, [&list]).await.map_err(|cut| server::of_cut(&cut))?;
     if let Some(error) = answers.iter().find_map(error_of) {
         return Err(server::refusal(&primary.address, error));
     }
@@ -296,27 +296,27 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
         Err(StoreError::Corrupt(error)) => return Ok(Contents::Foreign(error.to_string())),
         Err(other) => return Err(other),
     };
-    let place = Place::new("meta", &store.options.prefix);
+    let origin = Origin::new("meta", &store.options.prefix);
     let [values, exists] =
-        <[Value; 2]>::try_from(values).map_err(|values| place.corrupt("meta", format!("{} answers", values.len())))?;
-    let [schema, store_id, flow, budget, quota, oldest] = <[Value; 6]>::try_from(place.list(values)?)
-        .map_err(|values| place.corrupt("meta", format!("{} fields", values.len())))?;
-    let Some(version) = place.maybe_number::<u32>("schema", &schema)? else {
-        return Ok(match place.int(&exists)? {
+        <[Value; 2]>::try_from(values).map_err(|values| origin.corrupt("meta", format!("{} answers", values.len())))?;
+    let [schema, store_id, flow, budget, quota, oldest] = <[Value; 6]>::try_from(origin.list(values)?)
+        .map_err(|values| origin.corrupt("meta", format!("{} fields", values.len())))?;
+    let Some(version) = origin.maybe_number::<u32>("schema", &schema)? else {
+        return Ok(match origin.int(&exists)? {
             0 => Contents::Empty,
             _ => Contents::Foreign(format!("{} is no description of a store", String::from_utf8_lossy(&key))),
         });
     };
-    if version > SCHEMA_VERSION && place.maybe_number(OLDEST_PROGRAM, &oldest)?.unwrap_or(version) > SCHEMA_VERSION {
+    if version > SCHEMA_VERSION && origin.maybe_number(OLDEST_PROGRAM, &oldest)?.unwrap_or(version) > SCHEMA_VERSION {
         return Ok(Contents::Newer(version));
     }
     let count =
-        |field, value| place.maybe_number::<u16>(field, value)?.ok_or_else(|| place.corrupt(field, "it is missing"));
+        |field, value| origin.maybe_number::<u16>(field, value)?.ok_or_else(|| origin.corrupt(field, "it is missing"));
     Ok(Contents::Store {
         version,
-        store_id: place
+        store_id: origin
             .maybe_number::<Uuid>("store_id", &store_id)?
-            .ok_or_else(|| place.corrupt("store_id", "it is missing"))?,
+            .ok_or_else(|| origin.corrupt("store_id", "it is missing"))?,
         partitions: PartitionConfig {
             num_flow_partitions: count("flow_partitions", &flow)?,
             num_budget_partitions: count("budget_partitions", &budget)?,
@@ -346,7 +346,7 @@ async fn stray(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Op
     let answers = store.wire.calls(&How::READ, calls.collect()).await;
     for ((_, names), answer) in places.iter().zip(answers) {
         for (name, found) in names.iter().zip(answer.read()?) {
-            if Place::new("key", &store.options.prefix).int(&found)? != 0 {
+            if Origin::new("key", &store.options.prefix).int(&found)? != 0 {
                 return Ok(Some(String::from_utf8_lossy(name).into_owned()));
             }
         }

@@ -12,7 +12,7 @@ use leasehold_core::event::EventId;
 use leasehold_core::ids::LaneId;
 use leasehold_core::index::{self, Queue};
 use leasehold_core::partition::{Partition, PartitionFamily};
-use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, Execution, IdempotencyKey, KeptKind, RecordKey};
+use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, Execution, IdempotencyKey, RecordKey, RecordKind};
 use leasehold_core::time::TimestampMs;
 use uuid::Uuid;
 
@@ -124,7 +124,7 @@ impl Keys {
         format!("{}:{{s}}:leases7", self.prefix).into_bytes()
     }
 
-    /// Returns the key of the nodes' cards.
+    /// Returns the key of the nodes' info.
     pub(crate) fn cards(&self) -> Vec<u8> {
         format!("{}:{{s}}:cards", self.prefix).into_bytes()
     }
@@ -395,7 +395,7 @@ pub(crate) fn idempotency_field(key: &IdempotencyKey) -> Vec<u8> {
 
 /// The kind of a kept record, and its name, which is its field and, where the
 /// kind is listed, its member. A name may end in text of any length.
-pub(crate) fn kept(key: &RecordKey) -> StoreResult<(KeptKind, Vec<u8>)> {
+pub(crate) fn kept(key: &RecordKey) -> StoreResult<(RecordKind, Vec<u8>)> {
     key.kept().ok_or_else(|| StoreError::permanent(format!("{key:?} has no name to be kept under")))
 }
 

@@ -8,8 +8,8 @@
 use crate::RedisBackend;
 use crate::keys::{Keys, Kind};
 use crate::server::{self, Server};
-use crate::values::{self, Place};
-use crate::wire::{Lane, Primary, error_of};
+use crate::values::{self, Origin};
+use crate::wire::{Channel, Primary, error_of};
 use leasehold_backend::StoreResult;
 use redis::{Cmd, Value};
 use std::collections::{BTreeMap, HashSet};
@@ -184,12 +184,12 @@ impl Walk {
         let mut cursor = "0".to_owned();
         for _ in 0..STEPS_MAX {
             let scan = redis::cmd("SCAN").arg(&cursor).arg("MATCH").arg(&pattern).arg("COUNT").arg(STEP_KEYS).clone();
-            let place = Place::new("SCAN", &primary.address);
-            let page = place.list(sent(primary, &[scan]).await?.pop().unwrap_or(Value::Nil))?;
+            let origin = Origin::new("SCAN", &primary.address);
+            let page = origin.list(sent(primary, &[scan]).await?.pop().unwrap_or(Value::Nil))?;
             let [next, keys] = <[Value; 2]>::try_from(page)
-                .map_err(|page| place.corrupt("answer", format!("{} parts", page.len())))?;
-            self.see(primary, prefix, place.bytes_list(keys)?).await?;
-            cursor = values::text(&next).ok_or_else(|| place.unexpected(&next))?;
+                .map_err(|page| origin.corrupt("answer", format!("{} parts", page.len())))?;
+            self.see(primary, prefix, origin.bytes_list(keys)?).await?;
+            cursor = values::text(&next).ok_or_else(|| origin.unexpected(&next))?;
             if cursor == "0" {
                 return Ok(());
             }
@@ -232,7 +232,7 @@ impl Walk {
         let usage =
             |(_, key): &(Name, Vec<u8>)| redis::cmd("MEMORY").arg("USAGE").arg(key).arg("SAMPLES").arg(SAMPLES).clone();
         let commands: Vec<Cmd> = keys.iter().map(usage).collect();
-        let sizes = primary.send(Lane::Reads, &commands).await.map_err(|cut| server::of_cut(&cut))?;
+        let sizes = primary.send(Channel::Reads, &commands).await.map_err(|cut| server::of_cut(&cut))?;
         for ((_, key), size) in keys.iter().zip(sizes) {
             if let Value::Int(bytes) = size
                 && self.largest.as_ref().is_none_or(|(_, most)| bytes.unsigned_abs() > *most)
@@ -254,7 +254,7 @@ impl Walk {
 /// Sends commands that only read; an answer that is an error is left to the
 /// caller only where it tells the type of a key.
 async fn sent(primary: &Primary, commands: &[Cmd]) -> StoreResult<Vec<Value>> {
-    let answers = primary.send(Lane::Reads, commands).await.map_err(|cut| server::of_cut(&cut))?;
+    let answers = primary.send(Channel::Reads, commands).await.map_err(|cut| server::of_cut(&cut))?;
     let refused = answers.iter().filter_map(error_of).find(|error| error.code() != "WRONGTYPE");
     match refused {
         Some(error) => Err(server::refusal(&primary.address, error)),

@@ -8,7 +8,7 @@
 
 use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
-use crate::wire::{Call, How, Lane, Wait};
+use crate::wire::{Call, Channel, How, Wait};
 use crate::{RedisBackend, memory};
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
@@ -59,7 +59,7 @@ async fn within(store: &RedisBackend, lease: Duration, command: Cmd, wait: Optio
     let must_be_durable = wait.is_some();
     let first = async {
         let wire = Arc::clone(&store.wire);
-        let how = How { lane: Lane::Heartbeats, repeatable: true, wait };
+        let how = How { channel: Channel::Heartbeats, repeatable: true, wait };
         let answer = tokio::spawn(async move { wire.call(&how, call).await }).await;
         answer.map_err(|error| StoreError::unknown(error.to_string()))?.write()
     };

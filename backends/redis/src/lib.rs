@@ -42,7 +42,7 @@
 //!
 //! A server that was started again, or one that took the place of another,
 //! may have less than what was written. The next heartbeat then ends the
-//! node's life, and the next life reads everything afresh.
+//! node's incarnation, and the next incarnation reads everything afresh.
 //!
 //! When memory is full, change sets that add executions, payloads or flows are
 //! refused; all others go through a function that the server runs all the
@@ -88,7 +88,7 @@ use leasehold_macros::async_impl;
 use memory::Memory;
 use stats::Counters;
 use std::sync::{Arc, PoisonError, RwLock};
-use wire::{Call, How, Role, Runs, Surveyor, Timeouts, Wait, Wire, WireTimeouts};
+use wire::{Call, How, Role, Runs, Timeouts, TopologyBuilder, Wait, Wire, WireTimeouts};
 
 /// A store in Valkey or Redis.
 pub struct RedisBackend {
@@ -136,7 +136,7 @@ impl RedisBackend {
         }
         let reads = Timeouts { connect: options.connect_timeout, response: options.response_timeout };
         let writes = Timeouts { response: options.response_timeout + options.durability_timeout, ..reads };
-        let surveyor = Surveyor {
+        let topology_builder = TopologyBuilder {
             address: Address::parse(&options.urls)?,
             role,
             readers: options.readers,
@@ -145,7 +145,7 @@ impl RedisBackend {
             runs: Arc::<Runs>::default(),
             heartbeats: Arc::default(),
         };
-        let wire = Arc::new(Wire::new(surveyor));
+        let wire = Arc::new(Wire::new(topology_builder));
         wire.discover().await.map_err(|cut| server::of_cut(&cut))?;
         Ok(Self {
             keys: Keys::new(&options.prefix),

@@ -33,7 +33,7 @@ pub(crate) enum Function {
     Roster,
     /// Renews a lease and reads the roster.
     HeartbeatMember,
-    /// Stores a node's card.
+    /// Stores a node's info.
     PublishCard,
     /// Replaces a setting.
     SwapSetting,

@@ -2,7 +2,7 @@
 
 use crate::library::Function;
 use crate::nodes::{self, Seen, read};
-use crate::values::Place;
+use crate::values::Origin;
 use crate::wire::How;
 use crate::{RedisBackend, lease};
 use leasehold_backend::{Member, Membership, Owner, Roster, Setting, StoreResult, Taken};
@@ -16,7 +16,7 @@ impl Membership for RedisBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
         let mut call = Function::PublishCard.about_nodes(&self.keys);
         call.arg(node.to_string()).arg(card);
-        // A server that loses the card also ends the node's life.
+        // A server that loses the node info also ends the node's incarnation.
         nodes::system(self, false, call).await.map(drop)
     }
 
@@ -67,26 +67,26 @@ impl Membership for RedisBackend {
             call.arg(expected);
         }
         let value = nodes::system(self, true, call).await?;
-        Place::new("settings", &setting.name()).maybe_bytes(value)
+        Origin::new("settings", &setting.name()).maybe_bytes(value)
     }
 
     async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>> {
         let value = read(self, redis::cmd("HGET").arg(self.keys.settings()).arg(setting.name()).clone()).await?;
-        Place::new("settings", &setting.name()).maybe_bytes(value)
+        Origin::new("settings", &setting.name()).maybe_bytes(value)
     }
 }
 
 /// Decodes the answer of `lua/roster.lua`.
 fn roster(answer: Value) -> StoreResult<Roster> {
-    let place = Place::new("nodes", &"roster");
-    let mut values = place.list(answer)?.into_iter();
-    let now = place.maybe_number("now", &values.next().unwrap_or(Value::Nil))?;
-    let now = TimestampMs(now.ok_or_else(|| place.corrupt("now", "it is missing"))?);
-    let wishes = place.maybe_bytes(values.next().unwrap_or(Value::Nil))?;
+    let origin = Origin::new("nodes", &"roster");
+    let mut values = origin.list(answer)?.into_iter();
+    let now = origin.maybe_number("now", &values.next().unwrap_or(Value::Nil))?;
+    let now = TimestampMs(now.ok_or_else(|| origin.corrupt("now", "it is missing"))?);
+    let wishes = origin.maybe_bytes(values.next().unwrap_or(Value::Nil))?;
     let mut members = Vec::new();
     while let (Some(node), Some(entry), Some(card)) = (values.next(), values.next(), values.next()) {
-        let row = nodes::node_row(&[place.bytes(node)?, place.bytes(entry)?])?;
-        members.push(Member { row, card: place.maybe_bytes(card)? });
+        let row = nodes::node_row(&[origin.bytes(node)?, origin.bytes(entry)?])?;
+        members.push(Member { row, card: origin.maybe_bytes(card)? });
     }
     members.sort_by_key(|member| member.row.node);
     Ok(Roster { now, members, wishes, has_inbox: false })

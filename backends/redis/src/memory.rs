@@ -1,7 +1,7 @@
 //! Tracks whether the servers have enough memory for creates.
 
 use crate::values::field;
-use crate::wire::{Lane, Wire};
+use crate::wire::{Channel, Wire};
 use leasehold_backend::{Capacity, StoreError, StoreResult};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -51,7 +51,7 @@ pub(crate) async fn capacities(wire: &Wire) -> StoreResult<Vec<Capacity>> {
     let (info, mut found) = (redis::cmd("INFO").arg("memory").clone(), Vec::new());
     for primary in &wire.topology().primaries {
         let failed = |cause: &str| StoreError::busy(format!("{}: {cause}", primary.address));
-        let values = primary.send(Lane::Ownership, [&info]).await.map_err(|cut| failed(cut.text()))?;
+        let values = primary.send(Channel::Ownership, [&info]).await.map_err(|cut| failed(cut.text()))?;
         let text = values.first().and_then(crate::values::text).ok_or_else(|| failed("INFO is refused"))?;
         let number = |name| field(&text, name).and_then(|value| value.parse::<u64>().ok());
         if let (Some(used), Some(most @ 1..)) = (number("used_memory"), number("maxmemory")) {

@@ -10,8 +10,8 @@
 
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
-use crate::values::Place;
-use crate::wire::{Call, How, Lane};
+use crate::values::Origin;
+use crate::wire::{Call, Channel, How};
 use crate::{RedisBackend, lease};
 use leasehold_backend::{Holdings, Membership, NodeRow, Ownership, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
@@ -31,7 +31,7 @@ const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 const TRIES: usize = 3;
 
 /// Reads on the connection that takes, so the answer is not older than its earlier writes.
-const AFTER_WRITES: How = How { lane: Lane::Writes, repeatable: true, wait: None };
+const AFTER_WRITES: How = How { channel: Channel::Writes, repeatable: true, wait: None };
 
 /// Sends one read to the server that keeps the nodes.
 pub(crate) async fn read(store: &RedisBackend, command: Cmd) -> StoreResult<Value> {
@@ -40,7 +40,7 @@ pub(crate) async fn read(store: &RedisBackend, command: Cmd) -> StoreResult<Valu
 
 pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) -> StoreResult<Value> {
     let wait = if durable { store.wait() } else { None };
-    let how = How { lane: Lane::Ownership, repeatable: true, wait };
+    let how = How { channel: Channel::Ownership, repeatable: true, wait };
     let mut values = store.wire.call(&how, Call::new(SYSTEM_TAG, vec![command])).await.write()?;
     Ok(values.pop().unwrap_or(Value::Nil))
 }
@@ -50,11 +50,11 @@ pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
         return Ok(clock.now());
     }
     let answer = store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![redis::cmd("TIME")])).await;
-    let place = Place::new("server", &"TIME");
-    let values = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+    let origin = Origin::new("server", &"TIME");
+    let values = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
     let part = |at: usize, field| {
         let value = values.get(at).unwrap_or(&Value::Nil);
-        place.maybe_number::<i64>(field, value)?.ok_or_else(|| place.corrupt(field, "it is missing"))
+        origin.maybe_number::<i64>(field, value)?.ok_or_else(|| origin.corrupt(field, "it is missing"))
     };
     Ok(TimestampMs(part(0, "seconds")?.saturating_mul(1000).saturating_add(part(1, "microseconds")? / 1000)))
 }
@@ -73,12 +73,12 @@ impl Ownership for RedisBackend {
 
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
         let answer = lease::send(self, Function::Heartbeat.about_nodes(&self.keys), node, ttl_ms).await?;
-        Ok(Place::new("nodes", &node).maybe_number("now", &answer.unwrap_or(Value::Nil))?.map(TimestampMs))
+        Ok(Origin::new("nodes", &node).maybe_number("now", &answer.unwrap_or(Value::Nil))?.map(TimestampMs))
     }
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
         let value = system(self, true, lease::burial(self, node, proven_gone)).await?;
-        Place::new("nodes", &node).int(&value).map(|dead| dead == 1)
+        Origin::new("nodes", &node).int(&value).map(|dead| dead == 1)
     }
 
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
@@ -141,7 +141,7 @@ pub(crate) async fn of_format(store: &RedisBackend, format: u32) -> StoreResult<
 
 /// Decodes a list of node, entry, node, entry.
 pub(crate) fn node_rows(value: Value) -> StoreResult<Vec<NodeRow>> {
-    let values = Place::new("nodes", &"?").bytes_list(value)?;
+    let values = Origin::new("nodes", &"?").bytes_list(value)?;
     let mut rows: Vec<NodeRow> = values.chunks(2).map(node_row).collect::<StoreResult<_>>()?;
     rows.sort_by_key(|row| row.node);
     Ok(rows)
@@ -151,16 +151,16 @@ pub(crate) fn node_rows(value: Value) -> StoreResult<Vec<NodeRow>> {
 pub(crate) fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
     let text = |at: usize| String::from_utf8_lossy(pair.get(at).map(Vec::as_slice).unwrap_or_default()).into_owned();
     let (name, entry) = (text(0), text(1));
-    let place = Place::new("nodes", &name);
-    let node = Uuid::from_str(&name).map_err(|error| place.corrupt("node", error))?;
-    let (expires_at, dead) = entry.split_once(' ').ok_or_else(|| place.corrupt("entry", &entry))?;
+    let origin = Origin::new("nodes", &name);
+    let node = Uuid::from_str(&name).map_err(|error| origin.corrupt("node", error))?;
+    let (expires_at, dead) = entry.split_once(' ').ok_or_else(|| origin.corrupt("entry", &entry))?;
     Ok(NodeRow {
         node: NodeId::from_uuid(node),
-        expires_at: TimestampMs(expires_at.parse().map_err(|error| place.corrupt("expires_at", error))?),
+        expires_at: TimestampMs(expires_at.parse().map_err(|error| origin.corrupt("expires_at", error))?),
         dead: match dead {
             "0" => false,
             "1" => true,
-            other => return Err(place.corrupt("dead", other)),
+            other => return Err(origin.corrupt("dead", other)),
         },
     })
 }
@@ -207,11 +207,11 @@ pub(crate) async fn owners(
         .iter()
         .zip(answers)
         .map(|(partition, answer)| {
-            let place = Place::new("head", partition);
-            let values = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+            let origin = Origin::new("head", partition);
+            let values = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
             let field = |at: usize| values.get(at).unwrap_or(&Value::Nil);
-            let owner = place.maybe_number::<Uuid>("owner", field(0))?.map(NodeId::from_uuid);
-            Ok(Seen { partition: *partition, owner, epoch: place.maybe_number("epoch", field(1))? })
+            let owner = origin.maybe_number::<Uuid>("owner", field(0))?.map(NodeId::from_uuid);
+            Ok(Seen { partition: *partition, owner, epoch: origin.maybe_number("epoch", field(1))? })
         })
         .collect()
 }
@@ -231,7 +231,7 @@ pub(crate) async fn take_free(
             None => 0,
             Some(epoch) => epoch
                 .checked_add(1)
-                .ok_or_else(|| Place::new("head", &seen.partition).corrupt("epoch", "it cannot grow"))?,
+                .ok_or_else(|| Origin::new("head", &seen.partition).corrupt("epoch", "it cannot grow"))?,
         };
         let epoch = next.max(epoch_floor);
         let mut call = Function::Take.call(&[&store.keys.of(seen.partition, Kind::Head)]);
@@ -241,13 +241,13 @@ pub(crate) async fn take_free(
         calls.push(Call::new(&tag_of(seen.partition), vec![call]));
         epochs.push(epoch);
     }
-    let how = How { lane: Lane::Writes, repeatable: false, wait: store.wait() };
+    let how = How { channel: Channel::Writes, repeatable: false, wait: store.wait() };
     let answers = store.wire.calls(&how, calls).await;
     let mut taken = Vec::with_capacity(free.len());
     for ((seen, epoch), answer) in free.iter().zip(epochs).zip(answers) {
         let value = answer.write()?.pop().unwrap_or(Value::Nil);
         // Nothing: somebody changed the owner meanwhile.
-        let Some(time) = Place::new("head", &seen.partition).maybe_number("time", &value)? else { continue };
+        let Some(time) = Origin::new("head", &seen.partition).maybe_number("time", &value)? else { continue };
         taken.push(Taken { partition: seen.partition, epoch, time: TimestampMs(time), previous_owner: seen.owner });
     }
     Ok(taken)

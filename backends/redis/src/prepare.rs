@@ -9,8 +9,8 @@ use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
 use crate::server;
 use crate::upgrade::unconverted;
-use crate::values::Place;
-use crate::wire::{Call, How, Lane};
+use crate::values::Origin;
+use crate::wire::{Call, Channel, How};
 use leasehold_backend::transfer::NewStore;
 use leasehold_backend::{
     Entropy, Obstacle, StoreError, StoreIdentity, StoreResult, SystemClock, SystemEntropy, upgrade,
@@ -56,7 +56,7 @@ pub(crate) async fn prepare(
 
     // Load the library first, because `set_up` calls one of its functions.
     for primary in without_library {
-        let response = store.wire.load_library(primary, Lane::Ownership).await;
+        let response = store.wire.load_library(primary, Channel::Ownership).await;
         if let Some(error) = response.map_err(|cut| server::of_cut(&cut))? {
             return Err(server::refusal(&primary.address, &error));
         }
@@ -77,7 +77,7 @@ pub(crate) async fn prepare(
     let get = redis::cmd("HGET").arg(store.keys.meta()).arg(BORN).clone();
     let mut replies = store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?;
     let born = replies.pop().unwrap_or(redis::Value::Nil);
-    let born_format = Place::new("meta", &store.options.prefix).maybe_number(BORN, &born)?.unwrap_or(2);
+    let born_format = Origin::new("meta", &store.options.prefix).maybe_number(BORN, &born)?.unwrap_or(2);
     Ok(StoreIdentity { store_id, schema_version: version.max(upgrade::FORMAT_BEFORE_SWITCH), born_format })
 }
 
@@ -114,7 +114,7 @@ async fn set_up(store: &RedisBackend, config: &PartitionConfig, new: Option<NewS
     if let Some(new) = new {
         call.arg(MARK).arg(new.mark.to_string());
     }
-    let how = How { lane: Lane::Ownership, repeatable: true, wait: None };
+    let how = How { channel: Channel::Ownership, repeatable: true, wait: None };
     store.wire.call(&how, Call::new(SYSTEM_TAG, vec![call])).await.read()?;
 
     // Read the metadata back, because another node may have initialized the store first.

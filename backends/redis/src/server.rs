@@ -2,7 +2,7 @@
 
 use crate::options::Durability;
 use crate::values::field;
-use crate::wire::{Cut, Lane, Primary, error_of};
+use crate::wire::{Channel, PipelineError, Primary, error_of};
 use crate::{errors, memory, values};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use redis::Value;
@@ -186,7 +186,7 @@ pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
     let sections = ["server", "memory", "persistence", "replication"];
     let mut commands = sections.map(|section| redis::cmd("INFO").arg(section).clone()).to_vec();
     commands.push(redis::cmd("CONFIG").arg("GET").arg("appendfsync").clone());
-    let mut answers = primary.send(Lane::Ownership, &commands).await.map_err(|cut| of_cut(&cut))?;
+    let mut answers = primary.send(Channel::Ownership, &commands).await.map_err(|cut| of_cut(&cut))?;
     // Some servers tell nobody how they are configured, and that is no reason
     // to refuse them.
     let appendfsync = match answers.pop() {
@@ -213,14 +213,14 @@ pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
 }
 
 /// Returns the error for a server that is unreachable at start-up.
-pub(crate) fn of_cut(cut: &Cut) -> StoreError {
+pub(crate) fn of_cut(cut: &PipelineError) -> StoreError {
     match cut {
-        Cut::Denied(text) => StoreError::refused(text),
-        Cut::Crowded(text) => StoreError::busy(text),
-        Cut::Replica(text) => {
+        PipelineError::Denied(text) => StoreError::refused(text),
+        PipelineError::Crowded(text) => StoreError::busy(text),
+        PipelineError::Replica(text) => {
             StoreError::busy(format!("{text}. Name the primary in the store's address, or list all servers there."))
         }
-        Cut::Unreached(text) | Cut::Lost(text) => StoreError::busy(format!(
+        PipelineError::Unreached(text) | PipelineError::Lost(text) => StoreError::busy(format!(
             "The store cannot be reached: {text}. Check the store's address, that the server runs and is below its \
              maxclients, and whether it requires TLS (rediss://) or a client certificate."
         )),
@@ -253,7 +253,7 @@ pub(crate) async fn try_wait(primary: &Primary, server: &Server, durability: Dur
         Durability::Acknowledged | Durability::Fsynced => return Ok(()),
     };
     let wait = redis::cmd(name).arg(arguments).clone();
-    let answers = primary.send(Lane::Ownership, [&wait]).await.map_err(|cut| of_cut(&cut))?;
+    let answers = primary.send(Channel::Ownership, [&wait]).await.map_err(|cut| of_cut(&cut))?;
     let Some(error) = answers.iter().find_map(error_of) else { return Ok(()) };
     Err(match refusal(&primary.address, error) {
         StoreError::Refused { .. } => StoreError::refused(format!(

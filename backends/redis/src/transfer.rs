@@ -5,11 +5,11 @@
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::prepare::MARK;
-use crate::values::{self, Place};
-use crate::wire::{Call, How, Lane, slot_of};
+use crate::values::{self, Origin};
+use crate::wire::{Call, Channel, How, slot_of};
 use crate::{RedisBackend, nodes, prepare};
 use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
-use leasehold_backend::upgrade::Turn;
+use leasehold_backend::upgrade::UpgradeBatch;
 use leasehold_backend::{Expected, Replication, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -44,10 +44,15 @@ impl Transfer for RedisBackend {
         {
             tracing::warn!("{reason}, so a failover could undo this step of the move");
         }
-        Ok(Place::new("meta", &self.options.prefix).int(&swapped)? == 1)
+        Ok(Origin::new("meta", &self.options.prefix).int(&swapped)? == 1)
     }
 
-    async fn scan_all_kept(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize) -> StoreResult<Turn> {
+    async fn scan_all_kept(
+        &self,
+        partition: Partition,
+        cursor: Option<&[u8]>,
+        limit: usize,
+    ) -> StoreResult<UpgradeBatch> {
         self.scan_hash(partition, Kind::Kept, b"*", cursor, limit).await
     }
 
@@ -61,7 +66,7 @@ impl Transfer for RedisBackend {
         let calls = calls.collect();
 
         // The commit that follows waits until this is durable.
-        let how = How { lane: Lane::Writes, repeatable: false, wait: None };
+        let how = How { channel: Channel::Writes, repeatable: false, wait: None };
         self.wire.calls(&how, calls).await.into_iter().try_for_each(|answer| answer.write().map(drop))
     }
 

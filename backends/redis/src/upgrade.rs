@@ -6,15 +6,15 @@
 use crate::commit::groups::{Groups, Verb};
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
-use crate::values::Place;
-use crate::wire::{Call, How, Lane};
+use crate::values::Origin;
+use crate::wire::{Call, Channel, How};
 use crate::{RedisBackend, nodes};
 use leasehold_backend::upgrade::Row;
-use leasehold_backend::upgrade::{FORMAT, Move, TURN_RECORDS, Turn, Upgrade};
+use leasehold_backend::upgrade::{FORMAT, Move, TURN_RECORDS, Upgrade, UpgradeBatch};
 use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{Execution, KeptKind};
+use leasehold_core::record::{Execution, RecordKind};
 use leasehold_macros::async_impl;
 use redis::{Cmd, Value};
 use std::ops::RangeInclusive;
@@ -32,7 +32,7 @@ pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) 
     let answers = store.wire.calls(&How::READ, calls.collect()).await;
     let mut found = Vec::new();
     for (partition, answer) in config.flows().zip(answers) {
-        let head = Place::new("head", &partition).list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        let head = Origin::new("head", &partition).list(answer.read()?.pop().unwrap_or(Value::Nil))?;
         if let [Value::BulkString(_), format, Value::Nil] = &head[..]
             && !matches!(format, Value::BulkString(text) if text == b"3")
         {
@@ -53,7 +53,7 @@ pub(crate) async fn bar(store: &RedisBackend, mut call: Cmd, gone: &[NodeRow]) -
 /// Reads the store's format. A store without a description has the newest, as in `nodes_key` of the library.
 pub(crate) async fn format(store: &RedisBackend) -> StoreResult<u32> {
     let schema = nodes::read(store, redis::cmd("HGET").arg(store.keys.meta()).arg("schema").clone()).await?;
-    let version: Option<u32> = Place::new("meta", &store.options.prefix).maybe_number("schema", &schema)?;
+    let version: Option<u32> = Origin::new("meta", &store.options.prefix).maybe_number("schema", &schema)?;
     Ok(version.unwrap_or(FORMAT).min(FORMAT))
 }
 
@@ -76,7 +76,7 @@ impl Upgrade for RedisBackend {
         partition: Partition,
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
-    ) -> StoreResult<Turn> {
+    ) -> StoreResult<UpgradeBatch> {
         self.scan_hash(
             partition,
             Kind::Kept,
@@ -100,7 +100,7 @@ impl Upgrade for RedisBackend {
     }
 
     async fn finish_partition(&self, partition: Partition) -> StoreResult<()> {
-        let suspend_keys = [KeptKind::SuspendDedup.byte(), b'*'];
+        let suspend_keys = [RecordKind::SuspendDedup.byte(), b'*'];
         self.fill_set(partition, Kind::Kept, &suspend_keys, |(name, _)| Some((Kind::Listed, name))).await?;
         let place = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
             Ok(execution) => {
@@ -134,13 +134,13 @@ impl RedisBackend {
     ) -> StoreResult<()> {
         let mut cursor = None;
         loop {
-            let turn = self.scan_hash(partition, hash, pattern, cursor.as_deref(), TURN_RECORDS).await?;
+            let batch = self.scan_hash(partition, hash, pattern, cursor.as_deref(), TURN_RECORDS).await?;
             let mut groups = Groups::default();
-            for (set, member) in turn.rows.into_iter().filter_map(&member) {
+            for (set, member) in batch.rows.into_iter().filter_map(&member) {
                 push_pair(&mut groups, set, Verb::ZAdd, b"0", &member);
             }
             self.write_turn(&[partition], &groups).await?;
-            cursor = turn.next;
+            cursor = batch.next;
             if cursor.is_none() {
                 return Ok(());
             }
@@ -162,7 +162,7 @@ impl RedisBackend {
             Call::new(&tag_of(partition), vec![call])
         });
         // The takeover that follows waits until all of this is durable.
-        let how = How { lane: Lane::Writes, repeatable: false, wait: None };
+        let how = How { channel: Channel::Writes, repeatable: false, wait: None };
         self.wire.calls(&how, calls.collect()).await.into_iter().try_for_each(|answer| answer.write().map(drop))
     }
 }

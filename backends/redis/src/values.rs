@@ -5,7 +5,7 @@ use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Record};
+use leasehold_core::record::{Execution, Record, RecordKind};
 use redis::Value;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -22,12 +22,12 @@ pub(crate) fn text(value: &Value) -> Option<String> {
 }
 
 /// The origin of a value, for error messages.
-pub(crate) struct Place<'a> {
+pub(crate) struct Origin<'a> {
     pub(crate) key: &'a str,
     pub(crate) row: &'a (dyn Display + Sync),
 }
 
-impl<'a> Place<'a> {
+impl<'a> Origin<'a> {
     pub(crate) fn new(key: &'a str, row: &'a (dyn Display + Sync)) -> Self {
         Self { key, row }
     }
@@ -107,19 +107,19 @@ impl<'a> Place<'a> {
 /// The execution of an id, which must be the one its record is about.
 pub(crate) fn execution(partition: Partition, id: Uuid, bytes: &[u8]) -> StoreResult<Arc<Execution>> {
     let id = ExecutionId::from_parts(partition.index, id);
-    let place = Place::new("execution", &id);
-    let execution: Execution = place.decode(bytes)?;
+    let origin = Origin::new("execution", &id);
+    let execution: Execution = origin.decode(bytes)?;
     if execution.id != id {
-        return Err(place.corrupt("record", format!("it is about {}", execution.id)));
+        return Err(origin.corrupt("record", format!("it is about {}", execution.id)));
     }
     Ok(Arc::new(execution))
 }
 
 /// The kept record of a name, which must be its own.
-pub(crate) fn kept(partition: Partition, kind: KeptKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
+pub(crate) fn kept(partition: Partition, kind: RecordKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
     Record::from_kept(kind, name, bytes).map_err(|error| {
         let row = format!("{partition}/{kind:?}/{}", name.escape_ascii());
-        Place::new("kept", &row).corrupt("record", error)
+        Origin::new("kept", &row).corrupt("record", error)
     })
 }
 

@@ -6,7 +6,7 @@
 
 use crate::descriptor::Descriptor;
 use crate::paths::{self, beside, folder_of};
-use crate::{errors, pages, room};
+use crate::{disk_space, errors, pages};
 use leasehold_backend::{StoreError, StoreResult};
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{ConnectOptions, Connection};
@@ -137,8 +137,8 @@ fn scratch(database: &Path, bytes: u64) -> StoreResult<NamedTempFile> {
 /// Creates a file that only its owner can read, if the folder has room for it.
 fn partial_in(folder: &Path, bytes: u64, named_after: Option<&Path>) -> Result<NamedTempFile, String> {
     // The log grows meanwhile, perhaps on the same disk.
-    let needed = bytes + bytes / 4 + room::FULL_BYTES;
-    if let Some(free) = room::free_bytes(folder).filter(|free| *free < needed) {
+    let needed = bytes + bytes / 4 + disk_space::FULL_BYTES;
+    if let Some(free) = disk_space::free_bytes(folder).filter(|free| *free < needed) {
         let (free, needed) = (free >> 20, needed.div_ceil(1 << 20));
         return Err(format!("{} has {free} MiB free and the copy needs {needed} MiB", folder.display()));
     }

@@ -8,7 +8,7 @@ use crate::descriptor::Descriptor;
 use crate::lock::Owner;
 use crate::row::Row;
 use crate::schema::{self, APPLICATION_ID, MIGRATIONS};
-use crate::{errors, mark, paths, place};
+use crate::{errors, location, mark, paths};
 use leasehold_backend::sql::Column;
 use leasehold_backend::transfer::Mark;
 use leasehold_backend::upgrade::Remaining;
@@ -83,7 +83,7 @@ impl FileReport {
                 Some(Obstacle::other_partitions(shown, stored, *config, "file"))
             }
             (FileKind::Missing | FileKind::Empty | FileKind::Store(_), _) => {
-                self.mark.as_ref().map(Mark::obstacle).or_else(|| place::obstacle(&self.path))
+                self.mark.as_ref().map(Mark::obstacle).or_else(|| location::obstacle(&self.path))
             }
         }
     }
@@ -114,7 +114,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
         known_version,
     };
     let cannot = |error: io::Error| {
-        if let Some(obstacle) = place::obstacle(path) {
+        if let Some(obstacle) = location::obstacle(path) {
             return obstacle.into();
         }
         StoreError::refused(format!(
@@ -123,7 +123,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
         ))
     };
     // A connection would join the new file with the log of the served one.
-    if let Some(obstacle) = place::replaced(path) {
+    if let Some(obstacle) = location::replaced(path) {
         return Err(obstacle.into());
     }
     let resolved = match path.canonicalize() {

@@ -28,13 +28,16 @@ extern crate self as leasehold_sqlite;
 mod backup;
 mod binds;
 mod descriptor;
+mod disk_space;
 mod errors;
 #[cfg(test)]
 mod failures;
 mod file_system;
 mod flush;
+mod idle_checkpoint;
 pub mod inbox;
 mod inspect;
+mod location;
 mod lock;
 mod mark;
 mod open;
@@ -42,13 +45,10 @@ mod options;
 mod ownership;
 mod pages;
 mod paths;
-mod place;
 #[cfg(test)]
 mod plan;
 mod prepare;
-mod quiet;
 mod read;
-mod room;
 mod row;
 mod schema;
 mod served;
@@ -64,12 +64,13 @@ mod write;
 mod writer;
 
 pub use inspect::{FileKind, FileReport, inspect, is_backup};
+pub use location::{LocationReport, inspect_location};
 pub use options::{SqliteOptions, Synchronous};
-pub use place::{PlaceReport, inspect_place};
 pub use stats::Stats;
 
 use backup::Backups;
 use binds::Binds;
+use idle_checkpoint::IdleCheckpointer;
 use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Clock, Lifecycle, ReadGate, StoreError, StoreIdentity, StoreResult, SystemClock};
 use leasehold_core::handle::BackendTag;
@@ -78,7 +79,6 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use lock::FileLock;
-use quiet::Quiet;
 use row::Row;
 use served::{Changed, Served};
 use sqlx::sqlite::SqlitePool;
@@ -95,7 +95,7 @@ use writer::Writer;
 /// A store in one SQLite file.
 pub struct SqliteBackend {
     // Dropped in this order: the lock outlives the connections.
-    quiet: Quiet,
+    quiet: IdleCheckpointer,
     writer: Arc<Mutex<Writer>>,
     readers: SqlitePool,
     gate: ReadGate,
@@ -136,7 +136,7 @@ impl SqliteBackend {
         let writer = Arc::new(Mutex::new(opened.writer));
         let patience = opened.readers.options().get_acquire_timeout();
         Self {
-            quiet: Quiet::start(&wal, &writer),
+            quiet: IdleCheckpointer::start(&wal, &writer),
             writer,
             readers: opened.readers,
             gate: ReadGate::of_pool(options.readers as usize, patience, Arc::new(SystemClock::default())),

@@ -10,7 +10,7 @@ use crate::served::Served;
 use crate::stats::Counters;
 use crate::wal;
 use crate::writer::Writer;
-use crate::{errors, place, room};
+use crate::{disk_space, errors, location};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use sqlx::sqlite::{
     SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqlitePool, SqlitePoolOptions, SqliteSynchronous,
@@ -42,20 +42,20 @@ pub(crate) struct Opened {
 /// Opens the file, making it when it is missing.
 pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> StoreResult<Opened> {
     let path = resolved(&options.path);
-    if let Some(obstacle) = place::obstacle(path.as_ref().unwrap_or(&options.path)) {
+    if let Some(obstacle) = location::obstacle(path.as_ref().unwrap_or(&options.path)) {
         return Err(obstacle.into());
     }
     let path = path?;
     refuse_foreign(&path)?;
     let lock = FileLock::acquire(&path)?;
-    for warning in place::warnings(&path) {
+    for warning in location::warnings(&path) {
         tracing::warn!("{warning}");
     }
     let cannot = |error: sqlx::Error| {
         let text = format!("The database {} cannot be opened: {}.", path.display(), errors::text(&error));
         match errors::classify(&error) {
             errors::Failure::Busy => StoreError::busy(text),
-            _ => room::explain(&path, &error, StoreError::refused(text), true),
+            _ => disk_space::explain(&path, &error, StoreError::refused(text), true),
         }
     };
     let writer = Writer::connect(&path, writing(options, &path), Arc::clone(counters));

@@ -7,7 +7,7 @@ use crate::write::number;
 use crate::{SqliteBackend, errors, prepare};
 use leasehold_backend::sql::{page, parse};
 use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
-use leasehold_backend::upgrade::Turn;
+use leasehold_backend::upgrade::UpgradeBatch;
 use leasehold_backend::{Expected, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -52,7 +52,12 @@ impl Transfer for SqliteBackend {
         Ok(true)
     }
 
-    async fn scan_all_kept(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize) -> StoreResult<Turn> {
+    async fn scan_all_kept(
+        &self,
+        partition: Partition,
+        cursor: Option<&[u8]>,
+        limit: usize,
+    ) -> StoreResult<UpgradeBatch> {
         let mut binds = Binds::default();
         binds.partition(partition);
         binds.bytes(cursor.unwrap_or_default().to_vec());

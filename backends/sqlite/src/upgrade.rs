@@ -6,7 +6,7 @@ use crate::prepare::migrate_to;
 use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
 use crate::texts::Shape;
 use leasehold_backend::sql::Column;
-use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
+use leasehold_backend::upgrade::{Move, TURN_RECORDS, Upgrade, UpgradeBatch};
 use leasehold_backend::{NodeRow, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_macros::async_impl;
@@ -40,7 +40,7 @@ impl Upgrade for SqliteBackend {
         partition: Partition,
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
-    ) -> StoreResult<Turn> {
+    ) -> StoreResult<UpgradeBatch> {
         let mut binds = Binds::default();
         binds.partition(partition);
         binds.bytes(cursor.unwrap_or(&[*kinds.start()]).to_vec());
@@ -51,7 +51,7 @@ impl Upgrade for SqliteBackend {
             let column = Column::of(row, "kept", &partition);
             Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))
         });
-        rows.collect::<StoreResult<_>>().map(Turn::ordered)
+        rows.collect::<StoreResult<_>>().map(UpgradeBatch::ordered)
     }
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {

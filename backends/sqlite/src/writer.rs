@@ -18,7 +18,7 @@ use crate::binds::Binds;
 use crate::row::Row;
 use crate::stats::Counters;
 use crate::texts::{Kind, ROWS_MAX, Shape, Texts, Wholes, size_for};
-use crate::{errors, room};
+use crate::{disk_space, errors};
 use futures::TryStreamExt;
 use leasehold_backend::{StoreError, StoreResult};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
@@ -179,7 +179,7 @@ impl Writer {
             Counters::add(&self.counters.lock_timeouts, 1);
         }
         let sorted = errors::of_write(&error.source, committing, rolled_back);
-        Err(Failed { error: room::explain(&self.path, &error.source, sorted, rolled_back), unexpected })
+        Err(Failed { error: disk_space::explain(&self.path, &error.source, sorted, rolled_back), unexpected })
     }
 
     /// Runs one trip and reads no more than whether it worked.

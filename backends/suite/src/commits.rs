@@ -1,13 +1,13 @@
 //! Tests the effects of applied and refused batches.
 
 use crate::engine::engine_node;
-use crate::{Engine, Place, TTL_MS};
+use crate::{Engine, TTL_MS, TestStore};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Acknowledged, PartOutcome, Prerequisite, StoreError};
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::partition::Partition;
 
-pub async fn a_part_whose_partition_was_taken_is_refused_and_the_other_goes_through<P: Place>() {
+pub async fn a_part_whose_partition_was_taken_is_refused_and_the_other_goes_through<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let (one, two) = (engine.id(1), engine.id(2));
@@ -21,7 +21,7 @@ pub async fn a_part_whose_partition_was_taken_is_refused_and_the_other_goes_thro
     assert_eq!(engine.store.landed(&batch).await.unwrap(), [true, false]);
 }
 
-pub async fn a_part_with_another_nonce_is_refused<P: Place>() {
+pub async fn a_part_with_another_nonce_is_refused<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.id(3);
@@ -32,7 +32,7 @@ pub async fn a_part_with_another_nonce_is_refused<P: Place>() {
     assert!(!engine.exists(id).await);
 }
 
-pub async fn a_batch_sent_twice_is_applied_once<P: Place>() {
+pub async fn a_batch_sent_twice_is_applied_once<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.id(1);
@@ -43,7 +43,7 @@ pub async fn a_batch_sent_twice_is_applied_once<P: Place>() {
     assert_eq!(engine.store.landed(&batch).await.unwrap(), [true]);
 }
 
-pub async fn a_batch_that_never_arrived_has_not_landed<P: Place>() {
+pub async fn a_batch_that_never_arrived_has_not_landed<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     engine.created([1]).await;
@@ -56,7 +56,7 @@ pub async fn a_batch_that_never_arrived_has_not_landed<P: Place>() {
     assert_eq!(engine.store.commit(&batch).await.unwrap(), [PartOutcome::Refused]);
 }
 
-pub async fn an_empty_part_is_a_commit_and_takeovers_do_not_make_it_look_lost<P: Place>() {
+pub async fn an_empty_part_is_a_commit_and_takeovers_do_not_make_it_look_lost<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let create = engine.create(engine.id(1));
@@ -75,7 +75,7 @@ pub async fn an_empty_part_is_a_commit_and_takeovers_do_not_make_it_look_lost<P:
     }
 }
 
-pub async fn a_part_is_applied_only_if_the_store_has_its_prerequisite<P: Place>() {
+pub async fn a_part_is_applied_only_if_the_store_has_its_prerequisite<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     if engine.store.membership().is_none() || engine.store.is_sharded() {
@@ -106,7 +106,7 @@ pub async fn a_part_is_applied_only_if_the_store_has_its_prerequisite<P: Place>(
     assert!(engine.exists(id).await);
 }
 
-pub async fn what_was_refused_unnoticed_can_be_sent_again_under_the_new_epoch<P: Place>() {
+pub async fn what_was_refused_unnoticed_can_be_sent_again_under_the_new_epoch<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.id(1);
@@ -121,7 +121,7 @@ pub async fn what_was_refused_unnoticed_can_be_sent_again_under_the_new_epoch<P:
     assert!(engine.exists(id).await);
 }
 
-pub async fn an_event_number_that_exists_is_refused_for_good<P: Place>() {
+pub async fn an_event_number_that_exists_is_refused_for_good<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created([1, 1]).await;
@@ -135,7 +135,7 @@ pub async fn an_event_number_that_exists_is_refused_for_good<P: Place>() {
     engine.send(&batch).await.unwrap();
 }
 
-pub async fn a_thousand_changes_fit_into_one_batch<P: Place>() {
+pub async fn a_thousand_changes_fit_into_one_batch<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created((0..1000).map(|n| n % 8)).await;
@@ -149,7 +149,7 @@ pub async fn a_thousand_changes_fit_into_one_batch<P: Place>() {
     assert_eq!(found, 1000);
 }
 
-pub async fn a_batch_may_span_every_partition<P: Place>() {
+pub async fn a_batch_may_span_every_partition<P: TestStore>() {
     let place = P::fresh();
     let all: Vec<u16> = (0..256).collect();
     let mut engine = Engine::with(&place, 1, &all).await;
@@ -164,7 +164,7 @@ pub async fn a_batch_may_span_every_partition<P: Place>() {
     assert_eq!(landed.iter().filter(|landed| !**landed).count(), 2);
 }
 
-pub async fn two_nodes_on_one_store_commit_to_their_own_partitions<P: Place>() {
+pub async fn two_nodes_on_one_store_commit_to_their_own_partitions<P: TestStore>() {
     let place = P::fresh();
     let mut one = Engine::with(&place, 1, &[0, 1]).await;
     let mut two = one.neighbour(2, &[1, 2]).await;

@@ -1,7 +1,7 @@
 //! A small engine: it decides commands through the core and commits what they
 //! change.
 
-use crate::Place;
+use crate::TestStore;
 use bytes::Bytes;
 use leasehold_backend::{
     Backend, Batch, Clock, Entropy, Expected, ManualClock, Part, PartOutcome, SeededEntropy, StoreResult,
@@ -51,12 +51,12 @@ pub struct Engine<B: Backend> {
 
 impl<B: Backend> Engine<B> {
     /// A node that owns the partitions 0 to 7 of the store at a fresh place.
-    pub async fn at<P: Place<Store = B>>(place: &P) -> Self {
+    pub async fn at<P: TestStore<Store = B>>(place: &P) -> Self {
         Self::with(place, 1, &(0..8).collect::<Vec<_>>()).await
     }
 
     /// A node that owns the given partitions of the store at a place.
-    pub async fn with<P: Place<Store = B>>(place: &P, seed: u64, partitions: &[u16]) -> Self {
+    pub async fn with<P: TestStore<Store = B>>(place: &P, seed: u64, partitions: &[u16]) -> Self {
         let clock = Arc::new(ManualClock::new(START));
         Self::on(place.open(&clock).await, clock, seed, partitions).await
     }

@@ -1,6 +1,6 @@
 //! Records that are kept as bytes under a name: written, read back, listed.
 
-use crate::{Engine, Place, START};
+use crate::{Engine, START, TestStore};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Backend, Batch, Expected, PAGE_MAX, Part, PartOutcome, StoreError};
 use leasehold_core::decision::{Change, ChangeSet};
@@ -8,7 +8,7 @@ use leasehold_core::ids::{ExecutionId, FlowId, Namespace, SignalId, WaitpointId}
 use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::record::flow::{Flow, FlowRecord, FlowSummary};
 use leasehold_core::record::{
-    KeptKind, Record, RecordKey, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, Suspended, SuspensionReason,
+    Record, RecordKey, RecordKind, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, Suspended, SuspensionReason,
     WaitKey, WaitRecord,
 };
 use leasehold_core::time::TimestampMs;
@@ -96,11 +96,16 @@ async fn load<B: Backend>(engine: &Engine<B>, partition: u16, records: &[Record]
     engine.store.load(Partition::flow(partition), &keys, &[]).await.unwrap().records
 }
 
-async fn list<B: Backend>(engine: &Engine<B>, kind: KeptKind, after: Option<&RecordKey>, limit: usize) -> Vec<Record> {
+async fn list<B: Backend>(
+    engine: &Engine<B>,
+    kind: RecordKind,
+    after: Option<&RecordKey>,
+    limit: usize,
+) -> Vec<Record> {
     engine.store.scan_kept(Partition::flow(1), kind.into(), after, limit).await.unwrap()
 }
 
-pub async fn kept_records_read_back_in_the_order_asked_for_among_others<P: Place>() {
+pub async fn kept_records_read_back_in_the_order_asked_for_among_others<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.created([1]).await[0];
@@ -130,7 +135,7 @@ pub async fn kept_records_read_back_in_the_order_asked_for_among_others<P: Place
     assert_eq!(load(&engine, 2, &asked).await, vec![None; asked.len()]);
 }
 
-pub async fn a_kept_record_is_written_over_and_deleted<P: Place>() {
+pub async fn a_kept_record_is_written_over_and_deleted<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let versions = [flow(1, "short"), flow(1, &"long".repeat(200)), flow(1, ""), flow(1, &"longer".repeat(2000))];
@@ -144,19 +149,19 @@ pub async fn a_kept_record_is_written_over_and_deleted<P: Place>() {
     write(&mut engine, 1, vec![ended(last.clone())]).await;
     assert_eq!(load(&engine, 1, &[last.clone(), flow(2, "beside")]).await, [None, Some(flow(2, "beside"))]);
     write(&mut engine, 1, vec![made(last.clone())]).await;
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [last, flow(2, "beside")]);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [last, flow(2, "beside")]);
 }
 
-pub async fn a_kept_record_made_and_deleted_in_one_batch_is_never_written<P: Place>() {
+pub async fn a_kept_record_made_and_deleted_in_one_batch_is_never_written<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let set = |change| (1, ChangeSet { changes: vec![change], ..ChangeSet::default() });
     engine.commit(vec![set(made(flow(1, "brief"))), set(ended(flow(1, "brief"))), set(made(flow(2, "stays")))]).await;
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [flow(2, "stays")]);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [flow(2, "stays")]);
     assert_eq!(load(&engine, 1, &[flow(1, "brief")]).await, [None]);
 }
 
-pub async fn the_largest_payload_of_a_signal_is_kept<P: Place>() {
+pub async fn the_largest_payload_of_a_signal_is_kept<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let bytes =
@@ -166,7 +171,7 @@ pub async fn the_largest_payload_of_a_signal_is_kept<P: Place>() {
     assert_eq!(load(&engine, 1, &payloads).await, payloads.into_iter().map(Some).collect::<Vec<_>>());
 }
 
-pub async fn kept_records_come_and_go_by_the_hundred<P: Place>() {
+pub async fn kept_records_come_and_go_by_the_hundred<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let all: Vec<Record> = (0..700).map(|number| flow(number, "many")).collect();
@@ -181,10 +186,10 @@ pub async fn kept_records_come_and_go_by_the_hundred<P: Place>() {
     write(&mut engine, 1, changes.clone()).await;
     let expected: Vec<Option<Record>> = changes.into_iter().map(|change| change.new).collect();
     assert_eq!(load(&engine, 1, &all).await, expected);
-    assert_eq!(list(&engine, KeptKind::Flow, None, 1000).await.len(), 400);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 1000).await.len(), 400);
 }
 
-pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: Place>() {
+pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created([1, 1]).await;
@@ -202,12 +207,12 @@ pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: Place>() {
     // An event has that number already.
     batch.parts[0].first_event = 1;
     assert!(matches!(engine.send(&batch).await, Err(StoreError::Permanent { .. })));
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [flow(1, "old"), flow(2, "old")]);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [flow(1, "old"), flow(2, "old")]);
     assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap().len(), 1);
 
     batch.parts[0].first_event = 2;
     assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Applied]);
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [flow(1, "new"), flow(3, "new")]);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [flow(1, "new"), flow(3, "new")]);
     assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap().len(), 2);
 
     let of = |changes| ChangeSet { changes, ..ChangeSet::default() };
@@ -217,81 +222,81 @@ pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: Place>() {
     ]);
     engine.store.take_partitions(engine.node, 99, &[Partition::flow(1)], 0).await.unwrap();
     assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Refused, PartOutcome::Applied]);
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [flow(1, "new"), flow(3, "new")]);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [flow(1, "new"), flow(3, "new")]);
     assert_eq!(load(&engine, 2, &[flow(9, "")]).await, [Some(flow(9, "applied"))]);
 }
 
-pub async fn a_listed_kind_comes_in_order_and_page_by_page<P: Place>() {
+pub async fn a_listed_kind_comes_in_order_and_page_by_page<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let sorted =
         [suspended(i64::MIN, 3), suspended(-7, 1), suspended(0, 1), suspended(0, 2), suspended(i64::MAX, u128::MAX)];
     write(&mut engine, 1, [3, 0, 4, 2, 1].map(|at: usize| made(sorted[at].clone())).to_vec()).await;
-    assert_eq!(list(&engine, KeptKind::Suspended, None, 100).await, sorted);
-    assert_eq!(list(&engine, KeptKind::Suspended, None, 2).await, sorted[..2]);
-    assert_eq!(list(&engine, KeptKind::Suspended, Some(&sorted[1].key()), 2).await, sorted[2..4]);
-    assert_eq!(list(&engine, KeptKind::Suspended, Some(&sorted[4].key()), 2).await, []);
-    assert_eq!(list(&engine, KeptKind::Suspended, None, 0).await, []);
+    assert_eq!(list(&engine, RecordKind::Suspended, None, 100).await, sorted);
+    assert_eq!(list(&engine, RecordKind::Suspended, None, 2).await, sorted[..2]);
+    assert_eq!(list(&engine, RecordKind::Suspended, Some(&sorted[1].key()), 2).await, sorted[2..4]);
+    assert_eq!(list(&engine, RecordKind::Suspended, Some(&sorted[4].key()), 2).await, []);
+    assert_eq!(list(&engine, RecordKind::Suspended, None, 0).await, []);
 
     // The place goes on naming where a page ended when its record is gone.
     write(&mut engine, 1, vec![ended(sorted[1].clone()), ended(sorted[3].clone())]).await;
     assert_eq!(
-        list(&engine, KeptKind::Suspended, Some(&sorted[1].key()), 10).await,
+        list(&engine, RecordKind::Suspended, Some(&sorted[1].key()), 10).await,
         [2, 4].map(|at| sorted[at].clone())
     );
-    assert_eq!(list(&engine, KeptKind::Suspended, Some(&suspended(1, 0).key()), 10).await, sorted[4..]);
+    assert_eq!(list(&engine, RecordKind::Suspended, Some(&suspended(1, 0).key()), 10).await, sorted[4..]);
 }
 
-pub async fn lists_hold_one_kind_of_one_partition<P: Place>() {
+pub async fn lists_hold_one_kind_of_one_partition<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, []);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, []);
     // Names that open with the bytes next to those of the listed kinds.
     let keyring = Record::Wait(WaitRecord::Keyring(Arc::new(Keyring::default())));
     let beside = [keyring, dedup("z", 1), summary(0), summary(u128::MAX)];
     write(&mut engine, 1, beside.into_iter().map(made).collect()).await;
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, []);
-    assert_eq!(list(&engine, KeptKind::Suspended, None, 10).await, []);
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, []);
+    assert_eq!(list(&engine, RecordKind::Suspended, None, 10).await, []);
 
     let flows = [flow(0, "first"), flow(u128::MAX, "last")];
     write(&mut engine, 1, flows.iter().cloned().chain([suspended(1, 1)]).map(made).collect()).await;
     write(&mut engine, 0, vec![made(flow(3, "below"))]).await;
     write(&mut engine, 2, vec![made(flow(4, "above"))]).await;
-    assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, flows);
-    assert_eq!(list(&engine, KeptKind::Suspended, None, 10).await, [suspended(1, 1)]);
-    for kind in [KeptKind::Continuation, KeptKind::PendingCancels] {
+    assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, flows);
+    assert_eq!(list(&engine, RecordKind::Suspended, None, 10).await, [suspended(1, 1)]);
+    for kind in [RecordKind::Continuation, RecordKind::PendingCancels] {
         assert_eq!(list(&engine, kind, None, 10).await, []);
     }
 }
 
-pub async fn no_list_is_longer_than_the_longest_page<P: Place>() {
+pub async fn no_list_is_longer_than_the_longest_page<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let all: Vec<Record> = (0..PAGE_MAX as u128 + 10).map(|number| suspended(0, number)).collect();
     write(&mut engine, 1, all.iter().cloned().map(made).collect()).await;
-    let page = list(&engine, KeptKind::Suspended, None, usize::MAX).await;
+    let page = list(&engine, RecordKind::Suspended, None, usize::MAX).await;
     assert_eq!(page, all[..PAGE_MAX]);
     let last = page.last().map(Record::key);
-    assert_eq!(list(&engine, KeptKind::Suspended, last.as_ref(), usize::MAX).await, all[PAGE_MAX..]);
+    assert_eq!(list(&engine, RecordKind::Suspended, last.as_ref(), usize::MAX).await, all[PAGE_MAX..]);
 }
 
-pub async fn a_list_that_does_not_exist_is_refused<P: Place>() {
+pub async fn a_list_that_does_not_exist_is_refused<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     let place_of_a_flow = flow(1, "").key();
     let lane = RecordKey::Lane(leasehold_core::ids::LaneId::new("default"));
     for (kind, after) in [
-        (KeptKind::Summary, None),
-        (KeptKind::Keyring, Some(RecordKey::Wait(WaitKey::Keyring))),
-        (KeptKind::Suspended, Some(place_of_a_flow)),
-        (KeptKind::Flow, Some(lane)),
+        (RecordKind::Summary, None),
+        (RecordKind::Keyring, Some(RecordKey::Wait(WaitKey::Keyring))),
+        (RecordKind::Suspended, Some(place_of_a_flow)),
+        (RecordKind::Flow, Some(lane)),
     ] {
         let refused = engine.store.scan_kept(Partition::flow(1), kind.into(), after.as_ref(), 10).await;
         assert!(matches!(refused, Err(StoreError::Permanent { .. })), "{kind:?} {after:?}: {refused:?}");
     }
 }
 
-pub async fn a_range_holds_the_records_of_one_execution<P: Place>() {
+pub async fn a_range_holds_the_records_of_one_execution<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     // The end of a range carries over the last bytes of these ids.
@@ -299,7 +304,7 @@ pub async fn a_range_holds_the_records_of_one_execution<P: Place>() {
     let of = |execution| ["a", "a\0", "ab", "b"].map(|key| dedup(key, execution));
     write(&mut engine, 1, executions.into_iter().flat_map(of).map(made).collect()).await;
     for execution in executions {
-        let (range, all) = (KeptKind::SignalDedup.under(Uuid::from_u128(execution)), of(execution));
+        let (range, all) = (RecordKind::SignalDedup.under(Uuid::from_u128(execution)), of(execution));
         let scan = async |after: Option<RecordKey>, limit| {
             engine.store.scan_kept(Partition::flow(1), range, after.as_ref(), limit).await
         };
@@ -310,7 +315,7 @@ pub async fn a_range_holds_the_records_of_one_execution<P: Place>() {
     }
 }
 
-pub async fn each_family_has_partitions_of_its_own<P: Place>() {
+pub async fn each_family_has_partitions_of_its_own<P: TestStore>() {
     use PartitionFamily::{Budget, Quota, System};
     let place = P::fresh();
     let Engine { store, node, .. } = Engine::with(&place, 1, &[]).await;
@@ -337,6 +342,6 @@ pub async fn each_family_has_partitions_of_its_own<P: Place>() {
     for (partition, applied) in all.into_iter().zip(applied) {
         let expected = applied.then(|| record(partition));
         assert_eq!(store.load(partition, &[flow(1, "").key()], &[]).await.unwrap().records[0], expected);
-        assert_eq!(store.scan_kept(partition, KeptKind::Flow.into(), None, 9).await.unwrap(), expected.as_slice());
+        assert_eq!(store.scan_kept(partition, RecordKind::Flow.into(), None, 9).await.unwrap(), expected.as_slice());
     }
 }

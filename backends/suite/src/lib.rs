@@ -1,6 +1,6 @@
 //! Provides the tests that every store must pass.
 //!
-//! A backend's crate says in a [`Place`] how its tests come to a fresh store,
+//! A backend's crate says in a [`TestStore`] how its tests come to a fresh store,
 //! and calls [`every_store!`], and [`whole_batches!`] where a batch goes
 //! through whole or not at all, and [`with_membership!`] where it serves a
 //! cluster. An SQL store also calls [`with_sql!`]. What only one store can do
@@ -36,7 +36,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 /// A store that nobody else uses, for as long as this lives.
-pub trait Place: Sized {
+pub trait TestStore: Sized {
     /// Its kind.
     type Store: Backend;
 
@@ -48,7 +48,7 @@ pub trait Place: Sized {
 }
 
 /// A place whose store can be shared with an older program.
-pub trait Older: Place {
+pub trait Older: TestStore {
     /// Returns a fresh store, as a program of a format from 3 to 6 sets it up.
     fn of_format(format: u32) -> impl Future<Output = Self>;
 
@@ -57,7 +57,7 @@ pub trait Older: Place {
 }
 
 /// A place whose tables another program can write.
-pub trait SqlPlace: Place {
+pub trait SqlTestStore: TestStore {
     /// A statement that makes the record of every execution unreadable.
     const DAMAGE_EXECUTIONS: &'static str;
     /// Statements that each damage the kept record whose name ends in the byte `ab`. A sound one ends in `01`.
@@ -203,7 +203,7 @@ macro_rules! with_membership {
     };
 }
 
-/// Generates the tests for SQL stores, for the given [`SqlPlace`].
+/// Generates the tests for SQL stores, for the given [`SqlTestStore`].
 #[macro_export]
 macro_rules! with_sql {
     ($place:ty) => {

@@ -1,7 +1,7 @@
-//! Tests the calls of a cluster: cards, rosters, consent and settings.
+//! Tests the calls of a cluster: node info, rosters, consent and settings.
 
 use crate::ownership::other_node;
-use crate::{Engine, Place, START, TTL_MS};
+use crate::{Engine, START, TTL_MS, TestStore};
 use futures::future::join_all;
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Backend, Clock, Member, Membership, NodeRow, Owner, PartOutcome, Roster, Setting};
@@ -21,7 +21,7 @@ fn member(node: NodeId, expires_at: TimestampMs, card: Option<&[u8]>) -> Member 
     Member { row: NodeRow { node, expires_at, dead: false }, card: card.map(<[u8]>::to_vec) }
 }
 
-pub async fn consent_with_another_epoch_owner_or_partition_is_refused<P: Place>() {
+pub async fn consent_with_another_epoch_owner_or_partition_is_refused<P: TestStore>() {
     let place = P::fresh();
     let giver = Engine::at(&place).await;
     let taker = giver.neighbour(2, &[]).await;
@@ -44,7 +44,7 @@ pub async fn consent_with_another_epoch_owner_or_partition_is_refused<P: Place>(
     assert_eq!(calls(&taker).take_given(taker.node, 7, &[right], 0).await.unwrap(), [], "consent counts once");
 }
 
-pub async fn a_giver_is_refused_for_what_it_gave_and_keeps_the_rest<P: Place>() {
+pub async fn a_giver_is_refused_for_what_it_gave_and_keeps_the_rest<P: TestStore>() {
     let place = P::fresh();
     let mut giver = Engine::at(&place).await;
     giver.created([1, 2]).await;
@@ -62,7 +62,7 @@ pub async fn a_giver_is_refused_for_what_it_gave_and_keeps_the_rest<P: Place>() 
     assert!(calls(&giver).heartbeat_member(giver.node, TTL_MS).await.unwrap().is_some());
 }
 
-pub async fn a_buried_or_unknown_taker_gets_nothing<P: Place>() {
+pub async fn a_buried_or_unknown_taker_gets_nothing<P: TestStore>() {
     let place = P::fresh();
     let mut giver = Engine::at(&place).await;
     let taker = giver.neighbour(2, &[]).await;
@@ -73,7 +73,7 @@ pub async fn a_buried_or_unknown_taker_gets_nothing<P: Place>() {
     giver.created([1]).await;
 }
 
-pub async fn of_two_takers_with_the_same_consent_one_wins<P: Place>() {
+pub async fn of_two_takers_with_the_same_consent_one_wins<P: TestStore>() {
     let place = P::fresh();
     let giver = Engine::at(&place).await;
     let one = giver.neighbour(2, &[]).await;
@@ -85,7 +85,7 @@ pub async fn of_two_takers_with_the_same_consent_one_wins<P: Place>() {
     assert_eq!(taken, [0, 1, 2, 3, 4, 5, 6, 7]);
 }
 
-pub async fn partition_time_is_passed_on_with_consent<P: Place>() {
+pub async fn partition_time_is_passed_on_with_consent<P: TestStore>() {
     let place = P::fresh();
     let mut giver = Engine::at(&place).await;
     giver.clock.advance(500);
@@ -101,7 +101,7 @@ pub async fn partition_time_is_passed_on_with_consent<P: Place>() {
     assert_eq!(calls(&third).take_given(third.node, 8, &[given], 0).await.unwrap()[0].time, written);
 }
 
-pub async fn owners_come_in_the_order_of_partitions_dead_or_alive<P: Place>() {
+pub async fn owners_come_in_the_order_of_partitions_dead_or_alive<P: TestStore>() {
     let place = P::fresh();
     let first = Engine::with(&place, 1, &[200, 3]).await;
     let second = first.neighbour(2, &[10]).await;
@@ -113,7 +113,7 @@ pub async fn owners_come_in_the_order_of_partitions_dead_or_alive<P: Place>() {
     assert_eq!(calls(&first).owners().await.unwrap(), owners);
 }
 
-pub async fn the_roster_holds_unburied_nodes_with_their_latest_cards<P: Place>() {
+pub async fn the_roster_holds_unburied_nodes_with_their_latest_cards<P: TestStore>() {
     let place = P::fresh();
     let first = Engine::at(&place).await;
     let (second, third) = (first.neighbour(2, &[]).await, first.neighbour(3, &[]).await);
@@ -141,7 +141,7 @@ pub async fn the_roster_holds_unburied_nodes_with_their_latest_cards<P: Place>()
     assert_eq!(store.roster().await.unwrap(), roster);
 }
 
-pub async fn a_lapsed_buried_or_unknown_member_is_not_renewed<P: Place>() {
+pub async fn a_lapsed_buried_or_unknown_member_is_not_renewed<P: TestStore>() {
     let place = P::fresh();
     let lapsed = Engine::at(&place).await;
     lapsed.clock.advance(TTL_MS);
@@ -153,7 +153,7 @@ pub async fn a_lapsed_buried_or_unknown_member_is_not_renewed<P: Place>() {
     assert_eq!(calls(&lapsed).roster().await.unwrap().members, [member(lapsed.node, START.plus(TTL_MS), None)]);
 }
 
-pub async fn a_tool_without_a_node_reads_the_roster_and_swaps_settings<P: Place>() {
+pub async fn a_tool_without_a_node_reads_the_roster_and_swaps_settings<P: TestStore>() {
     let place = P::fresh();
     let tool = place.open(&leasehold_backend::ManualClock::new(START).into()).await;
     tool.prepare(&PartitionConfig::default()).await.unwrap();
@@ -177,7 +177,7 @@ pub async fn a_tool_without_a_node_reads_the_roster_and_swaps_settings<P: Place>
     assert_eq!(store.read_setting(Setting::Secret).await.unwrap(), None);
 }
 
-pub async fn racing_swaps_all_see_the_one_winner<P: Place>() {
+pub async fn racing_swaps_all_see_the_one_winner<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     let stores = join_all((0..3).map(|_| place.open(&engine.clock))).await;
@@ -194,7 +194,7 @@ pub async fn racing_swaps_all_see_the_one_winner<P: Place>() {
     }
 }
 
-pub async fn heartbeats_may_come_from_runtimes_that_end_or_stall<P: Place>() {
+pub async fn heartbeats_may_come_from_runtimes_that_end_or_stall<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     // Blocks the node's runtime, so the heartbeat must not depend on it.

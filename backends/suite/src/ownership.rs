@@ -1,6 +1,6 @@
 //! Nodes, their leases, and takeovers.
 
-use crate::{Engine, Place, START, TTL_MS, engine_node};
+use crate::{Engine, START, TTL_MS, TestStore, engine_node};
 use leasehold_backend::Clock;
 use leasehold_backend::prelude::*;
 use leasehold_core::ids::NodeId;
@@ -11,7 +11,7 @@ pub(crate) fn other_node() -> NodeId {
     engine_node(77)
 }
 
-pub async fn a_lapsed_lease_is_renewed_only_by_an_exclusive_store<P: Place>() {
+pub async fn a_lapsed_lease_is_renewed_only_by_an_exclusive_store<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     engine.clock.advance(TTL_MS - 1);
@@ -24,7 +24,7 @@ pub async fn a_lapsed_lease_is_renewed_only_by_an_exclusive_store<P: Place>() {
     assert_eq!(engine.store.heartbeat_node(other_node(), TTL_MS).await.unwrap(), None);
 }
 
-pub async fn only_a_lapsed_node_is_buried_without_proof<P: Place>() {
+pub async fn only_a_lapsed_node_is_buried_without_proof<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     assert!(!engine.store.bury_node(engine.node, false).await.unwrap());
@@ -38,7 +38,7 @@ pub async fn only_a_lapsed_node_is_buried_without_proof<P: Place>() {
     assert_eq!(rows[0].expires_at, START.plus(TTL_MS));
 }
 
-pub async fn a_buried_node_does_not_come_back_by_registering<P: Place>() {
+pub async fn a_buried_node_does_not_come_back_by_registering<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     assert!(engine.store.bury_node(engine.node, true).await.unwrap());
@@ -47,7 +47,7 @@ pub async fn a_buried_node_does_not_come_back_by_registering<P: Place>() {
     assert_eq!(engine.store.take_partitions(engine.node, 1, &[Partition::flow(1)], 0).await.unwrap(), []);
 }
 
-pub async fn every_takeover_has_a_greater_epoch_at_least_the_floor<P: Place>() {
+pub async fn every_takeover_has_a_greater_epoch_at_least_the_floor<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     assert_eq!(engine.epochs[&1], 1000);
@@ -59,7 +59,7 @@ pub async fn every_takeover_has_a_greater_epoch_at_least_the_floor<P: Place>() {
     assert_eq!((taken[1].partition.index, taken[1].epoch, taken[1].previous_owner), (20, 5000, None));
 }
 
-pub async fn a_partition_that_does_not_exist_is_not_taken<P: Place>() {
+pub async fn a_partition_that_does_not_exist_is_not_taken<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     assert_eq!(
@@ -68,7 +68,7 @@ pub async fn a_partition_that_does_not_exist_is_not_taken<P: Place>() {
     );
 }
 
-pub async fn a_live_owner_keeps_its_partition_even_when_its_lease_lapsed<P: Place>() {
+pub async fn a_live_owner_keeps_its_partition_even_when_its_lease_lapsed<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     engine.clock.advance(TTL_MS * 2);
@@ -83,7 +83,7 @@ pub async fn a_live_owner_keeps_its_partition_even_when_its_lease_lapsed<P: Plac
     assert_eq!(taken[0].previous_owner, Some(engine.node));
 }
 
-pub async fn partition_time_never_decreases_across_owners<P: Place>() {
+pub async fn partition_time_never_decreases_across_owners<P: TestStore>() {
     let place = P::fresh();
     let mut first = Engine::at(&place).await;
     first.clock.advance(500);
@@ -104,7 +104,7 @@ pub async fn partition_time_never_decreases_across_owners<P: Place>() {
     assert_eq!(taken[1].time, TimestampMs(0));
 }
 
-pub async fn all_partitions_can_be_taken_at_once<P: Place>() {
+pub async fn all_partitions_can_be_taken_at_once<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     let all: Vec<_> = (0..256).map(Partition::flow).collect();

@@ -1,6 +1,6 @@
 //! Scans and lists: their order, their places and their length.
 
-use crate::{Engine, Place, START, create_command};
+use crate::{Engine, START, TestStore, create_command};
 use bytes::Bytes;
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Backend, Clock, Ended, ExpiredLeaseCursor, PAGE_MAX, ReadyGroup};
@@ -44,7 +44,7 @@ fn ids(executions: &[Arc<Execution>]) -> Vec<ExecutionId> {
     executions.iter().map(|execution| execution.id).collect()
 }
 
-pub async fn groups_are_listed_once_each_and_page_by_page<P: Place>() {
+pub async fn groups_are_listed_once_each_and_page_by_page<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     for (lane, requirements) in
@@ -61,7 +61,7 @@ pub async fn groups_are_listed_once_each_and_page_by_page<P: Place>() {
     assert_eq!(engine.store.ready_groups(Partition::flow(2), None, 2).await.unwrap(), []);
 }
 
-pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: Place>() {
+pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let late = create_in(&mut engine, "a", &[], 0).await;
@@ -82,7 +82,7 @@ pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: Place>() 
     assert_eq!(ids(&engine.store.scan_ready(Partition::flow(1), &group, None, 100).await.unwrap()), [urgent, later]);
 }
 
-pub async fn what_is_eligible_in_a_lane_comes_by_rank_across_requirements<P: Place>() {
+pub async fn what_is_eligible_in_a_lane_comes_by_rank_across_requirements<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let mut expected = Vec::new();
@@ -97,7 +97,7 @@ pub async fn what_is_eligible_in_a_lane_comes_by_rank_across_requirements<P: Pla
     assert_eq!(engine.store.scan_eligible(Partition::flow(1), &LaneId::new("c"), 3).await.unwrap(), []);
 }
 
-pub async fn timers_come_by_time_and_go_with_their_cause<P: Place>() {
+pub async fn timers_come_by_time_and_go_with_their_cause<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let mut delayed = Vec::new();
@@ -117,7 +117,7 @@ pub async fn timers_come_by_time_and_go_with_their_cause<P: Place>() {
     assert_eq!(rest.iter().map(place).collect::<Vec<_>>(), delayed[1..2]);
 }
 
-pub async fn active_executions_come_by_id_and_leave_when_they_end<P: Place>() {
+pub async fn active_executions_come_by_id_and_leave_when_they_end<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let mut created = engine.created([1; 5]).await;
@@ -132,7 +132,7 @@ pub async fn active_executions_come_by_id_and_leave_when_they_end<P: Place>() {
     assert_eq!(engine.store.scan_active(Partition::flow(1), None, 100).await.unwrap().len(), 4);
 }
 
-pub async fn expired_leases_come_by_expiry_over_all_partitions<P: Place>() {
+pub async fn expired_leases_come_by_expiry_over_all_partitions<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let created = engine.created([3, 1, 2, 1]).await;
@@ -161,7 +161,7 @@ pub async fn expired_leases_come_by_expiry_over_all_partitions<P: Place>() {
     assert_eq!(store.list_expired_leases(lease.expires_at, None, 100).await.unwrap(), all[..1]);
 }
 
-pub async fn executions_of_a_partition_come_by_id<P: Place>() {
+pub async fn executions_of_a_partition_come_by_id<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let mut created = engine.created([1, 1, 2, 1]).await;
@@ -174,7 +174,7 @@ pub async fn executions_of_a_partition_come_by_id<P: Place>() {
     );
 }
 
-pub async fn lanes_come_by_name_once_each<P: Place>() {
+pub async fn lanes_come_by_name_once_each<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     for lane in ["b", "a", "B", "b"] {
@@ -187,7 +187,7 @@ pub async fn lanes_come_by_name_once_each<P: Place>() {
     assert_eq!(names(engine.store.list_lanes(Some(&after), 1).await.unwrap()), ["b"]);
 }
 
-pub async fn events_come_in_commit_order_across_epochs<P: Place>() {
+pub async fn events_come_in_commit_order_across_epochs<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let created = engine.created([1, 1, 2]).await;
@@ -204,7 +204,7 @@ pub async fn events_come_in_commit_order_across_epochs<P: Place>() {
     assert_eq!(engine.store.read_events(Partition::flow(1), Some(all[1].id), 5).await.unwrap(), all[2..]);
 }
 
-pub async fn no_page_is_longer_than_the_longest<P: Place>() {
+pub async fn no_page_is_longer_than_the_longest<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     engine.created([1; PAGE_MAX + 10]).await;
@@ -223,7 +223,7 @@ pub async fn no_page_is_longer_than_the_longest<P: Place>() {
     );
 }
 
-pub async fn ended_executions_come_by_time_over_all_partitions<P: Place>() {
+pub async fn ended_executions_come_by_time_over_all_partitions<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created([3, 1, 2, 2, 2, 2, 2, 2, 0, 5, 4]).await;

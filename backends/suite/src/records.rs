@@ -1,6 +1,6 @@
 //! Records, blobs and index entries, written and read back.
 
-use crate::{Engine, Place, START, create_command};
+use crate::{Engine, START, TestStore, create_command};
 use bytes::Bytes;
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Backend, Batch, StoreError, Wanted};
@@ -59,7 +59,7 @@ async fn commit_by_hand<B: Backend>(engine: &mut Engine<B>, changes: ChangeSet) 
     engine.send(&batch).await.unwrap();
 }
 
-pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: Place>() {
+pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = keyed(&mut engine).await;
@@ -113,13 +113,13 @@ pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: Place>() 
     assert!(elsewhere.records.iter().all(Option::is_none) && elsewhere.blobs.iter().all(Option::is_none));
 }
 
-pub async fn loading_nothing_gives_nothing<P: Place>() {
+pub async fn loading_nothing_gives_nothing<P: TestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     assert_eq!(engine.store.load(Partition::flow(1), &[], &[]).await.unwrap(), leasehold_backend::Loaded::default());
 }
 
-pub async fn many_keys_are_loaded_by_one_call<P: Place>() {
+pub async fn many_keys_are_loaded_by_one_call<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created([1; 700]).await;
@@ -133,7 +133,7 @@ pub async fn many_keys_are_loaded_by_one_call<P: Place>() {
     assert!(matches!(engine.store.load(Partition::flow(1), &too_many, &[]).await, Err(StoreError::Permanent { .. })));
 }
 
-pub async fn several_loads_are_answered_as_each_alone_but_for_long_blobs<P: Place>() {
+pub async fn several_loads_are_answered_as_each_alone_but_for_long_blobs<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = [keyed(&mut engine).await, engine.created([2]).await[0]];
@@ -153,7 +153,7 @@ pub async fn several_loads_are_answered_as_each_alone_but_for_long_blobs<P: Plac
     assert_eq!(engine.store.load_many(&wanted).await.unwrap(), alone);
 }
 
-pub async fn the_same_uuid_in_two_partitions_is_two_executions<P: Place>() {
+pub async fn the_same_uuid_in_two_partitions_is_two_executions<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let one = engine.created([1]).await[0];
@@ -166,7 +166,7 @@ pub async fn the_same_uuid_in_two_partitions_is_two_executions<P: Place>() {
     assert_eq!(engine.store.stored_index(two).await.unwrap().unwrap().queue, "ready");
 }
 
-pub async fn the_last_write_of_a_blob_in_a_batch_counts<P: Place>() {
+pub async fn the_last_write_of_a_blob_in_a_batch_counts<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let (one, two) = (Uuid::from_u128(1), Uuid::from_u128(2));
@@ -185,7 +185,7 @@ pub async fn the_last_write_of_a_blob_in_a_batch_counts<P: Place>() {
     assert_eq!(loaded.blobs, [Some(Bytes::from_static(b"c")), Some(Bytes::new())]);
 }
 
-pub async fn deleted_records_of_every_kind_are_gone<P: Place>() {
+pub async fn deleted_records_of_every_kind_are_gone<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = keyed(&mut engine).await;
@@ -212,7 +212,7 @@ pub async fn deleted_records_of_every_kind_are_gone<P: Place>() {
     assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap(), []);
 }
 
-pub async fn a_record_made_and_deleted_in_one_batch_is_never_written<P: Place>() {
+pub async fn a_record_made_and_deleted_in_one_batch_is_never_written<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let change = Change { key: RecordKey::Execution(Uuid::from_u128(4)), old: None, new: None };
@@ -220,7 +220,7 @@ pub async fn a_record_made_and_deleted_in_one_batch_is_never_written<P: Place>()
     assert_eq!(engine.store.list_executions(Partition::flow(1), None, 10).await.unwrap(), []);
 }
 
-pub async fn index_entries_follow_the_record_through_its_life<P: Place>() {
+pub async fn index_entries_follow_the_record_through_its_life<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     assert_eq!(engine.store.stored_index(engine.id(1)).await.unwrap(), None);
@@ -253,7 +253,7 @@ impl Extension for Later {
     const TAG: u16 = 60_000;
 }
 
-pub async fn an_unknown_tag_survives_the_life_of_an_execution<P: Place>() {
+pub async fn an_unknown_tag_survives_the_life_of_an_execution<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let (id, later) = (engine.id(1), Later([0, 0xE1, 0xFF]));

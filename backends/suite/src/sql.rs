@@ -1,14 +1,14 @@
 //! Tests the stores whose tables other programs can write: damaged rows, lost rows and the inbox.
 
-use crate::{Engine, SqlPlace, create_command, kept};
+use crate::{Engine, SqlTestStore, create_command, kept};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{INBOX_PAGE_BYTES, PartOutcome, StoreError};
 use leasehold_core::command::{Admit, AdmitOutcome, CreateOutcome, PAYLOAD_BYTES_MAX};
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 
-pub async fn a_damaged_record_is_reported_with_its_table_and_id<P: SqlPlace>() {
+pub async fn a_damaged_record_is_reported_with_its_table_and_id<P: SqlTestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.created([1]).await[0];
@@ -24,7 +24,7 @@ pub async fn a_damaged_record_is_reported_with_its_table_and_id<P: SqlPlace>() {
     assert!(error.to_string().contains("lanes") && error.to_string().contains("odd"), "{error}");
 }
 
-pub async fn a_damaged_kept_record_is_reported_with_its_partition_and_name<P: SqlPlace>() {
+pub async fn a_damaged_kept_record_is_reported_with_its_partition_and_name<P: SqlTestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let sound = kept::suspended(1, 1);
@@ -36,7 +36,7 @@ pub async fn a_damaged_kept_record_is_reported_with_its_partition_and_name<P: Sq
             engine.store.load(Partition::flow(5), &[sound.key(), key.clone()], &[]).await.unwrap_err(),
             engine
                 .store
-                .scan_kept(Partition::flow(5), KeptKind::Suspended.into(), Some(&sound.key()), 10)
+                .scan_kept(Partition::flow(5), RecordKind::Suspended.into(), Some(&sound.key()), 10)
                 .await
                 .unwrap_err(),
         ] {
@@ -53,7 +53,7 @@ pub async fn a_damaged_kept_record_is_reported_with_its_partition_and_name<P: Sq
     }
 }
 
-pub async fn a_change_of_a_record_the_store_lost_is_corruption_and_leaves_nothing<P: SqlPlace>() {
+pub async fn a_change_of_a_record_the_store_lost_is_corruption_and_leaves_nothing<P: SqlTestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created([1, 2]).await;
@@ -66,7 +66,7 @@ pub async fn a_change_of_a_record_the_store_lost_is_corruption_and_leaves_nothin
     assert_eq!(engine.store.stored_index(ids[1]).await.unwrap().unwrap().queue, "ready");
 }
 
-pub async fn an_inbox_entry_leaves_with_the_commit_that_creates_its_execution<P: SqlPlace>() {
+pub async fn an_inbox_entry_leaves_with_the_commit_that_creates_its_execution<P: SqlTestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.id(2);
@@ -80,7 +80,7 @@ pub async fn an_inbox_entry_leaves_with_the_commit_that_creates_its_execution<P:
     assert_eq!(engine.store.list_executions(Partition::flow(2), None, 10).await.unwrap().len(), 1);
 }
 
-pub async fn an_inbox_entry_stays_where_its_partition_has_another_owner<P: SqlPlace>() {
+pub async fn an_inbox_entry_stays_where_its_partition_has_another_owner<P: SqlTestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.id(2);
@@ -93,7 +93,7 @@ pub async fn an_inbox_entry_stays_where_its_partition_has_another_owner<P: SqlPl
     assert_eq!(engine.inbox().await, [id]);
 }
 
-pub async fn inbox_pages_go_by_number_and_are_bounded_in_rows_and_bytes<P: SqlPlace>() {
+pub async fn inbox_pages_go_by_number_and_are_bounded_in_rows_and_bytes<P: SqlTestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     let ids: Vec<_> = (0..9).map(|index| engine.id(index % 3)).collect();
@@ -119,7 +119,7 @@ pub async fn inbox_pages_go_by_number_and_are_bounded_in_rows_and_bytes<P: SqlPl
     assert_eq!(seen, ids.len());
 }
 
-pub async fn an_inbox_number_is_never_used_twice<P: SqlPlace>() {
+pub async fn an_inbox_number_is_never_used_twice<P: SqlTestStore>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
     let mut last = 0;

@@ -1,8 +1,8 @@
 //! Tests searches, removals and audits.
 
-use crate::{Engine, Place, START, create_command};
+use crate::{Engine, START, TestStore, create_command};
 use leasehold_backend::prelude::*;
-use leasehold_backend::{AuditPlace, Backend, Flaw, FlawKind, ReadyGroup, newest_place};
+use leasehold_backend::{AuditCursor, Backend, Flaw, FlawKind, ReadyGroup, newest_place};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
 use leasehold_core::event::{Event, EventId};
@@ -27,7 +27,7 @@ pub fn removal<B: Backend>(engine: &Engine<B>, id: ExecutionId) -> (u16, ChangeS
 
 /// Audits the partitions that the engine owns.
 async fn flaws(store: &impl Backend) -> Vec<Flaw> {
-    let (mut flaws, mut next) = (Vec::new(), Some(AuditPlace::default()));
+    let (mut flaws, mut next) = (Vec::new(), Some(AuditCursor::default()));
     while let Some(place) = next.filter(|place| place.partition < 8) {
         let page = store.audit(&place).await.unwrap();
         flaws.extend(page.flaws);
@@ -36,7 +36,7 @@ async fn flaws(store: &impl Backend) -> Vec<Flaw> {
     flaws
 }
 
-pub async fn the_newest_come_first_whatever_their_queue_and_priority<P: Place>() {
+pub async fn the_newest_come_first_whatever_their_queue_and_priority<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let (mut ids, mut changes) = (Vec::new(), Vec::new());
@@ -71,7 +71,7 @@ pub async fn the_newest_come_first_whatever_their_queue_and_priority<P: Place>()
     assert_eq!(flaws(&*engine.store).await, []);
 }
 
-pub async fn removal_leaves_nothing_even_when_the_id_is_used_again_at_once<P: Place>() {
+pub async fn removal_leaves_nothing_even_when_the_id_is_used_again_at_once<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created([1; 200]).await;
@@ -97,7 +97,7 @@ pub async fn removal_leaves_nothing_even_when_the_id_is_used_again_at_once<P: Pl
     assert_eq!(flaws(&*engine.store).await, []);
 }
 
-pub async fn orphans_are_found_on_every_page_and_spared_once_they_have_a_record<P: Place>() {
+pub async fn orphans_are_found_on_every_page_and_spared_once_they_have_a_record<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let ids = engine.created([1; 140]).await;
@@ -115,7 +115,7 @@ pub async fn orphans_are_found_on_every_page_and_spared_once_they_have_a_record<
     assert_eq!(flaws(&*engine.store).await, []);
 }
 
-pub async fn a_log_is_trimmed_by_whole_rows_from_its_old_end<P: Place>() {
+pub async fn a_log_is_trimmed_by_whole_rows_from_its_old_end<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let older = engine.epochs[&1];
@@ -142,7 +142,7 @@ pub async fn a_log_is_trimmed_by_whole_rows_from_its_old_end<P: Place>() {
     assert_eq!(store.read_events(Partition::flow(2), None, 10).await.unwrap().len(), 1);
 }
 
-pub async fn a_blanked_event_keeps_its_place_and_its_neighbours_until_it_is_trimmed<P: Place>() {
+pub async fn a_blanked_event_keeps_its_place_and_its_neighbours_until_it_is_trimmed<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let mut held = LogEntry::from(Event { execution_id: engine.id(1), at: START, facts: Vec::new() });
@@ -168,7 +168,7 @@ pub async fn a_blanked_event_keeps_its_place_and_its_neighbours_until_it_is_trim
     assert_eq!(store.read_events(ONE, None, 1000).await.unwrap(), all[6..]);
 }
 
-pub async fn a_walk_meets_every_idempotency_key_while_they_are_deleted<P: Place>() {
+pub async fn a_walk_meets_every_idempotency_key_while_they_are_deleted<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let mut changes = Vec::new();
@@ -192,7 +192,7 @@ pub async fn a_walk_meets_every_idempotency_key_while_they_are_deleted<P: Place>
     assert_eq!((seen.len(), engine.store.scan_idempotency(ONE, None, 40).await.unwrap()), (150, (Vec::new(), None)));
 }
 
-pub async fn a_new_store_remembers_its_format<P: Place>() {
+pub async fn a_new_store_remembers_its_format<P: TestStore>() {
     let place = P::fresh();
     let store = Engine::at(&place).await.store;
     assert_eq!(store.prepare(&PartitionConfig::default()).await.unwrap().born_format, 7);

@@ -1,13 +1,13 @@
 //! Tests stores that apply a batch atomically, under one head per node.
 
 use crate::ownership::other_node;
-use crate::{Engine, Place, TTL_MS};
+use crate::{Engine, TTL_MS, TestStore};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{PartOutcome, StoreError};
 use leasehold_core::ids::NodeId;
 use std::sync::Arc;
 
-pub async fn every_part_of_a_buried_node_is_refused<P: Place>() {
+pub async fn every_part_of_a_buried_node_is_refused<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     assert!(engine.store.bury_node(engine.node, true).await.unwrap());
@@ -19,7 +19,7 @@ pub async fn every_part_of_a_buried_node_is_refused<P: Place>() {
     assert_eq!(engine.store.landed(&batch).await.unwrap(), [false; 2]);
 }
 
-pub async fn a_node_nobody_registered_is_refused<P: Place>() {
+pub async fn a_node_nobody_registered_is_refused<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let id = engine.id(1);
@@ -29,7 +29,7 @@ pub async fn a_node_nobody_registered_is_refused<P: Place>() {
     assert_eq!(engine.store.commit(&batch).await.unwrap(), [PartOutcome::Refused]);
 }
 
-pub async fn an_impossible_change_leaves_nothing_of_its_batch_and_the_rest_goes_through_alone<P: Place>() {
+pub async fn an_impossible_change_leaves_nothing_of_its_batch_and_the_rest_goes_through_alone<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let known = engine.created([1]).await[0];
@@ -47,7 +47,7 @@ pub async fn an_impossible_change_leaves_nothing_of_its_batch_and_the_rest_goes_
     assert!(engine.exists(fresh).await);
 }
 
-pub async fn a_caller_that_goes_away_leaves_no_open_transaction<P: Place>() {
+pub async fn a_caller_that_goes_away_leaves_no_open_transaction<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     for steps in 1..6 {
@@ -73,7 +73,7 @@ pub async fn a_caller_that_goes_away_leaves_no_open_transaction<P: Place>() {
     }
 }
 
-pub async fn an_empty_batch_advances_the_head<P: Place>() {
+pub async fn an_empty_batch_advances_the_head<P: TestStore>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     let batch = engine.batch(Vec::new());
@@ -81,7 +81,7 @@ pub async fn an_empty_batch_advances_the_head<P: Place>() {
     engine.created([1]).await;
 }
 
-pub async fn a_dead_node_that_owns_nothing_is_forgotten_in_time<P: Place>() {
+pub async fn a_dead_node_that_owns_nothing_is_forgotten_in_time<P: TestStore>() {
     let place = P::fresh();
     let first = Engine::at(&place).await;
     first.store.register_node(other_node(), TTL_MS).await.unwrap();

@@ -2,7 +2,7 @@
 
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{BoundWaitpoint, Execution, Signal, Suspension, SuspensionReason, TimeoutBehavior};
-use crate::search::Place;
+use crate::search::SearchCursor;
 use crate::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -67,7 +67,7 @@ pub const fn waits_for_people(reason: &SuspensionReason) -> bool {
 }
 
 /// Orders by deadline. A review is due from its start. Those without a deadline come last, oldest first.
-pub fn place(execution: &Execution, suspension: &Suspension) -> Place {
+pub fn place(execution: &Execution, suspension: &Suspension) -> SearchCursor {
     /// Lies beyond every date.
     const NEVER_MS: u64 = 1 << 62;
     let at = match suspension.timeout {
@@ -75,7 +75,7 @@ pub fn place(execution: &Execution, suspension: &Suspension) -> Place {
         Some(timeout) => timeout.at.min(TimestampMs(0).plus(NEVER_MS)),
         None => suspension.created_at.plus(NEVER_MS),
     };
-    Place(at, execution.id)
+    SearchCursor(at, execution.id)
 }
 
 /// Returns the number of signals that a suspension lacks, and the waitpoints at which one would count.

@@ -5,7 +5,7 @@ mod fingerprint;
 mod members;
 
 pub use canonical::canonical;
-pub use fingerprint::{Fingerprint, Likeness, UNKEYED, compare, unkeyed_digest};
+pub use fingerprint::{Fingerprint, PayloadComparison, UNKEYED, compare, unkeyed_digest};
 pub use members::{MARK, digests, parse};
 pub(crate) use {fingerprint::Form, members::differs_only_beside};
 

@@ -5,6 +5,9 @@ mod mask;
 
 pub use group::Group;
 pub use mask::headline;
+// The released name.
+#[doc(hidden)]
+pub use SearchCursor as Place;
 
 use crate::envelope::readable;
 use crate::error::EngineError;
@@ -32,9 +35,9 @@ use uuid::Uuid;
     serde::Serialize,
     serde::Deserialize,
 )]
-pub struct Place(pub TimestampMs, pub ExecutionId);
+pub struct SearchCursor(pub TimestampMs, pub ExecutionId);
 
-impl Place {
+impl SearchCursor {
     /// Places an ended execution at its end, and any other at its creation.
     pub fn of(execution: &Execution) -> Self {
         Self(execution.ended_at().unwrap_or(execution.spec.created_at), execution.id)
@@ -46,13 +49,13 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for SearchCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.1.plain(), self.0)
     }
 }
 
-impl FromStr for Place {
+impl FromStr for SearchCursor {
     type Err = EngineError;
 
     fn from_str(text: &str) -> Result<Self, EngineError> {
@@ -180,7 +183,7 @@ impl Filter {
     }
 
     fn matches_by(&self, execution: &Execution, fits: fn(&str, &str) -> bool) -> bool {
-        let Place(at, _) = Place::of(execution);
+        let SearchCursor(at, _) = SearchCursor::of(execution);
         !execution.is_being_removed()
             && (self.states.is_empty() || self.states.contains(&execution.vector().public_state()))
             && self.lane_id.as_ref().is_none_or(|lane| fits(execution.lane_id.as_str(), lane.as_str()))

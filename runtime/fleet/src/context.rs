@@ -4,7 +4,7 @@ use crate::lease::Lease;
 use crate::outcome::HandlerOutcome;
 use crate::pausing::SuspendError;
 use crate::pool::Pool;
-use crate::repeat::{Until, repeat};
+use crate::retry::{Until, retry};
 use crate::{Fault, Host};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -51,7 +51,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// Retries a call to the engine during an outage, until the lease has expired. If the handler fails after that, its
     /// execution is requeued without using a retry.
     pub async fn repeat<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> EngineResult<T> {
-        self.repeat_until(Until::Lapsed, call).await
+        self.repeat_until(Until::Expired, call).await
     }
 
     pub(crate) async fn repeat_until<T, F: Future<Output = EngineResult<T>>>(
@@ -60,7 +60,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         call: impl FnMut() -> F,
     ) -> EngineResult<T> {
         let _calling = Calling::begin(&self.pool, &self.lease);
-        let answer = repeat(&self.pool, &self.lease, until, call).await;
+        let answer = retry(&self.pool, &self.lease, until, call).await;
         if answer.as_ref().is_err_and(|error| self.host.fault(error) == Fault::Outage) {
             self.lease.is_cut_off.store(true, Ordering::Release);
         }

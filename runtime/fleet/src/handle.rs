@@ -1,11 +1,11 @@
 //! Starts, resizes and drains a fleet, and restarts its loops.
 
+use crate::capacity::FleetStatus;
 use crate::context::{HandlerContext, RunsHandlers};
-use crate::intensity::Intensity;
+use crate::failure_window::FailureWindow;
 use crate::options::{self, FleetOptions, FleetProfile};
-use crate::places::FleetStatus;
 use crate::pool::Pool;
-use crate::{catalogue, intake, presence, renewals, run, starts, timeouts};
+use crate::{catalogue, intake, registration, renewals, run, starts, timeouts};
 use futures::FutureExt;
 use leasehold_contract::{EngineResult, RegisterWorker};
 use std::panic::AssertUnwindSafe;
@@ -60,7 +60,7 @@ async fn supervise(running: Running) {
     loops.spawn(catalogue::run(pool.clone()));
 
     // This task is outside `loops`, because it must outlive the fleet to deregister it.
-    tokio::spawn(presence::run(pool.clone()));
+    tokio::spawn(registration::run(pool.clone()));
     pool.over.run_until_cancelled(pool.host.stopped()).await;
 }
 
@@ -71,12 +71,12 @@ async fn restarting<F: Future<Output = ()>>(
     run: fn(Arc<Pool>) -> F,
     clean_up: fn(&Pool),
 ) {
-    let mut failures = Intensity::new(LOOP_FAILURES_MAX, LOOP_WINDOW);
+    let mut failures = FailureWindow::new(LOOP_FAILURES_MAX, LOOP_WINDOW);
     while let Err(panic) = AssertUnwindSafe(run(pool.clone())).catch_unwind().await {
         pool.host.fleet_failed(&pool.options, &format!("{which}: {}", crate::run::panic_message(&*panic)));
         tracing::error!(which, "a loop of a fleet has panicked");
         clean_up(&pool);
-        if !failures.bears(pool.host.clock().monotonic()) {
+        if !failures.record(pool.host.clock().monotonic()) {
             // Only claiming stops. Running handlers still need their renewals.
             pool.give_up();
         }
@@ -217,7 +217,7 @@ impl FleetHandle {
             {
                 tracing::error!(worker = %pool.options.worker_instance_id, stuck, "handlers block their threads");
             }
-            presence::leave(pool).await;
+            registration::leave(pool).await;
         });
 
         self.pool.over.cancelled().await;
@@ -240,7 +240,7 @@ impl FleetHandle {
         let stopping = async move {
             end_handlers(&running.0, grace).await;
             running.0.over.run_until_cancelled(running.0.until_idle()).await;
-            presence::leave(&running.0).await;
+            registration::leave(&running.0).await;
         };
         self.pool.background.run(stopping).await;
     }

@@ -25,7 +25,7 @@ pub(crate) enum Returned {
     /// After this time limit, as far as the worker's clock shows.
     Overdue(TimestampMs),
     /// After it could see that its lease had run out. It may have left half its work undone.
-    Lapsed,
+    Expired,
     /// After a stop had cancelled a token that it could read. It may also have left half its work undone.
     Interrupted,
     /// After a stop or an outage had cancelled a token that it could not read. A success is real, but the event may
@@ -299,14 +299,14 @@ impl Lease {
     pub(crate) fn note_return(&self, host: &dyn Host) -> Returned {
         *self.returned().get_or_insert_with(|| {
             if self.is_presumed_lost() && (self.may_have_stopped_early() || self.is_cut_off.load(Ordering::Acquire)) {
-                return Returned::Lapsed;
+                return Returned::Expired;
             }
             if self.may_have_stopped_early() {
                 return Returned::Interrupted;
             }
 
             match self.passed_limit(host.steady_now()) {
-                Some(_) if self.is_presumed_lost() => Returned::Lapsed,
+                Some(_) if self.is_presumed_lost() => Returned::Expired,
                 Some(limit) => Returned::Overdue(limit),
                 None if self.is_stopped.load(Ordering::Acquire) || self.is_presumed_lost() => Returned::Unaware,
                 None => Returned::InTime,

@@ -51,36 +51,36 @@
 //! An outcome or a write of steps is repeated until the engine answers it, however long an outage lasts.
 //! A handler that still runs when its lease runs out may stop halfway, so its task is given back instead.
 
+mod adaptive_prefetch;
 mod blocking;
+mod capacity;
 mod catalogue;
 mod context;
-mod earned;
+mod failure_window;
 mod handle;
 mod intake;
-mod intensity;
 mod isolation;
 mod lateness;
 mod lease;
 mod linger;
-mod long_polls;
 mod lost_time;
 mod messages;
 mod missing_actor;
 mod options;
 mod outcome;
 mod pausing;
-mod places;
 mod pool;
 mod prefetch;
-mod presence;
 mod reclaims;
+mod registration;
 mod registry;
 mod renew;
 mod renewals;
-mod repeat;
 mod report_batch;
+mod retry;
 mod run;
 mod settle;
+mod slow_polls;
 mod starts;
 mod steps;
 mod suspects;
@@ -88,13 +88,13 @@ mod timeouts;
 mod timing;
 mod trace;
 
+pub use adaptive_prefetch::{Ahead, PREFETCH_BYTES_MAX};
+pub use capacity::{FleetHealth, FleetStatus};
 pub use context::{HandlerContext, RunsHandlers};
-pub use earned::{Ahead, PREFETCH_BYTES_MAX};
 pub use handle::{DrainReport, FleetHandle};
 pub use options::{FleetOptions, FleetProfile, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 pub use pausing::{Asking, Pause, Pausing, SuspendError};
-pub use places::{FleetHealth, FleetStatus};
 pub use reclaims::is_suspect;
 pub use trace::{TraceBridge, set_trace_bridge};
 #[doc(hidden)]

@@ -2,7 +2,7 @@
 
 use crate::context::HandlerContext;
 use crate::lease::Returned;
-use crate::repeat::Until;
+use crate::retry::Until;
 use crate::{Host, run, settle};
 use leasehold_contract::{ActorTask, EngineResult, FinishMessages, FinishOutcome, MessagesFinished};
 
@@ -21,7 +21,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     ///
     /// The refusals of [`FinishMessages`].
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
-        if matches!(self.lease.note_return(&*self.pool.host), Returned::Lapsed | Returned::Interrupted) {
+        if matches!(self.lease.note_return(&*self.pool.host), Returned::Expired | Returned::Interrupted) {
             match self.leave().await {}
         }
 

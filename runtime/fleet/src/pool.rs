@@ -1,13 +1,13 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 
+use crate::adaptive_prefetch::{AdaptivePrefetch, Ahead, WAIT_MAX_MS};
 use crate::blocking::Blocking;
-use crate::earned::{Ahead, Earned, WAIT_MAX_MS};
-use crate::intensity::Intensity;
+use crate::capacity::{FleetHealth, FleetStatus, Halts, State, count};
+use crate::failure_window::FailureWindow;
 use crate::lateness::late_at;
 use crate::lease::Lease;
 use crate::options::{FleetOptions, FleetProfile};
 use crate::outcome::HandlerOutcome;
-use crate::places::{FleetHealth, FleetStatus, Halts, State, count};
 use crate::prefetch::{Held, Prefetched};
 use crate::report_batch::OpenBatch;
 use crate::suspects::Suspects;
@@ -91,7 +91,7 @@ impl Pool {
             slots: options.slots,
             // Only the first task shows whether its lane is fair.
             prefetch: profile.prefetch.min(options.slots),
-            earned: profile.earns_prefetch.then(Earned::default),
+            adaptive_prefetch: profile.earns_prefetch.then(AdaptivePrefetch::default),
             ahead: Ahead::default(),
             prefetch_from: TimestampMs(0),
             fair_until: None,
@@ -109,7 +109,7 @@ impl Pool {
             taking: false,
             leases: BTreeMap::new(),
             settling: 0,
-            panics: Intensity::new(options.panics_max, options.panics_window),
+            panics: FailureWindow::new(options.panics_max, options.panics_window),
             openings: 0,
         };
         let wanted = watch::Sender::new(if state.claims() { Wanted::Claim(0) } else { Wanted::Rest });
@@ -374,7 +374,7 @@ impl Pool {
         self.panics.fetch_add(1, Ordering::Relaxed);
         let now = self.host.clock().monotonic();
         let mut state = self.lock();
-        if !state.panics.bears(now) && state.health == FleetHealth::Claiming {
+        if !state.panics.record(now) && state.health == FleetHealth::Claiming {
             tracing::error!(worker = %self.options.worker_instance_id, "too many panics; claiming nothing more");
             self.host
                 .fleet_failed(&self.options, "too many handlers panicked, so it claims nothing until it is resumed");

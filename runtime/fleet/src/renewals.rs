@@ -5,7 +5,7 @@
 
 use crate::pool::Pool;
 use crate::renew::renew;
-use crate::{long_polls, run, starts};
+use crate::{run, slow_polls, starts};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::sync::Arc;
@@ -38,6 +38,6 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         }
 
         run::give_back(&pool, starts::withdraw_late(&pool));
-        long_polls::warn_of_blocked(&pool);
+        slow_polls::warn_of_blocked(&pool);
     }
 }

@@ -2,15 +2,15 @@
 //!
 //! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 
-use crate::earned::WAIT_MAX_MS;
+use crate::adaptive_prefetch::WAIT_MAX_MS;
 use crate::lease::{Lease, Returned};
-use crate::long_polls;
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::Pool;
 use crate::prefetch::Held;
 use crate::settle::{self, Settled};
-use crate::starts::{self, Turn};
+use crate::slow_polls;
+use crate::starts::{self, StartDecision};
 use crate::timing::Stage;
 use crate::trace::run_span;
 use futures::FutureExt;
@@ -98,9 +98,9 @@ pub(crate) async fn bound_waits(pool: Arc<Pool>) {
 /// Runs the handler and reports its outcome. Repeats under the same lease while its suspension is already satisfied.
 async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
     match starts::begin(&pool, &lease).await {
-        Turn::Start => {}
-        Turn::GiveBack => return give_back(&pool, vec![lease]),
-        Turn::Withdrawn => return,
+        StartDecision::Start => {}
+        StartDecision::GiveBack => return give_back(&pool, vec![lease]),
+        StartDecision::Withdrawn => return,
     }
 
     let mut slot = Slot { pool: pool.clone(), lease: lease.clone() };
@@ -146,7 +146,7 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
 fn is_outcome_valid(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
     let has_failed = matches!(ended, Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_));
     match lease.note_return(&*pool.host) {
-        Returned::Lapsed => false,
+        Returned::Expired => false,
         // These run the handler again anyway, at the time that it has asked for.
         Returned::Interrupted => matches!(ended, Ended::Outcome(HandlerOutcome::Delay(_) | HandlerOutcome::Suspend(_))),
         Returned::Unaware => !has_failed,
@@ -198,7 +198,7 @@ async fn run_once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
     let handler = pin!(handler);
     tokio::select! {
         biased;
-        ended = long_polls::watch(pool, lease, handler) => match ended {
+        ended = slow_polls::watch(pool, lease, handler) => match ended {
             Ok(outcome) => Ended::Outcome(outcome),
             Err(panic) => Ended::Panicked(panic_message(&*panic)),
         },

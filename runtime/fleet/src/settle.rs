@@ -7,7 +7,7 @@ use crate::lease::{Lease, Returned, means_lost};
 use crate::outcome::{CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 use crate::pool::Pool;
 use crate::renew::renewal;
-use crate::repeat::{Until, repeat};
+use crate::retry::{Until, retry};
 use leasehold_contract::{
     CancelExecution, CommandSource, CompleteExecution, EngineError, EngineResult, FailExecution, GiveBack,
     SuspendOutcome,
@@ -35,7 +35,7 @@ pub(crate) async fn check_in_time(pool: &Pool, lease: &Lease) -> EngineResult<()
     let ttl_ms = lease.claimed.lease_ttl_ms;
     loop {
         let renewal = || pool.host.engine().renew_lease(renewal(lease, ttl_ms));
-        let now = repeat(pool, lease, Until::Refused, renewal).await?.expires_at.minus(ttl_ms);
+        let now = retry(pool, lease, Until::Refused, renewal).await?.expires_at.minus(ttl_ms);
         if now < limit {
             return Ok(());
         }
@@ -101,7 +101,7 @@ pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutco
 
     loop {
         outcome = outcome.storable();
-        let error = match repeat(pool, lease, Until::Refused, || send(pool, lease, outcome.clone())).await {
+        let error = match retry(pool, lease, Until::Refused, || send(pool, lease, outcome.clone())).await {
             Ok(settled) => return settled,
             Err(error) => error,
         };
@@ -150,8 +150,8 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
     };
 
     // A lingering lease can safely expire, and against an older server the retries would never end.
-    let until = if lease.is_lingering() { Until::Lapsed } else { Until::Refused };
-    match repeat(pool, lease, until, send).await {
+    let until = if lease.is_lingering() { Until::Expired } else { Until::Refused };
+    match retry(pool, lease, until, send).await {
         // Ignore the result: an engine that is not waiting for this lease rejects the call.
         _ if lease.is_lingering() => {}
         Ok(()) => pool.gave_back(),

@@ -4,9 +4,9 @@
 //! it is given back unstarted and gets its full time with the next claim. The fleet then claims one task at a time,
 //! and one more with each start.
 
+use crate::capacity::State;
 use crate::lateness::is_late;
 use crate::lease::Lease;
-use crate::places::State;
 use crate::pool::Pool;
 use crate::renew::renew;
 use crate::timing::Stage;
@@ -19,7 +19,7 @@ const FRESH_MS: u64 = 1000;
 const RETURNED_MAX: usize = 4096;
 
 /// The next step of a scheduled task.
-pub(crate) enum Turn {
+pub(crate) enum StartDecision {
     /// Call its handler at once.
     Start,
     GiveBack,
@@ -28,7 +28,7 @@ pub(crate) enum Turn {
 }
 
 /// Waits until a task that has a slot may start, then checks that it still should.
-pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> Turn {
+pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> StartDecision {
     if lease.suspect.is_some() {
         // An open poll may still claim another suspect, which must go back before this one can crash the process.
         pool.until_polls_end().await;
@@ -49,7 +49,7 @@ pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> Turn {
     try_start(pool, lease)
 }
 
-fn try_start(pool: &Pool, lease: &Lease) -> Turn {
+fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
     let now = pool.host.steady_now();
     let mut state = pool.lock();
     state.scheduled -= 1;
@@ -58,7 +58,7 @@ fn try_start(pool: &Pool, lease: &Lease) -> Turn {
     let Stage::Scheduled { was_returned, .. } = stage else {
         // It was withdrawn while the runtime was blocked. The runtime responds again, so the fleet may claim.
         state.offer();
-        return Turn::Withdrawn;
+        return StartDecision::Withdrawn;
     };
 
     let is_late = is_late(lease, now);
@@ -71,7 +71,7 @@ fn try_start(pool: &Pool, lease: &Lease) -> Turn {
             state.unstarted_max = Some(1);
             pool.fit_credits(&mut state);
         }
-        return Turn::GiveBack;
+        return StartDecision::GiveBack;
     }
 
     lease.timing().start(&lease.limits, now);
@@ -81,7 +81,7 @@ fn try_start(pool: &Pool, lease: &Lease) -> Turn {
         state.unstarted_max = (most < state.slots).then_some(most + 1);
         state.offer();
     }
-    Turn::Start
+    StartDecision::Start
 }
 
 fn remember_return(state: &mut State, lease: &Lease) {

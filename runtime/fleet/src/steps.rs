@@ -1,7 +1,7 @@
 //! Lets a handler read and write the journal of its execution.
 
 use crate::context::{HandlerContext, unless_full};
-use crate::repeat::Until;
+use crate::retry::Until;
 use crate::{Host, linger};
 use futures::FutureExt;
 use leasehold_contract::{

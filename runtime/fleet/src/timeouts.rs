@@ -3,9 +3,9 @@
 //! The engine times an attempt out only when its worker renews after the limit. It can then tell a hung handler from a
 //! crashed worker, whose tasks run again. So this loop renews a running task at its limit, until the engine refuses.
 
+use crate::capacity::State;
 use crate::lateness::late_at;
 use crate::lease::Lease;
-use crate::places::State;
 use crate::pool::Pool;
 use crate::renew::renew;
 use crate::{run, starts};

@@ -1,7 +1,7 @@
 //! Reads the answers to a standing question.
 
 use crate::message::{self, ITEM_HEAD_BYTES, Kind};
-use crate::room::Place;
+use crate::room::Permit;
 use crate::{Failure, MESSAGE_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
 use h2::RecvStream;
@@ -12,13 +12,13 @@ use std::fmt;
 /// Unread answers pause their own handler's stream after about 1 MiB, and no other.
 pub struct Answers {
     /// `None` after the end.
-    stream: Option<(RecvStream, Place)>,
+    stream: Option<(RecvStream, Permit)>,
     unread: BytesMut,
 }
 
 impl Answers {
-    pub(crate) fn new(body: RecvStream, place: Place) -> Self {
-        Self { stream: Some((body, place)), unread: BytesMut::new() }
+    pub(crate) fn new(body: RecvStream, permit: Permit) -> Self {
+        Self { stream: Some((body, permit)), unread: BytesMut::new() }
     }
 
     /// Returns the next answer, or `None` after a clean end or a failure. It is cancel-safe.

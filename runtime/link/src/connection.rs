@@ -1,4 +1,4 @@
-//! Opens the connection of one lane, and replaces it when it ends.
+//! Opens the connection of one channel, and replaces it when it ends.
 
 use crate::proof::{self, Refusal};
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
@@ -28,7 +28,7 @@ pub(crate) struct Ends {
     pub background: Background,
 }
 
-/// The connection of a lane, from its first use until [`Connection::close`].
+/// The connection of a channel, from its first use until [`Connection::close`].
 #[derive(Default)]
 pub(crate) struct Connection(Mutex<State>);
 

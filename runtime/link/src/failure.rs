@@ -9,7 +9,7 @@ pub enum Failure {
     /// The request certainly never reached the handler. The text names cause and remedy.
     #[error("{0}")]
     Unsent(String),
-    /// The lane had no room in time. The request was not sent.
+    /// The channel had no room in time. The request was not sent.
     #[error("too many calls to the other node are unanswered; try again later")]
     Crowded,
     /// The handler answered with this error, or the request is over the size limit.

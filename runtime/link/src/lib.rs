@@ -34,7 +34,7 @@ mod tcp;
 pub use answers::Answers;
 pub use endpoint::Endpoint;
 pub use failure::Failure;
-pub use link::{Lane, Link};
+pub use link::{Channel, Link};
 pub use network::{Duplex, Incoming, Network};
 pub use pipes::Pipes;
 pub use respond::{Answer, Handler};

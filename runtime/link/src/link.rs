@@ -2,7 +2,7 @@
 
 use crate::connection::{Connection, Ends};
 use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX};
-use crate::room::{Place, Room};
+use crate::room::{Permit, Room};
 use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX, lock};
 use bytes::Bytes;
 use h2::RecvStream;
@@ -18,7 +18,7 @@ use std::{fmt, mem};
 
 /// One of the two connections of a link. Each has its own bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Lane {
+pub enum Channel {
     /// Small messages that a payload must never delay.
     Control,
     /// Messages with payloads.
@@ -27,40 +27,40 @@ pub enum Lane {
 
 /// The connections to one life of another node. Dropping the link closes them.
 ///
-/// The first request of a lane opens its connection, and concurrent callers share that attempt.
+/// The first request of a channel opens its connection, and concurrent callers share that attempt.
 /// For 100 ms after a failed attempt, callers get its error at once.
 /// Concurrent requests may reach the handler in any order.
 pub struct Link {
     ends: Arc<Ends>,
     wait: Duration,
-    lanes: [Mutex<Arc<Channel>>; 2],
+    channels: [Mutex<Arc<ChannelState>>; 2],
 }
 
-/// The state of a lane between two resets.
-struct Channel {
+/// The state of a channel between two resets.
+struct ChannelState {
     room: Room,
     connection: Connection,
     waiting: AtomicUsize,
 }
 
 impl Link {
-    /// Creates a link without connecting. A call waits at most `wait` for room in its lane.
+    /// Creates a link without connecting. A call waits at most `wait` for room in its channel.
     pub fn new(endpoint: Endpoint, peer: NodeId, address: String, wait: Duration) -> Self {
-        let lanes = [Channel::new(), Channel::new()].map(Mutex::new);
+        let channels = [ChannelState::new(), ChannelState::new()].map(Mutex::new);
         let ends = Ends { endpoint, peer, address, is_replaced: false.into(), background: Background::current() };
-        Self { ends: Arc::new(ends), wait, lanes }
+        Self { ends: Arc::new(ends), wait, channels }
     }
 
     /// Sends a request and returns its one answer. Dropping the future resets the stream.
     ///
     /// [`CALLS_MAX`](crate::CALLS_MAX) and [`CALL_BYTES_MAX`](crate::CALL_BYTES_MAX) bound the unanswered calls.
     /// Once the connection stands, a call has no time limit.
-    pub async fn call(&self, lane: Lane, route: &'static str, body: Bytes) -> Result<Bytes, Failure> {
+    pub async fn call(&self, channel: Channel, route: &'static str, body: Bytes) -> Result<Bytes, Failure> {
         check_size(&body)?;
-        let channel = self.channel(lane);
-        let _waiting = Waiting::count(&channel.waiting);
-        let place = channel.room.for_call(body.len(), &self.ends.endpoint, self.wait).await?;
-        let response = self.send(&channel, route, MSGPACK, body, &place).await?;
+        let state = self.state(channel);
+        let _waiting = Waiting::count(&state.waiting);
+        let permit = state.room.for_call(body.len(), &self.ends.endpoint, self.wait).await?;
+        let response = self.send(&state, route, MSGPACK, body, &permit).await?;
         read_outcome(response.await.map_err(Failure::unanswered)?).await
     }
 
@@ -68,14 +68,14 @@ impl Link {
     ///
     /// A refusal that the handler has ready is returned here; a later one comes from [`Answers::next`].
     /// Questions do not count as calls. Beyond [`QUESTIONS_MAX`](crate::QUESTIONS_MAX) they fail at once.
-    pub async fn open(&self, lane: Lane, route: &'static str, body: Bytes) -> Result<Answers, Failure> {
+    pub async fn open(&self, channel: Channel, route: &'static str, body: Bytes) -> Result<Answers, Failure> {
         check_size(&body)?;
-        let channel = self.channel(lane);
-        let place = channel.room.for_question()?;
-        let response = self.send(&channel, route, ITEMS, body, &place).await?;
+        let state = self.state(channel);
+        let permit = state.room.for_question()?;
+        let response = self.send(&state, route, ITEMS, body, &permit).await?;
         let response = response.await.map_err(Failure::unanswered)?;
         if response.status() == StatusCode::OK {
-            return Ok(Answers::new(response.into_body(), place));
+            return Ok(Answers::new(response.into_body(), permit));
         }
         Err(read_outcome(response).await.expect_err("only status 200 carries an answer"))
     }
@@ -85,16 +85,16 @@ impl Link {
     /// Sent requests end with [`Failure::Broken`]. Those that wait for room or a connection end with
     /// [`Failure::Unsent`].
     pub fn reset(&self) {
-        for lane in &self.lanes {
-            let channel = mem::replace(&mut *lock(lane), Channel::new());
-            channel.room.close();
-            channel.connection.close();
+        for channel in &self.channels {
+            let state = mem::replace(&mut *lock(channel), ChannelState::new());
+            state.room.close();
+            state.connection.close();
         }
     }
 
     /// Returns the number of unanswered calls, including those that wait for room or a connection.
-    pub fn waiting(&self, lane: Lane) -> usize {
-        self.channel(lane).waiting.load(Ordering::Relaxed)
+    pub fn waiting(&self, channel: Channel) -> usize {
+        self.state(channel).waiting.load(Ordering::Relaxed)
     }
 
     /// Returns true once another node of the same store has answered at the peer's address.
@@ -102,28 +102,28 @@ impl Link {
         self.ends.is_replaced.load(Ordering::Relaxed)
     }
 
-    fn channel(&self, lane: Lane) -> Arc<Channel> {
-        lock(&self.lanes[lane as usize]).clone()
+    fn state(&self, channel: Channel) -> Arc<ChannelState> {
+        lock(&self.channels[channel as usize]).clone()
     }
 
     async fn send(
         &self,
-        channel: &Channel,
+        state: &ChannelState,
         route: &str,
         accept: &'static str,
         body: Bytes,
-        place: &Place,
+        permit: &Permit,
     ) -> Result<ResponseFuture, Failure> {
         // A connection that has ended, or has used up its stream ids, takes no request. A new one then does.
         for _ in 0..2 {
             let request = request(route, accept)?;
-            let (number, mut sender) = channel.connection.sender(&self.ends).await?;
+            let (number, mut sender) = state.connection.sender(&self.ends).await?;
             let Ok((response, mut stream)) = sender.send_request(request, false) else {
-                channel.connection.retire(number);
+                state.connection.retire(number);
                 continue;
             };
             // An error here means that the stream has ended, and the response reports why.
-            drop(stream.send_data(place.attach(body), true));
+            drop(stream.send_data(permit.attach(body), true));
             return Ok(response);
         }
         let Ends { peer, address, .. } = &*self.ends;
@@ -138,7 +138,7 @@ impl fmt::Debug for Link {
     }
 }
 
-impl Channel {
+impl ChannelState {
     fn new() -> Arc<Self> {
         Arc::new(Self { room: Room::new(), connection: Connection::default(), waiting: AtomicUsize::new(0) })
     }

@@ -1,4 +1,4 @@
-//! Bounds what one lane has under way.
+//! Bounds what one channel has under way.
 
 use crate::{CALL_BYTES_MAX, CALLS_MAX, Endpoint, Failure, QUESTIONS_MAX};
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
-/// The free room of a lane. Waiting calls get it in the order of their arrival.
+/// The free room of a channel. Waiting calls get it in the order of their arrival.
 pub(crate) struct Room {
     calls: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
@@ -15,7 +15,7 @@ pub(crate) struct Room {
 
 /// The room of one request. It is free again when the last clone is dropped.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct Permit {
     _permits: Arc<(OwnedSemaphorePermit, Option<OwnedSemaphorePermit>)>,
 }
 
@@ -26,24 +26,24 @@ impl Room {
     }
 
     /// Takes the room of a call, waiting for at most `wait`.
-    pub async fn for_call(&self, bytes: usize, endpoint: &Endpoint, wait: Duration) -> Result<Place, Failure> {
+    pub async fn for_call(&self, bytes: usize, endpoint: &Endpoint, wait: Duration) -> Result<Permit, Failure> {
         let bytes = bytes.min(CALL_BYTES_MAX) as u32;
         if let Ok(call) = self.calls.clone().try_acquire_owned()
             && let Ok(bytes) = self.bytes.clone().try_acquire_many_owned(bytes)
         {
-            return Ok(Place::new(call, Some(bytes)));
+            return Ok(Permit::new(call, Some(bytes)));
         }
         let take = async {
             let call = self.calls.clone().acquire_owned().await.ok()?;
-            Some(Place::new(call, Some(self.bytes.clone().acquire_many_owned(bytes).await.ok()?)))
+            Some(Permit::new(call, Some(self.bytes.clone().acquire_many_owned(bytes).await.ok()?)))
         };
         endpoint.within(wait, take).await.ok_or(Failure::Crowded)?.ok_or_else(Failure::reset)
     }
 
     /// Takes the room of a standing question. It does not wait, because such questions last long.
-    pub fn for_question(&self) -> Result<Place, Failure> {
+    pub fn for_question(&self) -> Result<Permit, Failure> {
         match self.questions.clone().try_acquire_owned() {
-            Ok(question) => Ok(Place::new(question, None)),
+            Ok(question) => Ok(Permit::new(question, None)),
             Err(TryAcquireError::NoPermits) => Err(Failure::Crowded),
             Err(TryAcquireError::Closed) => Err(Failure::reset()),
         }
@@ -57,16 +57,16 @@ impl Room {
     }
 }
 
-impl Place {
+impl Permit {
     fn new(count: OwnedSemaphorePermit, bytes: Option<OwnedSemaphorePermit>) -> Self {
         Self { _permits: Arc::new((count, bytes)) }
     }
 
-    /// Keeps the place taken while `body` is queued. Otherwise cancelled calls to a frozen peer would pile up.
+    /// Keeps the permit taken while `body` is queued. Otherwise cancelled calls to a frozen peer would pile up.
     pub fn attach(&self, body: Bytes) -> Bytes {
         struct Placed {
             body: Bytes,
-            _place: Place,
+            _place: Permit,
         }
         impl AsRef<[u8]> for Placed {
             fn as_ref(&self) -> &[u8] {

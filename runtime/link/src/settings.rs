@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// The unanswered calls of one lane.
+/// The unanswered calls of one channel.
 pub const CALLS_MAX: usize = 1024;
-/// The bytes of the unanswered calls of one lane. One larger request may go alone.
+/// The bytes of the unanswered calls of one channel. One larger request may go alone.
 pub const CALL_BYTES_MAX: usize = 16 << 20;
-/// The standing questions of one lane.
+/// The standing questions of one channel.
 pub const QUESTIONS_MAX: usize = 32_768;
 /// The bytes of one request or answer.
 pub const MESSAGE_BYTES_MAX: usize = 128 << 20;

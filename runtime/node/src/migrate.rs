@@ -8,7 +8,7 @@ mod to;
 use crate::config::{Config, ConfigError, StoreKind};
 use crate::options::{NoAddress, partitions, postgres_options, redis_options, sqlite_options, unused_store_urls};
 use leasehold::{PostgresOptions, RedisOptions, SqliteOptions};
-use leasehold_actors::cluster::Card;
+use leasehold_actors::cluster::NodeInfo;
 use leasehold_backend::transfer::{Mark, Transfer};
 use leasehold_backend::upgrade::{self, FORMAT, Remaining};
 use leasehold_backend::{Backend, NodeRow, Obstacle, StoreError, StoreResult, SystemClock};
@@ -167,18 +167,18 @@ async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateErr
     Ok(plan)
 }
 
-/// Prepares and switches the store. Names the older nodes that the switch waits for, as their cards describe them.
+/// Prepares and switches the store. Names the older nodes that the switch waits for, as their node info describes them.
 async fn update(store: &dyn Backend, counts: &PartitionConfig, older: &[NodeRow]) -> StoreResult<()> {
     store.prepare(counts).await?;
     if let Some(membership) = store.membership().filter(|_| !older.is_empty()) {
         let roster = membership.roster().await?;
         for member in roster.members.iter().filter(|member| older.iter().any(|row| row.node == member.row.node)) {
-            let described = |card: Card| format!("{} at {}, version {}", card.label, card.address, card.version);
-            let card = member.card.as_deref().and_then(Card::decode);
+            let described = |info: NodeInfo| format!("{} at {}, version {}", info.label, info.address, info.version);
+            let info = member.card.as_deref().and_then(NodeInfo::decode);
             output::note(&output::printable(&format!(
                 "the switch to format {FORMAT} waits for node {} ({}) of an older program; replace or stop it",
                 member.row.node,
-                card.map_or_else(|| "outside the cluster".to_owned(), described)
+                info.map_or_else(|| "outside the cluster".to_owned(), described)
             )));
         }
     }

@@ -12,7 +12,7 @@ use leasehold::{Data, HandlerError, IntoHandler, PayloadBytes};
 use leasehold_backend::Clock;
 use leasehold_contract::{CreateQuotaPolicy, Quotas};
 use leasehold_core::ids::QuotaPolicyId;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use serde_json::json;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -111,7 +111,7 @@ async fn count_many(place: &dyn Place, count: usize) -> BenchResult<(f64, f64)> 
     rig.pause(rig.node.engine().env().options.node_lease / 2).await;
     let rows = rig.store.tally().await?.rows - before.rows;
     rig.remove().await?;
-    let reads: usize = [KeptKind::Quota, KeptKind::QuotaSlots].iter().filter_map(|kind| read.get(kind)).sum();
+    let reads: usize = [RecordKind::Quota, RecordKind::QuotaSlots].iter().filter_map(|kind| read.get(kind)).sum();
     Ok((rows / count as f64, reads as f64))
 }
 

@@ -5,8 +5,8 @@ use crate::case::Case;
 use leasehold_contract::{OnFailure, PollTasks, SendToActor};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::mailbox::Mailbox;
-use leasehold_core::record::KeptKind;
 use leasehold_core::record::Kinded;
+use leasehold_core::record::RecordKind;
 use leasehold_core::state::PublicState;
 use serde_json::json;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ pub async fn a_bad_message_is_refused_alone_and_a_bad_address_whole(case: &mut C
 
 /// Changes the stored count of the mailbox, in place of so many sends.
 async fn set_count(case: &mut Case, count: u64) {
-    replace(case, address().record_key(KeptKind::Mailbox), |old| {
+    replace(case, address().record_key(RecordKind::Mailbox), |old| {
         let mut stored = Arc::unwrap_or_clone(old?.named::<Mailbox>()?);
         stored.count = count;
         Some(Arc::new(stored).into_record())

@@ -7,7 +7,7 @@ use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::tag_index::TagEntry;
 use leasehold_core::record::{BlobKey, BlobKind, Kinded, Named, Record};
-use leasehold_core::search::Place;
+use leasehold_core::search::SearchCursor;
 use leasehold_core::tags::{MAX_TAG_KEY_BYTES, MAX_TAG_VALUE_BYTES};
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ pub async fn a_lost_and_a_leftover_tag_entry_are_mended(case: &mut Case) {
 
     let lost = TagEntry::stored(&*case.record(ids[0]).await).remove(0);
     let gone = case.id_in(3);
-    let leftover = TagEntry { place: Place(case.now(), gone), ..lost.clone() };
+    let leftover = TagEntry { place: SearchCursor(case.now(), gone), ..lost.clone() };
     let changes = vec![
         Change { key: lost.key(), old: Some(Arc::new(lost).into_record()), new: None },
         Change { key: leftover.key(), old: None, new: Some(Arc::new(leftover).into_record()) },

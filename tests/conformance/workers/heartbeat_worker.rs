@@ -6,7 +6,7 @@ use leasehold_contract::{ClaimPolicy, HeartbeatOutcome, HeartbeatWorker, Registe
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_core::time::Rfc3339;
 use leasehold_tests::harness::{INSTANCE, LANE};
 
@@ -30,7 +30,7 @@ pub async fn a_silent_worker_expires_and_the_sweep_leaves_its_lease(case: &mut C
     case.options.engine.automatic = true;
     case.kill().await;
     case.pass(30_000).await;
-    assert_eq!(case.backend.scan_kept(Partition::SYSTEM, KeptKind::Registration.into(), None, 1).await.unwrap(), []);
+    assert_eq!(case.backend.scan_kept(Partition::SYSTEM, RecordKind::Registration.into(), None, 1).await.unwrap(), []);
     assert_eq!(notices(case).await, ["worker_registered", "worker_expired"]);
     assert_eq!(case.record(id).await, before);
 }

@@ -5,7 +5,7 @@ use super::{Report, Rule};
 use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::access::{ApiKey, ApiKeyName, AuditEntry, AuditRange};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Named, Record, RecordKey, Timer};
+use leasehold_core::record::{Named, Record, RecordKey, RecordKind, Timer};
 use std::sync::Arc;
 
 async fn listed<T: Named>(backend: &dyn Backend, report: &mut Report) -> Vec<Arc<T>> {
@@ -36,7 +36,7 @@ pub(super) async fn check(backend: &dyn Backend, report: &mut Report) {
     let range = load::<AuditRange>(backend, AuditRange::only_key(), report).await.unwrap_or_default();
     let ids: Vec<_> = listed::<AuditEntry>(backend, report).await.iter().map(|entry| entry.id.0).collect();
     let timers = listed::<Timer>(backend, report).await;
-    let timers = timers.iter().filter(|timer| timer.name == [KeptKind::AuditRange.byte()]).count();
+    let timers = timers.iter().filter(|timer| timer.name == [RecordKind::AuditRange.byte()]).count();
     if !ids.iter().copied().eq((range.removed + 1..=range.last).rev()) || timers != ids.len().min(1) {
         report.add(None, Rule::Access, format!("{range:?} has {timers} timers and the entries {ids:?}"));
     }

@@ -5,12 +5,12 @@ use super::{Report, Rule};
 use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::bulk::{BulkJob, BulkRoll};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Record};
+use leasehold_core::record::{Record, RecordKind};
 use std::sync::Arc;
 
 pub(super) async fn check(backend: &dyn Backend, report: &mut Report) {
     let mut records = Vec::new();
-    for kind in [KeptKind::BulkRoll, KeptKind::BulkJob] {
+    for kind in [RecordKind::BulkRoll, RecordKind::BulkJob] {
         let page = backend.scan_kept(Partition::SYSTEM, kind.into(), None, PAGE_MAX).await;
         records.extend(answer(page, "bulk jobs", report));
     }

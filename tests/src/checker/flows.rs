@@ -16,7 +16,7 @@ use leasehold_core::record::flow::{
     CancellationPolicy, Continuation, Edge, Flow, FlowBuild, FlowKey, FlowRecord, FlowSummary, InEdge, Member,
     MemberPage, OWN_EDGES, OutEdge, PAGE_EDGES, PAGE_MEMBERS, PendingCancels, SiblingCancels, Work,
 };
-use leasehold_core::record::{Execution, KeptKind, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordKind};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -88,7 +88,7 @@ pub async fn headers(backend: &dyn Backend, partition: u16, report: &mut Report)
     let mut listed = Pages::new(Rule::PageOrder, "scan_kept", |record: &Record| record.key());
     while listed.more() {
         let page =
-            backend.scan_kept(Partition::flow(partition), KeptKind::Flow.into(), listed.after().as_ref(), PAGE).await;
+            backend.scan_kept(Partition::flow(partition), RecordKind::Flow.into(), listed.after().as_ref(), PAGE).await;
         listed.add(page, report);
     }
     let header = |record| match record {

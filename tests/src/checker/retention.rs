@@ -7,15 +7,15 @@ use leasehold_core::event::Fact;
 use leasehold_core::ids::{ExecutionId, LeaseEpoch};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::FlowKey;
-use leasehold_core::record::{BlobKey, BlobKind, Execution, KeptKind, Record, WaitKey};
-use leasehold_core::retention::{Horizon, Reminded, Reminder};
+use leasehold_core::record::{BlobKey, BlobKind, Execution, Record, RecordKind, WaitKey};
+use leasehold_core::retention::{CleanupMarker, Horizon, Reminded};
 use leasehold_core::state::TerminalOutcome;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// The kinds whose names begin with an execution.
-const UNDER_EXECUTIONS: [KeptKind; 11] = {
-    use KeptKind as K;
+const UNDER_EXECUTIONS: [RecordKind; 11] = {
+    use RecordKind as K;
     [
         K::Waitpoint,
         K::Signal,
@@ -89,28 +89,28 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
         let clean = left.records.iter().all(Option::is_none) && left.blobs.iter().all(Option::is_none);
         report.ensure(clean && attempts.is_empty(), id, Rule::Remains, || format!("{left:?} {attempts:?}"));
     }
-    for kind in UNDER_EXECUTIONS.into_iter().chain([KeptKind::Reminder]) {
+    for kind in UNDER_EXECUTIONS.into_iter().chain([RecordKind::Reminder]) {
         let mut pages = Pages::new(Rule::PageOrder, "scan_kept", Record::key);
         while pages.more() {
             pages.add(backend.scan_kept(home, kind.into(), pages.after().as_ref(), 100).await, report);
         }
         for record in pages.into_all() {
-            let belongs = match record.named::<Reminder>().as_deref() {
-                Some(reminder @ Reminder { of: Reminded::Execution(id), .. }) => {
+            let belongs = match record.named::<CleanupMarker>().as_deref() {
+                Some(reminder @ CleanupMarker { of: Reminded::Execution(id), .. }) => {
                     // A sweep also leaves one for an execution that is not settled, trims its journal or pauses a mailbox.
                     let owner = contents.executions.get(&id.uuid());
                     let belongs = owner.is_some_and(|owner| {
                         may_have_poisoned(&owner.execution)
                             || matches!(owner.execution.lingers_until(), Ok(Some(_)))
                             || matches!(owner.execution.journal(), Ok(Some(_)))
-                    }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref()
+                    }) || stored(id.uuid()).and_then(|owner| CleanupMarker::derived(&owner)).as_ref()
                         == Some(reminder);
                     // Any other must go. It is a step of a removal if its execution is gone, or had yet to settle.
                     let is_step = owner.is_none_or(|owner| may_have_settled_late(&owner.execution));
                     report.half_removed += usize::from(!belongs && is_step);
                     belongs
                 }
-                Some(Reminder { of: Reminded::Remains(_) | Reminded::FlowRemains(_), .. }) => {
+                Some(CleanupMarker { of: Reminded::Remains(_) | Reminded::FlowRemains(_), .. }) => {
                     report.half_removed += 1;
                     false
                 }

@@ -5,7 +5,7 @@ use super::{Report, Rule};
 use leasehold_backend::Backend;
 use leasehold_core::command::Subject;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Named, Record, Timer};
+use leasehold_core::record::{Named, Record, RecordKind, Timer};
 use leasehold_core::schedule::{Address, Schedule, ScheduleTarget, Target, Times};
 use leasehold_core::steps::timer_key;
 use std::collections::BTreeSet;
@@ -14,7 +14,9 @@ use std::sync::Arc;
 /// Returns true for the timer of a schedule. The name of a journal's or a mailbox's timer may begin alike.
 fn is_of_schedule(timer: &Timer) -> bool {
     let is_of_journal = matches!(timer.command.subject(), Subject::Execution(id) if timer.key() == timer_key(id));
-    timer.name.first() == Some(&KeptKind::Schedule.byte()) && !is_of_journal && !super::mailboxes::is_of_mailbox(timer)
+    timer.name.first() == Some(&RecordKind::Schedule.byte())
+        && !is_of_journal
+        && !super::mailboxes::is_of_mailbox(timer)
 }
 
 /// Checks a partition with these timers.

@@ -11,7 +11,7 @@ use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::invariant::{check_waitpoint, check_waits, check_waits_of, check_waits_times};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{
-    Execution, KeptKind, Record, RecordKey, Signal, SignalKey, Suspended, Suspension, WaitKey, WaitRecord, Waitpoint,
+    Execution, Record, RecordKey, RecordKind, Signal, SignalKey, Suspended, Suspension, WaitKey, WaitRecord, Waitpoint,
     WaitpointState, Waits,
 };
 use leasehold_core::suspension::SignalEffect;
@@ -285,7 +285,7 @@ async fn list(
         let after = pages.after();
         let page = store.backend.scan_kept(
             Partition::flow(store.partition),
-            KeptKind::Suspended.into(),
+            RecordKind::Suspended.into(),
             after.as_ref(),
             PAGE.min(PAGE_MAX),
         );

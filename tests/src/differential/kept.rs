@@ -2,30 +2,30 @@
 
 use crate::sim::kept;
 use leasehold_backend::Backend;
-use leasehold_core::record::{KeptKind, WaitKey};
+use leasehold_core::record::{RecordKind, WaitKey};
 
 /// Reads a store at rest.
 pub async fn describe(backend: &dyn Backend, partitions: u16) -> Vec<String> {
     let mut lines = Vec::new();
     for partition in 0..partitions {
         for kind in [
-            KeptKind::Suspended,
-            KeptKind::SuspendDedup,
-            KeptKind::Waitpoint,
-            KeptKind::Signal,
-            KeptKind::SignalBytes,
-            KeptKind::SignalDedup,
-            KeptKind::StreamHead,
-            KeptKind::StreamSummary,
-            KeptKind::StoredFrame,
-            KeptKind::StepEntry,
-            KeptKind::StepBytes,
-            KeptKind::MessageKey,
-            KeptKind::Schedule,
-            KeptKind::Mailbox,
-            KeptKind::StuckMailbox,
-            KeptKind::Timer,
-            KeptKind::TagEntry,
+            RecordKind::Suspended,
+            RecordKind::SuspendDedup,
+            RecordKind::Waitpoint,
+            RecordKind::Signal,
+            RecordKind::SignalBytes,
+            RecordKind::SignalDedup,
+            RecordKind::StreamHead,
+            RecordKind::StreamSummary,
+            RecordKind::StoredFrame,
+            RecordKind::StepEntry,
+            RecordKind::StepBytes,
+            RecordKind::MessageKey,
+            RecordKind::Schedule,
+            RecordKind::Mailbox,
+            RecordKind::StuckMailbox,
+            RecordKind::Timer,
+            RecordKind::TagEntry,
         ] {
             for record in kept::scan(backend, partition, kind).await {
                 lines.push(format!("partition {partition} lists {record:?}"));

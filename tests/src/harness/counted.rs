@@ -11,7 +11,7 @@ use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Attempt, BlobKey, Execution, Record, RecordKey, RecordKind, RecordRange};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -31,9 +31,9 @@ pub struct Traffic {
     /// Writes and deletions of records and blobs. Events are left out.
     pub rows: usize,
     /// The writes and deletions of each kind of kept record.
-    pub written: BTreeMap<KeptKind, usize>,
+    pub written: BTreeMap<RecordKind, usize>,
     /// The loads and scans of each kind.
-    pub read: BTreeMap<KeptKind, usize>,
+    pub read: BTreeMap<RecordKind, usize>,
     /// The executions that were asked for by id, or read from a queue or a list.
     pub executions_read: usize,
     /// New executions.
@@ -85,7 +85,7 @@ impl Counter {
         self.traffic.subscribe().wait_for(is_met).await.expect("the sender lives as long as the counter");
     }
 
-    fn read(&self, kind: KeptKind) {
+    fn read(&self, kind: RecordKind) {
         self.traffic.send_modify(|traffic| *traffic.read.entry(kind).or_default() += 1);
     }
 }
@@ -117,7 +117,7 @@ impl Counting {
         for key in keys {
             let RecordKey::Named(key) = key else { continue };
             self.1.read(key.kind);
-            if key.kind == KeptKind::PostMark {
+            if key.kind == RecordKind::PostMark {
                 drop(self.1.post_marks.read().await);
             }
         }
@@ -167,7 +167,7 @@ impl Counting {
     async fn scan_kept(
         &self,
         partition: Partition,
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {

@@ -12,7 +12,7 @@ use leasehold_core::command::{
 use leasehold_core::ids::{ExecutionId, SignalId, SuspensionId, WaitpointId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{
-    IssuedWaitpoint, KeptKind, Record, RecordKey, ResumeTrigger, Signal, SignalBytes, SignalKey, SuspendDetails,
+    IssuedWaitpoint, Record, RecordKey, RecordKind, ResumeTrigger, Signal, SignalBytes, SignalKey, SuspendDetails,
     Suspended, Suspension, SuspensionReason, WaitKey, WaitRecord, Waitpoint, Waits,
 };
 use leasehold_core::suspension::{ResumeCondition, SignalMatcher, WaitpointBinding};
@@ -262,7 +262,7 @@ impl Harness {
 
     /// The list of suspended executions of a partition, as stored.
     pub async fn suspended_list(&self, partition: u16) -> Vec<Arc<Suspended>> {
-        let listed = self.backend.scan_kept(Partition::flow(partition), KeptKind::Suspended.into(), None, 1000).await;
+        let listed = self.backend.scan_kept(Partition::flow(partition), RecordKind::Suspended.into(), None, 1000).await;
         let entry = |record| match record {
             Record::Wait(WaitRecord::Suspended(entry)) => entry,
             other => panic!("{other:?} is listed as suspended"),

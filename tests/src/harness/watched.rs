@@ -10,7 +10,7 @@ use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Attempt, BlobKey, Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -164,13 +164,13 @@ macro_rules! delegate_backend {
             scan_active(partition: Partition, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>>;
             scan_kept(
                 partition: Partition,
-                range: KeptRange,
+                range: RecordRange,
                 after: Option<&RecordKey>,
                 limit: usize
             ) -> StoreResult<Vec<Record>>;
             scan_kept_many(
                 partitions: &[Partition],
-                range: KeptRange,
+                range: RecordRange,
                 after: Option<&RecordKey>,
                 limit: usize
             ) -> StoreResult<Vec<Record>>;
@@ -199,7 +199,7 @@ macro_rules! delegate_backend {
             stored_index(execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
         }
         $crate::harness::watched::delegated! { $wrapper: Audits []
-            audit(from: &leasehold_backend::AuditPlace) -> StoreResult<leasehold_backend::AuditPage>;
+            audit(from: &leasehold_backend::AuditCursor) -> StoreResult<leasehold_backend::AuditPage>;
             mend(flaw: &leasehold_backend::Flaw) -> StoreResult<bool>;
             blank_event(partition: Partition, id: EventId) -> StoreResult<()>;
         }

@@ -8,7 +8,7 @@ use leasehold_core::flow::{SUCCESS_ONLY, SlotState};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use leasehold_core::record::flow::{FlowKey, FlowRecord};
-use leasehold_core::record::{KeptKind, LaneOrder, Timer};
+use leasehold_core::record::{LaneOrder, RecordKind, Timer};
 use leasehold_core::state::LaneState;
 use leasehold_programs::{Call, Model, ending};
 
@@ -21,7 +21,7 @@ pub async fn help(backend: &dyn Backend, model: &Model) -> Vec<Call> {
     let executions = kept::executions(backend, PARTITIONS).await;
     let mut ops: Vec<_> = executions.values().filter_map(|execution| ending::release(model, execution)).collect();
     let orders =
-        backend.scan_kept(Partition::SYSTEM, KeptKind::LaneOrder.into(), None, leasehold_backend::PAGE_MAX).await;
+        backend.scan_kept(Partition::SYSTEM, RecordKind::LaneOrder.into(), None, leasehold_backend::PAGE_MAX).await;
     for order in orders.expect("nothing goes wrong here").iter().filter_map(Record::named::<LaneOrder>) {
         if !order.state.hands_out() {
             ops.push(leasehold_contract::SetLaneState::new(order.lane_id.clone(), LaneState::Active).into());
@@ -76,15 +76,15 @@ pub async fn left(backend: &dyn Backend) -> Vec<String> {
         left.extend(stored.left.iter().map(|record| format!("{record:?}")));
     }
     for partition in 0..PARTITIONS {
-        let timers = kept::scan(backend, partition, KeptKind::Timer).await;
+        let timers = kept::scan(backend, partition, RecordKind::Timer).await;
         let soon = timers.iter().filter_map(Record::named::<Timer>).filter(|timer| timer.at < START.plus(FAR_MS));
         // The cut-off of a group stays for a day, and holds up no work.
         let soon = soon.filter(|timer| {
-            !timer.name.starts_with(&[KeptKind::GroupCancel as u8]) || timer.at < START.plus(86_400_000)
+            !timer.name.starts_with(&[RecordKind::GroupCancel as u8]) || timer.at < START.plus(86_400_000)
         });
         left.extend(soon.map(|timer| format!("{timer:?}")));
     }
-    let jobs = backend.scan_kept(Partition::SYSTEM, KeptKind::BulkRoll.into(), None, 1).await;
+    let jobs = backend.scan_kept(Partition::SYSTEM, RecordKind::BulkRoll.into(), None, 1).await;
     let roll = jobs.expect("nothing goes wrong here").iter().find_map(Record::named::<leasehold_core::bulk::BulkRoll>);
     left.extend(roll.unwrap_or_default().open.iter().map(|id| format!("bulk job {id}")));
     left

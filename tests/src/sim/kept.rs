@@ -8,8 +8,8 @@ use leasehold_core::record::flow::{
     Edge, Flow, FlowKey, FlowRecord, FlowSummary, InEdge, Member, OutEdge, PAGE_MEMBERS,
 };
 use leasehold_core::record::{
-    Blob, BlobKey, BlobKind, Execution, KeptKind, Record, RecordKey, ResultRef, Signal, WaitKey, WaitRecord, Waitpoint,
-    Waits,
+    Blob, BlobKey, BlobKind, Execution, Record, RecordKey, RecordKind, ResultRef, Signal, WaitKey, WaitRecord,
+    Waitpoint, Waits,
 };
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::Kids;
@@ -48,7 +48,7 @@ async fn blobs(backend: &dyn Backend, id: ExecutionId) -> [Option<Blob>; 2] {
 }
 
 /// All records of a listed kind.
-pub async fn scan(backend: &dyn Backend, partition: u16, kind: KeptKind) -> Vec<Record> {
+pub async fn scan(backend: &dyn Backend, partition: u16, kind: RecordKind) -> Vec<Record> {
     let mut records: Vec<Record> = Vec::new();
     loop {
         let after = records.last().map(Record::key);
@@ -248,7 +248,7 @@ impl StoredFlow {
 pub async fn flows(backend: &dyn Backend, partitions: u16) -> Vec<StoredFlow> {
     let mut flows = Vec::new();
     for partition in 0..partitions {
-        for record in scan(backend, partition, KeptKind::Flow).await {
+        for record in scan(backend, partition, RecordKind::Flow).await {
             if let Record::Flow(FlowRecord::Flow(flow)) = record {
                 flows.push(StoredFlow::read(backend, flow).await);
             }

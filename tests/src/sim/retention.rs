@@ -7,8 +7,8 @@ use super::world::{PARTITION_CONFIG, PARTITIONS, World, settle};
 use crate::checker::{self, Assumptions};
 use crate::harness::act::{cancellation, replay};
 use leasehold_contract::{SetFlowRetention, SetRetention, TrimRetention};
-use leasehold_core::record::{Execution, KeptKind, Named, Record, RecordKey};
-use leasehold_core::retention::{Reminded, Reminder, RemovedFlow};
+use leasehold_core::record::{Execution, Named, Record, RecordKey, RecordKind};
+use leasehold_core::retention::{CleanupMarker, Reminded, RemovedFlow};
 use leasehold_programs::{Call, Dice, Reply};
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -107,13 +107,13 @@ pub async fn play(world: &mut World, seed: u64, assumptions: Assumptions) -> Res
 /// Looks at every key of the store for one that belongs to a removed execution or flow.
 async fn remains(world: &World, removed: &BTreeSet<Uuid>) -> Result<(), String> {
     for partition in PARTITION_CONFIG.flows() {
-        let reminders = kept::scan(&world.inspector(), partition.index, KeptKind::Reminder).await;
+        let reminders = kept::scan(&world.inspector(), partition.index, RecordKind::Reminder).await;
         let reminded: Vec<_> =
-            reminders.iter().filter_map(|record| Some(record.named::<Reminder>()?.of.clone())).collect();
+            reminders.iter().filter_map(|record| Some(record.named::<CleanupMarker>()?.of.clone())).collect();
         let (mut keys, blobs) = world.store().keys(partition);
         // The id of a removed flow stays reserved, together with the reminder that frees it.
         let mut reserved = Vec::new();
-        for reminder in reminders.iter().filter_map(Record::named::<Reminder>) {
+        for reminder in reminders.iter().filter_map(Record::named::<CleanupMarker>) {
             if let Reminded::FlowAgain(flow_id) = reminder.of
                 && keys.contains(&RemovedFlow::key_of(flow_id))
             {
@@ -123,8 +123,8 @@ async fn remains(world: &World, removed: &BTreeSet<Uuid>) -> Result<(), String> 
         keys.retain(|key| match (key, key.kept()) {
             (RecordKey::Idempotency(key), _) => !reminded.contains(&Reminded::Key(key.clone())),
             (RecordKey::Lane(_), _) => false,
-            (_, Some((KeptKind::RemovedFlow | KeptKind::Reminder, _))) if reserved.contains(key) => false,
-            (_, None | Some((KeptKind::WaitpointOwner, _))) => true,
+            (_, Some((RecordKind::RemovedFlow | RecordKind::Reminder, _))) if reserved.contains(key) => false,
+            (_, None | Some((RecordKind::WaitpointOwner, _))) => true,
             (_, Some((_, name))) => name.array_windows().any(|id| removed.contains(&Uuid::from_bytes(*id))),
         });
         if !keys.is_empty() || !blobs.is_empty() {

@@ -9,7 +9,7 @@ use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, Entropy, ManualClock, SeededEntropy};
 use leasehold_core::command::flow::Limits;
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::{FaultPlan, MemoryBackend, MemoryStore, Rates};
 use std::collections::BTreeMap;
@@ -259,9 +259,9 @@ impl World {
     pub async fn halves(&self) -> Vec<&'static str> {
         let inspector = self.inspector();
         let kinds = [
-            (KeptKind::Continuation, "death_in_cascade"),
-            (KeptKind::PendingCancels, "death_in_flow_cancel"),
-            (KeptKind::Build, "death_in_flow_build"),
+            (RecordKind::Continuation, "death_in_cascade"),
+            (RecordKind::PendingCancels, "death_in_flow_cancel"),
+            (RecordKind::Build, "death_in_flow_build"),
         ];
         let mut found = Vec::new();
         for (kind, fault) in kinds {

@@ -5,8 +5,8 @@ mod report;
 pub(crate) use report::FleetOrder;
 pub use report::{FleetReport, FleetState, FleetView, SilentNode};
 
+use crate::apps::ownership_term::LOOK_EVERY;
 use crate::apps::shutdown::GRACE_MAX;
-use crate::apps::tenure::LOOK_EVERY;
 use crate::cluster::protocol::OrderFleets;
 use crate::engine::EngineHandle;
 use futures::future::{join, join_all};
@@ -129,13 +129,13 @@ pub(crate) async fn follow_name(engine: EngineHandle, fleet: FleetHandle) {
     let partition = engine.env.options.partitions.partition_of(PartitionFamily::Flow, name.as_bytes());
     let follow = async {
         loop {
-            if let Ok(tenure) = engine.tenure(partition).await {
+            if let Ok(term) = engine.term(partition).await {
                 fleet.set_standby(false);
-                while tenure.holds() {
+                while term.holds() {
                     tokio::select! {
                         biased;
-                        () = tenure.ended.cancelled() => {}
-                        () = engine.env.clock.sleep(tenure.lease.left()) => {}
+                        () = term.ended.cancelled() => {}
+                        () = engine.env.clock.sleep(term.lease.left()) => {}
                     }
                 }
                 fleet.set_standby(true);

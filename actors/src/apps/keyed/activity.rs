@@ -1,7 +1,7 @@
 //! Tracks the live actors and the accepted messages of a node, so that a handover or a shutdown can wait for them.
 
 use crate::apps::gate::Name;
-use crate::apps::tenure::Tenure;
+use crate::apps::ownership_term::OwnershipTerm;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
@@ -112,14 +112,15 @@ impl Activity {
         Accepted { activity: self.clone(), is_settled: false }
     }
 
-    /// Registers an actor, unless its tenure has ended: the next owner may already have found that none is left here.
-    pub fn register(self: &Arc<Self>, tenure: &Tenure, name: Name) -> Option<Registration> {
+    /// Registers an actor, unless its ownership term has ended: the next owner may already have found that none is left
+    /// here.
+    pub fn register(self: &Arc<Self>, term: &OwnershipTerm, name: Name) -> Option<Registration> {
         let mut state = self.lock();
-        if tenure.ended.is_cancelled() {
+        if term.ended.is_cancelled() {
             return None;
         }
 
-        let epoch = (tenure.partition, tenure.epoch);
+        let epoch = (term.partition, term.epoch);
         let progress = Arc::<Progress>::default();
         state.actors.entry(epoch).or_default().insert(name.clone(), progress.clone());
         Some(Registration { activity: self.clone(), epoch, name, progress })

@@ -2,7 +2,7 @@
 
 use super::ActorMessage;
 use super::delivery::{ASK, Mode, Target};
-use super::parcel::unpack;
+use super::payload::unpack;
 use crate::engine::EngineHandle;
 use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};

@@ -5,7 +5,7 @@
 
 use super::shutdown::within;
 use crate::apps::gate::Pause;
-use crate::apps::tenure::Tenure;
+use crate::apps::ownership_term::OwnershipTerm;
 use crate::cluster::Peer;
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
@@ -25,7 +25,7 @@ const POSTPONE_MAX: Duration = Duration::from_secs(30);
 /// The pause in balancing after new messages have restarted actors in every round.
 const BALANCE_PAUSE: Duration = Duration::from_mins(5);
 
-/// The permission to move a partition. Keep it until the tenure has ended.
+/// The permission to move a partition. Keep it until the ownership term has ended.
 #[derive(Default)]
 pub(crate) struct Ready {
     _pause: Option<Pause>,
@@ -38,9 +38,9 @@ pub(crate) async fn prepare_move(
     to: &Peer,
     is_needed: bool,
 ) -> Option<Ready> {
-    let tenure = engine.node.tenures.lock().get(&partition).filter(|tenure| tenure.holds()).cloned();
-    let Some(tenure) = tenure else { return Some(Ready::default()) };
-    let departure = &tenure.departure;
+    let term = engine.node.terms.lock().get(&partition).filter(|term| term.holds()).cloned();
+    let Some(term) = term else { return Some(Ready::default()) };
+    let departure = &term.departure;
 
     let now = engine.env.clock.monotonic();
     let leaving = engine.node.kinds.activity.lock().leaving.clone();
@@ -67,13 +67,13 @@ pub(crate) async fn prepare_move(
         period.as_ref().is_some_and(|period| now >= period.start + period.end.saturating_sub(period.start) / 3 * thirds)
     };
     let skips_mailboxes = is_after(2);
-    let pause = stop_actors(engine, &tenure, skips_mailboxes);
+    let pause = stop_actors(engine, &term, skips_mailboxes);
 
     // Partitions move a few at a time, so slow hooks would add up to more than the grace period.
     if is_leaving && is_after(1) {
-        let all: Vec<_> = engine.node.tenures.lock().values().filter(|tenure| tenure.holds()).cloned().collect();
-        for tenure in &all {
-            stop_actors(engine, tenure, skips_mailboxes);
+        let all: Vec<_> = engine.node.terms.lock().values().filter(|term| term.holds()).cloned().collect();
+        for term in &all {
+            stop_actors(engine, term, skips_mailboxes);
         }
     }
 
@@ -81,21 +81,21 @@ pub(crate) async fn prepare_move(
     Some(Ready { _pause: Some(pause) })
 }
 
-/// Begins to stop the actors of a tenure, unless that is already under way.
-fn stop_actors(engine: &EngineHandle, tenure: &Tenure, skips_mailboxes: bool) -> Pause {
-    let gate = &tenure.departure.gate;
+/// Begins to stop the actors of an ownership term, unless that is already under way.
+fn stop_actors(engine: &EngineHandle, term: &OwnershipTerm, skips_mailboxes: bool) -> Pause {
+    let gate = &term.departure.gate;
     let pause = gate.pause();
     if skips_mailboxes {
         pause.skip_mailboxes();
     }
     if pause.is_first && pause.begin_round(engine.env.clock.monotonic(), DELAY_MIN) {
-        engine.env.tasks.spawn(Role::Peer, run_rounds(engine.clone(), tenure.clone(), gate.pause()));
+        engine.env.tasks.spawn(Role::Peer, run_rounds(engine.clone(), term.clone(), gate.pause()));
     }
     pause
 }
 
 /// Keeps stopping the actors between the tries of a move.
-async fn run_rounds(engine: EngineHandle, tenure: Tenure, pause: Pause) {
+async fn run_rounds(engine: EngineHandle, term: OwnershipTerm, pause: Pause) {
     let clock = &engine.env.clock;
     let rounds = async {
         let mut delay = DELAY_MIN;
@@ -110,9 +110,9 @@ async fn run_rounds(engine: EngineHandle, tenure: Tenure, pause: Pause) {
                 return clock.sleep(CLOSED_MAX).await;
             }
         }
-        tenure.departure.times().balance_after = clock.monotonic() + BALANCE_PAUSE;
+        term.departure.times().balance_after = clock.monotonic() + BALANCE_PAUSE;
     };
-    tenure.ended.run_until_cancelled(rounds).await;
+    term.ended.run_until_cancelled(rounds).await;
 }
 
 /// Lets actors postpone the moves of a leaving node for three quarters of its grace period. The rest is for the moves.

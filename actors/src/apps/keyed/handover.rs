@@ -14,7 +14,7 @@
 
 use super::activity::Progress;
 use crate::apps::gate::Name;
-use crate::apps::tenure::{LOOK_EVERY, Tenure};
+use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::AwaitActors;
 use crate::engine::EngineHandle;
@@ -42,41 +42,42 @@ pub(super) enum Until {
     Stopped,
 }
 
-/// Waits for the earlier actors of a kind and key, or for all in the partition. Returns early if the tenure ends.
-pub(super) async fn wait(engine: &EngineHandle, tenure: &Tenure, actor: Option<(&str, &str)>, until: Until) {
-    if !tenure.predecessors.are_gone.load(Ordering::Acquire) {
-        Box::pin(wait_for_predecessors(engine, tenure, actor, until)).await;
+/// Waits for the earlier actors of a kind and key, or for all in the partition.
+/// Returns early if the ownership term ends.
+pub(super) async fn wait(engine: &EngineHandle, term: &OwnershipTerm, actor: Option<(&str, &str)>, until: Until) {
+    if !term.predecessors.are_gone.load(Ordering::Acquire) {
+        Box::pin(wait_for_predecessors(engine, term, actor, until)).await;
     }
 }
 
-async fn wait_for_predecessors(engine: &EngineHandle, tenure: &Tenure, actor: Option<(&str, &str)>, until: Until) {
-    let peers = peers_to_ask(engine, tenure);
-    if peers.is_empty() && !has_earlier_actors(engine, tenure.partition, tenure.epoch) {
-        if engine.env.cluster.is_none() || tenure.predecessors().as_ref().is_some_and(Vec::is_empty) {
-            tenure.predecessors.are_gone.store(true, Ordering::Release);
+async fn wait_for_predecessors(engine: &EngineHandle, term: &OwnershipTerm, actor: Option<(&str, &str)>, until: Until) {
+    let peers = peers_to_ask(engine, term);
+    if peers.is_empty() && !has_earlier_actors(engine, term.partition, term.epoch) {
+        if engine.env.cluster.is_none() || term.predecessors().as_ref().is_some_and(Vec::is_empty) {
+            term.predecessors.are_gone.store(true, Ordering::Release);
         }
         return;
     }
 
     let request = AwaitActors {
-        partition: tenure.partition,
+        partition: term.partition,
         after_epoch: if let Until::Forwarded { after_epoch } = until { after_epoch } else { 0 },
-        before_epoch: tenure.epoch,
+        before_epoch: term.epoch,
         actor: actor.map(|(kind, key)| (kind.to_owned(), key.to_owned())),
         until_stopped: until == Until::Stopped,
     };
-    let elsewhere = join_all(peers.iter().map(|peer| wait_at(engine, tenure, peer, &request)));
-    tenure.ended.run_until_cancelled(join(await_actors(engine, &request), elsewhere)).await;
+    let elsewhere = join_all(peers.iter().map(|peer| wait_at(engine, term, peer, &request)));
+    term.ended.run_until_cancelled(join(await_actors(engine, &request), elsewhere)).await;
 }
 
 fn has_earlier_actors(engine: &EngineHandle, partition: Partition, epoch: u64) -> bool {
     engine.node.kinds.activity.lock().actors(partition, 0..epoch).next().is_some()
 }
 
-/// Returns the reachable peers that may still have earlier actors of the tenure's partition.
-fn peers_to_ask(engine: &EngineHandle, tenure: &Tenure) -> Vec<Arc<Peer>> {
+/// Returns the reachable peers that may still have earlier actors of the ownership term's partition.
+fn peers_to_ask(engine: &EngineHandle, term: &OwnershipTerm) -> Vec<Arc<Peer>> {
     let Some(cluster) = &engine.env.cluster else { return Vec::new() };
-    let mut candidates = tenure.predecessors();
+    let mut candidates = term.predecessors();
     if candidates.as_ref().is_some_and(Vec::is_empty) {
         return Vec::new();
     }
@@ -89,7 +90,7 @@ fn peers_to_ask(engine: &EngineHandle, tenure: &Tenure) -> Vec<Arc<Peer>> {
     peers
 }
 
-async fn wait_at(engine: &EngineHandle, tenure: &Tenure, peer: &Peer, request: &AwaitActors) {
+async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, request: &AwaitActors) {
     let clock = &engine.env.clock;
     let mut retry_until = Duration::ZERO;
     loop {
@@ -115,7 +116,7 @@ async fn wait_at(engine: &EngineHandle, tenure: &Tenure, peer: &Peer, request: &
         }
     }
 
-    if let Some(nodes) = &mut *tenure.predecessors() {
+    if let Some(nodes) = &mut *term.predecessors() {
         nodes.retain(|node| *node != peer.node);
     }
 }

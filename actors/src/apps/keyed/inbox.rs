@@ -1,30 +1,30 @@
 //! The receiving end of a mailbox, which a supervisor shares with its actor.
 
-use super::letter::Letter;
+use super::envelope::Envelope;
 use leasehold_backend::Clock;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub(super) struct Inbox {
-    head: Mutex<Option<Letter>>,
+    head: Mutex<Option<Envelope>>,
     /// The messages behind the head.
-    queue: tokio::sync::Mutex<mpsc::Receiver<Letter>>,
+    queue: tokio::sync::Mutex<mpsc::Receiver<Envelope>>,
     clock: Arc<dyn Clock>,
     idle: Duration,
 }
 
 impl Inbox {
-    pub fn new(queue: mpsc::Receiver<Letter>, clock: Arc<dyn Clock>, idle: Duration) -> Arc<Self> {
+    pub fn new(queue: mpsc::Receiver<Envelope>, clock: Arc<dyn Clock>, idle: Duration) -> Arc<Self> {
         Arc::new(Self { head: Mutex::default(), queue: queue.into(), clock, idle })
     }
 
     /// Returns the first message. It stays here until it starts, so that a handover can still forward it first.
-    pub fn head(&self) -> MutexGuard<'_, Option<Letter>> {
+    pub fn head(&self) -> MutexGuard<'_, Option<Envelope>> {
         self.head.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub async fn queue(&self) -> tokio::sync::MutexGuard<'_, mpsc::Receiver<Letter>> {
+    pub async fn queue(&self) -> tokio::sync::MutexGuard<'_, mpsc::Receiver<Envelope>> {
         self.queue.lock().await
     }
 
@@ -39,26 +39,26 @@ impl Inbox {
             return true;
         }
 
-        let mut letter = tokio::select! {
+        let mut envelope = tokio::select! {
             biased;
-            letter = queue.recv() => letter,
+            envelope = queue.recv() => envelope,
             () = give_up => None,
             () = async { self.clock.sleep(self.idle).await } => None,
         };
         // `recv` is also pending when the task has used up its tokio budget.
-        letter = letter.or_else(|| queue.try_recv().ok());
-        let is_filled = letter.is_some();
-        *self.head() = letter;
+        envelope = envelope.or_else(|| queue.try_recv().ok());
+        let is_filled = envelope.is_some();
+        *self.head() = envelope;
         is_filled
     }
 
     /// Closes the mailbox. Returns asks to their callers, and collects the tells in their order.
-    pub async fn close(&self) -> Vec<Letter> {
+    pub async fn close(&self) -> Vec<Envelope> {
         let mut queue = self.queue().await;
         queue.close();
-        let mut tells = Vec::from_iter(self.head().take().and_then(Letter::return_ask));
-        while let Some(letter) = queue.recv().await {
-            tells.extend(letter.return_ask());
+        let mut tells = Vec::from_iter(self.head().take().and_then(Envelope::return_ask));
+        while let Some(envelope) = queue.recv().await {
+            tells.extend(envelope.return_ask());
         }
         tells
     }
@@ -70,8 +70,8 @@ impl Drop for Inbox {
         let first = self.head().take();
         let queue = self.queue.get_mut();
         queue.close();
-        for letter in first.into_iter().chain(std::iter::from_fn(|| queue.try_recv().ok())) {
-            drop(letter.return_ask());
+        for envelope in first.into_iter().chain(std::iter::from_fn(|| queue.try_recv().ok())) {
+            drop(envelope.return_ask());
         }
     }
 }

@@ -1,11 +1,11 @@
 //! Holds the registered kinds and the mailboxes of their keys, and bounds both actors and messages.
 
 use super::activity::Activity;
-use super::letter::Letter;
-use super::parcel::{Parcel, unpack};
-use super::shell::Constructor;
+use super::adapter::Constructor;
+use super::envelope::Envelope;
+use super::payload::{Payload, unpack};
 use super::{ActorContext, ActorOptions, KeyedActor};
-use crate::apps::tenure::Tenure;
+use crate::apps::ownership_term::OwnershipTerm;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::wire;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ impl Kinds {
 struct Mailbox {
     epoch: u64,
     /// Is cloned only under the lock of all mailboxes.
-    letters: mpsc::Sender<Letter>,
+    envelopes: mpsc::Sender<Envelope>,
 }
 
 /// One kind of actors.
@@ -72,8 +72,8 @@ pub(super) struct Kind {
     pub name: Arc<str>,
     pub options: ActorOptions,
     pub construct: Constructor,
-    /// Converts a parcel to the kind's type of messages.
-    open: fn(Parcel) -> EngineResult<Parcel>,
+    /// Converts a payload to the kind's type of messages.
+    open: fn(Payload) -> EngineResult<Payload>,
     mailboxes: Mutex<BTreeMap<Arc<str>, Mailbox>>,
     actors: Arc<Semaphore>,
     messages: Arc<Semaphore>,
@@ -93,7 +93,7 @@ impl Kind {
             name: name.into(),
             options,
             construct: Box::new(move |context| Box::new(start(context))),
-            open: |parcel| unpack::<A::Message>(parcel, wire::decode_request).map(|message| message as Parcel),
+            open: |payload| unpack::<A::Message>(payload, wire::decode_request).map(|message| message as Payload),
             mailboxes: Mutex::default(),
             actors: Arc::new(Semaphore::new(options.actors_max)),
             messages: Arc::new(Semaphore::new(options.messages_max)),
@@ -101,7 +101,7 @@ impl Kind {
     }
 
     /// Converts a message to the kind's type.
-    pub fn convert(&self, message: Parcel) -> EngineResult<Parcel> {
+    pub fn convert(&self, message: Payload) -> EngineResult<Payload> {
         (self.open)(message).map_err(|error| {
             EngineError::invalid_input(format!("message: the actors of {:?} cannot read it ({error})", self.name))
         })
@@ -117,35 +117,36 @@ impl Kind {
     pub fn mailbox(
         &self,
         context: ActorContext,
-        supervise: impl FnOnce(ActorContext, OwnedSemaphorePermit, mpsc::Receiver<Letter>) -> bool,
-    ) -> EngineResult<Option<mpsc::Sender<Letter>>> {
+        supervise: impl FnOnce(ActorContext, OwnedSemaphorePermit, mpsc::Receiver<Envelope>) -> bool,
+    ) -> EngineResult<Option<mpsc::Sender<Envelope>>> {
         let (mut mailboxes, epoch) = (lock(&self.mailboxes), context.fence());
         if let Some(mailbox) = mailboxes.get(&context.key).filter(|mailbox| mailbox.epoch >= epoch) {
             if mailbox.epoch > epoch {
                 return Ok(None);
             }
             // A supervisor that has panicked leaves its mailbox behind.
-            if !mailbox.letters.is_closed() {
-                return Ok(Some(mailbox.letters.clone()));
+            if !mailbox.envelopes.is_closed() {
+                return Ok(Some(mailbox.envelopes.clone()));
             }
         }
-        let seat = self.actors.clone().try_acquire_owned().map_err(|_| full("actors", self.options.actors_max))?;
-        let (letters, queue) = mpsc::channel(self.options.mailbox);
+        let actor_permit =
+            self.actors.clone().try_acquire_owned().map_err(|_| full("actors", self.options.actors_max))?;
+        let (envelopes, queue) = mpsc::channel(self.options.mailbox);
         let key = context.key.clone();
-        if !supervise(context, seat, queue) {
+        if !supervise(context, actor_permit, queue) {
             return Ok(None);
         }
-        mailboxes.insert(key, Mailbox { epoch, letters: letters.clone() });
-        Ok(Some(letters))
+        mailboxes.insert(key, Mailbox { epoch, envelopes: envelopes.clone() });
+        Ok(Some(envelopes))
     }
 
     /// Removes the mailbox of an epoch, unless `is_needed`, which runs while no sender can be added.
-    pub fn retire(&self, key: &str, tenure: &Tenure, is_needed: impl FnOnce() -> bool) -> bool {
+    pub fn retire(&self, key: &str, term: &OwnershipTerm, is_needed: impl FnOnce() -> bool) -> bool {
         let mut mailboxes = lock(&self.mailboxes);
         if is_needed() {
             return false;
         }
-        if mailboxes.get(key).is_some_and(|mailbox| mailbox.epoch == tenure.epoch) {
+        if mailboxes.get(key).is_some_and(|mailbox| mailbox.epoch == term.epoch) {
             mailboxes.remove(key);
         }
         true

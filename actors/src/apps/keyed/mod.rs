@@ -20,15 +20,15 @@
 //! old owner runs them under its old epoch, and the next actor waits for that too.
 
 mod activity;
+mod adapter;
 mod address;
 mod delivery;
 mod departure;
+mod envelope;
 mod handover;
 mod inbox;
 mod kind;
-mod letter;
-mod parcel;
-mod shell;
+mod payload;
 mod shutdown;
 
 pub use address::ActorAddress;
@@ -38,7 +38,7 @@ pub(crate) use handover::await_actors;
 pub(crate) use kind::Kinds;
 pub(crate) use shutdown::{Shutdown, finish_messages};
 
-use crate::apps::tenure::Tenure;
+use crate::apps::ownership_term::OwnershipTerm;
 use crate::engine::EngineHandle;
 use kind::Kind;
 use leasehold_contract::{EngineError, EngineResult};
@@ -145,7 +145,7 @@ pub trait KeyedActor: Send + 'static {
 #[derive(Clone)]
 pub struct ActorContext {
     key: Arc<str>,
-    tenure: Tenure,
+    term: OwnershipTerm,
 }
 
 impl ActorContext {
@@ -156,17 +156,17 @@ impl ActorContext {
 
     /// Returns the epoch of the key's partition. Each later owner has a higher one.
     pub const fn fence(&self) -> u64 {
-        self.tenure.epoch
+        self.term.epoch
     }
 
     /// Returns true if no actor of this key can have a higher fence now. That may change at any moment.
     pub fn is_current(&self) -> bool {
-        self.tenure.holds()
+        self.term.holds()
     }
 
     /// Waits until the actor's epoch has ended. A long message should end then.
     pub async fn superseded(&self) {
-        self.tenure.ended.cancelled().await;
+        self.term.ended.cancelled().await;
     }
 }
 

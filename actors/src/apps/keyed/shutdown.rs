@@ -2,7 +2,7 @@
 
 use super::activity::{Activity, State};
 use super::handover::{self, Until};
-use crate::apps::tenure::LOOK_EVERY;
+use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use futures::future::join_all;
 use leasehold_core::partition::PartitionFamily;
@@ -72,8 +72,8 @@ impl<'a> Shutdown<'a> {
 
         let partitions = engine.env.options.partitions.all().filter(|one| one.family == PartitionFamily::Flow);
         let waits = join_all(partitions.map(|partition| async move {
-            if let Ok(tenure) = engine.tenure(partition).await {
-                handover::wait(engine, &tenure, None, until).await;
+            if let Ok(term) = engine.term(partition).await {
+                handover::wait(engine, &term, None, until).await;
             }
         }));
         waits.await;

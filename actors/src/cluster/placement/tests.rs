@@ -5,7 +5,7 @@ use leasehold_backend::{Entropy, SeededEntropy};
 
 struct World {
     config: PartitionConfig,
-    seats: BTreeMap<NodeId, Seat>,
+    roles: BTreeMap<NodeId, NodeRole>,
     owners: BTreeMap<Partition, NodeId>,
     pins: BTreeMap<Partition, NodeId>,
     dice: SeededEntropy,
@@ -13,8 +13,8 @@ struct World {
 
 impl World {
     fn new(seed: u64, config: PartitionConfig) -> Self {
-        let (seats, owners, pins) = Default::default();
-        Self { config, seats, owners, pins, dice: SeededEntropy::new(seed) }
+        let (roles, owners, pins) = Default::default();
+        Self { config, roles, owners, pins, dice: SeededEntropy::new(seed) }
     }
 
     fn below(&self, bound: usize) -> usize {
@@ -23,12 +23,12 @@ impl World {
 
     fn join(&mut self, weight: u32) -> NodeId {
         let node = NodeId::from_uuid(self.dice.uuid());
-        self.seats.insert(node, Seat::Sharing(weight));
+        self.roles.insert(node, NodeRole::Sharing(weight));
         node
     }
 
-    fn table(&self) -> Table {
-        Table::new(&self.config, self.seats.clone(), |at| self.owners.get(&at).copied(), self.pins.clone())
+    fn table(&self) -> PlacementTable {
+        PlacementTable::new(&self.config, self.roles.clone(), |at| self.owners.get(&at).copied(), self.pins.clone())
     }
 
     /// Lets the nodes act in random order until none has anything to take or give. Returns the partitions that moved.
@@ -37,9 +37,13 @@ impl World {
         loop {
             let table = self.table();
             let mut steps = Vec::new();
-            for &node in self.seats.keys() {
-                steps.push((node, table.to_take(node, Turn::Own), false));
-                steps.extend(table.to_give(node, balances, |_| true).map(|gift| (gift.to, gift.partitions, true)));
+            for &node in self.roles.keys() {
+                steps.push((node, table.to_take(node, TakeScope::Own), false));
+                steps.extend(
+                    table
+                        .to_give(node, balances, |_| true)
+                        .map(|planned_move| (planned_move.to, planned_move.partitions, true)),
+                );
             }
             steps.retain(|(_, partitions, _)| !partitions.is_empty());
             if steps.is_empty() {
@@ -47,7 +51,7 @@ impl World {
             }
 
             let (to, partitions, is_move) = steps.swap_remove(self.below(steps.len()));
-            assert!(!is_move || partitions.len() <= LEAVING_MAX);
+            assert!(!is_move || partitions.len() <= MOVE_SIZE_MAX);
             moved.extend(partitions.iter().filter(|_| is_move));
             assert!(moved.len() <= self.config.all().count(), "the moves do not end");
             self.owners.extend(partitions.into_iter().map(|at| (at, to)));
@@ -57,7 +61,7 @@ impl World {
     fn flows(&self) -> Vec<usize> {
         let table = self.table();
         let count = |node: &NodeId| table.owned(*node).filter(|at| at.holds_executions()).count();
-        let mut counts: Vec<_> = self.seats.keys().map(count).collect();
+        let mut counts: Vec<_> = self.roles.keys().map(count).collect();
         counts.sort_unstable();
         counts
     }
@@ -94,7 +98,7 @@ fn shares_follow_the_weights() {
 fn a_node_out_of_reach_keeps_its_partitions_and_gets_none() {
     let (mut world, [fixed, leaving, _]) = three();
     let before: Vec<_> = world.table().owned(fixed).collect();
-    world.seats.extend([(fixed, Seat::Fixed), (leaving, Seat::Leaving)]);
+    world.roles.extend([(fixed, NodeRole::Fixed), (leaving, NodeRole::Leaving)]);
     world.rest(true);
     assert_eq!(world.table().owned(fixed).collect::<Vec<_>>(), before);
     assert_eq!(world.table().owned(leaving).count(), 0);
@@ -103,9 +107,9 @@ fn a_node_out_of_reach_keeps_its_partitions_and_gets_none() {
 #[test]
 fn the_claim_on_free_partitions_grows_with_each_turn() {
     let (mut world, [dead, node, _]) = three();
-    world.seats.remove(&dead);
+    world.roles.remove(&dead);
     let table = world.table();
-    let [own, share, all] = [Turn::Own, Turn::Share, Turn::All].map(|turn| table.to_take(node, turn));
+    let [own, share, all] = [TakeScope::Own, TakeScope::Share, TakeScope::All].map(|scope| table.to_take(node, scope));
     assert_eq!(own.len(), table.share(node) - table.owned(node).count());
     assert!(share.len() == own.len() && share != own);
     assert_eq!(all, table.free().collect::<Vec<_>>());
@@ -119,7 +123,7 @@ fn a_pinned_partition_moves_at_once_and_leaves_with_its_node() {
     assert_eq!(world.rest(false), [partition]);
     world.rest(true);
     assert_eq!(world.owners[&partition], two);
-    world.seats.insert(two, Seat::Leaving);
+    world.roles.insert(two, NodeRole::Leaving);
     world.rest(false);
     assert_ne!(world.owners[&partition], two);
 }
@@ -132,12 +136,12 @@ fn any_change_of_members_ends_in_balance_with_each_partition_moved_at_most_once(
         world.config =
             PartitionConfig { num_flow_partitions: flow, num_budget_partitions: budget, num_quota_partitions: quota };
         for _ in 0..12 {
-            let node = world.seats.keys().nth(world.below(8)).copied().filter(|_| world.seats.len() > 1);
+            let node = world.roles.keys().nth(world.below(8)).copied().filter(|_| world.roles.len() > 1);
             let before = world.owners.clone();
             let leaves = world.below(2) == 0;
             match node {
-                Some(node) if leaves => drop(world.seats.insert(node, Seat::Leaving)),
-                Some(node) => drop(world.seats.remove(&node)),
+                Some(node) if leaves => drop(world.roles.insert(node, NodeRole::Leaving)),
+                Some(node) => drop(world.roles.remove(&node)),
                 None => drop(world.join(1 + 700 * world.below(4) as u32)),
             }
 
@@ -151,7 +155,7 @@ fn any_change_of_members_ends_in_balance_with_each_partition_moved_at_most_once(
             if let Some(gone) = node {
                 let stayed = |(at, owner): (&Partition, &NodeId)| *owner == gone || world.owners[at] == *owner;
                 assert!(before.iter().all(stayed), "seed {seed}: a partition of a staying node has moved");
-                world.seats.remove(&gone);
+                world.roles.remove(&gone);
             }
         }
     }

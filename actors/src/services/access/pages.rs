@@ -6,7 +6,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{ApiKeyPage, ApiKeyView, AuditPage, EngineError, EngineResult, ListApiKeys, ListAudit};
 use leasehold_core::access::{ApiKey, ApiKeyName, AuditEntry, AuditId, AuditRange};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Record, RecordKey};
+use leasehold_core::record::{Record, RecordKey, RecordKind};
 use leasehold_core::time::TimestampMs;
 
 /// The most records that one call examines.
@@ -23,7 +23,7 @@ struct Page {
 async fn page(
     engine: &EngineHandle,
     op: &'static str,
-    kind: KeptKind,
+    kind: RecordKind,
     after: Option<RecordKey>,
     limit: Option<u32>,
     is_wanted: &(dyn Fn(&Record) -> Option<bool> + Sync),
@@ -67,7 +67,7 @@ pub(crate) async fn list_api_keys(engine: &EngineHandle, args: ListApiKeys) -> E
     let is_wanted = |record: &Record| {
         record.named::<ApiKeyName>().map(|name| args.namespace.is_none() || name.namespace == args.namespace)
     };
-    let Page { wanted, last } = page(engine, OP, KeptKind::ApiKeyName, after, args.limit, &is_wanted).await?;
+    let Page { wanted, last } = page(engine, OP, RecordKind::ApiKeyName, after, args.limit, &is_wanted).await?;
     let ids: Vec<_> =
         wanted.iter().filter_map(Record::named::<ApiKeyName>).map(|name| ApiKey::key_of(name.id)).collect();
     // A key that was revoked between the two reads is left out.
@@ -109,7 +109,8 @@ pub(crate) async fn list_audit(engine: &EngineHandle, args: ListAudit) -> Engine
                 && target.split(' ').chain([target]).any(|part| fits(args.target.as_deref(), part))
         })
     };
-    let Page { wanted, last } = page(engine, "list_audit", KeptKind::AuditEntry, after, args.limit, &is_wanted).await?;
+    let Page { wanted, last } =
+        page(engine, "list_audit", RecordKind::AuditEntry, after, args.limit, &is_wanted).await?;
     let mut answer = AuditPage::default();
     answer.items.extend(wanted.iter().filter_map(Record::named::<AuditEntry>).map(|entry| (&*entry).into()));
     answer.next = last.and_then(|last| last.named::<AuditEntry>()).map(|last| last.id.0.to_string());

@@ -2,14 +2,14 @@
 //!
 //! The reads of one mailbox are no snapshot. So a finding counts only if it repeats, and the mailbox has not changed.
 
-use super::pages::{Place, page};
+use super::pages::{Cursor, page};
 use crate::engine::EngineHandle;
 use leasehold_backend::{Backend, StoreError, StoreResult};
 use leasehold_contract::{CheckMailboxes, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled, ListActors};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::{Mailbox, MailboxPage};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Named, Record, RecordKey, Timer};
+use leasehold_core::record::{Execution, Named, Record, RecordKey, RecordKind, Timer};
 use std::collections::BTreeSet;
 
 const OP: &str = "check_mailboxes";
@@ -33,11 +33,11 @@ pub(crate) async fn check_mailboxes(engine: &EngineHandle, args: CheckMailboxes)
         }
         messages += mailbox.count;
         if messages >= MESSAGES_MAX {
-            next = Some(Place::after(partition, address));
+            next = Some(Cursor::after(partition, address));
             break;
         }
     }
-    outcome.next = next.as_ref().map(Place::cursor);
+    outcome.next = next.as_ref().map(Cursor::cursor);
     Ok(outcome)
 }
 
@@ -51,7 +51,8 @@ async fn flaw_of(engine: &EngineHandle, home: Partition, mailbox: &Mailbox) -> E
 /// Returns true for an open message that its mailbox does not list, so that it would never run.
 pub(crate) async fn is_unlisted(engine: &EngineHandle, execution: &Execution) -> EngineResult<bool> {
     let Some(link) = execution.message()?.filter(|_| !execution.vector().is_terminal()) else { return Ok(false) };
-    let keys = [link.address.record_key(KeptKind::Mailbox), MailboxPage::key_of(&link.address, link.page.unwrap_or(0))];
+    let keys =
+        [link.address.record_key(RecordKind::Mailbox), MailboxPage::key_of(&link.address, link.page.unwrap_or(0))];
     let records = engine.read(OP, execution.id.home(), &keys).await?;
     let Some(mailbox) = records.iter().flatten().find_map(Record::named::<Mailbox>) else { return Ok(true) };
     let page = records.iter().flatten().find_map(Record::named::<MailboxPage>);
@@ -109,8 +110,8 @@ pub async fn mailbox_flaw(store: &dyn Backend, home: Partition, mailbox: &Mailbo
 /// Returns the keys of the other records of a mailbox, each with whether it must exist, and its name for people.
 fn companions(mailbox: &Mailbox) -> Vec<(RecordKey, (bool, &'static str))> {
     let mut all = vec![
-        (mailbox.address.record_key(KeptKind::ActorState), (mailbox.has_state, "its state")),
-        (mailbox.address.record_key(KeptKind::StuckMailbox), (mailbox.stuck_since.is_some(), "its mark as stuck")),
+        (mailbox.address.record_key(RecordKind::ActorState), (mailbox.has_state, "its state")),
+        (mailbox.address.record_key(RecordKind::StuckMailbox), (mailbox.stuck_since.is_some(), "its mark as stuck")),
     ];
     let reminders = mailbox.reminders.iter().filter_map(|one| Some((one.due_at?, one.name.as_str())));
     let timers = reminders.chain(mailbox.look.map(|(at, _)| (at, "")));

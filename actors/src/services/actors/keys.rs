@@ -1,7 +1,7 @@
 //! Deletes many keys of one name, or removes a reminder from them. Each key changes in a commit of its own.
 
 use super::order::submit_all;
-use super::pages::{self, Place};
+use super::pages::{self, Cursor};
 use super::states::{self, MAILBOXES_MAX};
 use crate::engine::EngineHandle;
 use leasehold_contract::{
@@ -78,7 +78,7 @@ pub(crate) async fn forget_reminder(engine: &EngineHandle, args: ForgetReminder)
     } else {
         let list = chosen(&args.name, args.namespace.as_ref(), args.prefix.as_deref(), args.all, args.cursor)?;
         let (found, next) = pages::page(engine, OP, &list).await?;
-        report.next = next.as_ref().map(Place::cursor);
+        report.next = next.as_ref().map(Cursor::cursor);
         found.into_iter().map(|(_, mailbox)| mailbox).collect()
     };
     let removals: Vec<_> = mailboxes

@@ -1,6 +1,6 @@
 //! Implements `list_actors`, which reads states only for their details or for a condition on them.
 
-use super::pages::{Place, page};
+use super::pages::{Cursor, page};
 use super::states::{self, MAILBOXES_MAX};
 use crate::engine::EngineHandle;
 use crate::services::limits::pages::page_limit;
@@ -30,7 +30,7 @@ pub(crate) async fn list_actors(engine: &EngineHandle, args: ListActors) -> Engi
     } else {
         let (found, next) = page(engine, OP, &args).await?;
         listed.items.extend(found.iter().map(|(_, mailbox)| MailboxView::of(mailbox)));
-        listed.next = next.as_ref().map(Place::cursor);
+        listed.next = next.as_ref().map(Cursor::cursor);
     }
     listed
         .items

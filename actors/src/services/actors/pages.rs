@@ -10,7 +10,7 @@ use leasehold_contract::{EngineError, EngineResult, ListActors, MailboxAddress};
 use leasehold_core::format::Format;
 use leasehold_core::mailbox::{Mailbox, StuckMailbox};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Kinded, Record};
+use leasehold_core::record::{Kinded, Record, RecordKind};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -27,13 +27,13 @@ const LAST: u8 = 0xff;
 
 /// A place between two records.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct Cursor {
     partition: u16,
     group: Uuid,
     after: Vec<u8>,
 }
 
-impl Place {
+impl Cursor {
     pub fn after(partition: u16, address: &MailboxAddress) -> Self {
         let group = MailboxAddress::group_of(&address.namespace, &address.name);
         Self { partition, group, after: address.key.as_bytes().to_vec() }
@@ -62,16 +62,16 @@ fn address_in(record: &Record) -> Option<&MailboxAddress> {
 }
 
 /// Returns the place to leap to if a mailbox is not wanted.
-fn leap(args: &ListActors, partition: u16, address: &MailboxAddress) -> Option<Place> {
+fn leap(args: &ListActors, partition: u16, address: &MailboxAddress) -> Option<Cursor> {
     let prefix = args.prefix.as_deref().unwrap_or_default();
     let is_in_group = args.namespace.as_ref().is_none_or(|namespace| *namespace == address.namespace)
         && args.name.as_ref().is_none_or(|name| *name == address.name);
     if is_in_group && address.key.starts_with(prefix) {
         return None;
     }
-    let own = Place::after(partition, address);
-    let first = Some(Place::before(partition, own.group, prefix)).filter(|first| is_in_group && own < *first);
-    Some(first.unwrap_or_else(|| Place { after: vec![LAST], ..own }))
+    let own = Cursor::after(partition, address);
+    let first = Some(Cursor::before(partition, own.group, prefix)).filter(|first| is_in_group && own < *first);
+    Some(first.unwrap_or_else(|| Cursor { after: vec![LAST], ..own }))
 }
 
 /// Returns up to `room` wanted mailboxes of one partition, and the place from which more may follow.
@@ -79,16 +79,16 @@ async fn scan(
     engine: &EngineHandle,
     op: &'static str,
     args: &ListActors,
-    mut place: Place,
+    mut place: Cursor,
     room: usize,
-) -> EngineResult<(Vec<Arc<Mailbox>>, Option<Place>)> {
-    let kind = if args.stuck { KeptKind::StuckMailbox } else { KeptKind::Mailbox };
+) -> EngineResult<(Vec<Arc<Mailbox>>, Option<Cursor>)> {
+    let kind = if args.stuck { RecordKind::StuckMailbox } else { RecordKind::Mailbox };
     let home = Partition::flow(place.partition);
     let mut range = kind.into();
     if let (Some(namespace), Some(name)) = (&args.namespace, &args.name) {
         let group = MailboxAddress::group_of(namespace, name);
         range = kind.under(group);
-        place = place.max(Place::before(home.index, group, args.prefix.as_deref().unwrap_or_default()));
+        place = place.max(Cursor::before(home.index, group, args.prefix.as_deref().unwrap_or_default()));
     }
 
     // Most partitions have few keys with a given prefix, or none. A full page would mostly hold the keys after them.
@@ -105,7 +105,7 @@ async fn scan(
             let Some(address) = address_in(record) else { continue };
             let past = leap(args, home.index, address);
             found.extend(past.is_none().then(|| record.clone()));
-            place = past.unwrap_or_else(|| Place::after(home.index, address));
+            place = past.unwrap_or_else(|| Cursor::after(home.index, address));
             if found.len() == room {
                 break 'scans;
             }
@@ -118,7 +118,7 @@ async fn scan(
     }
 
     if args.stuck {
-        let keys: Vec<_> = found.iter().filter_map(address_in).map(|one| one.record_key(KeptKind::Mailbox)).collect();
+        let keys: Vec<_> = found.iter().filter_map(address_in).map(|one| one.record_key(RecordKind::Mailbox)).collect();
         found = engine.read(op, home, &keys).await?.into_iter().flatten().collect();
     }
     let mailboxes = found.iter().filter_map(Record::named::<Mailbox>);
@@ -130,19 +130,19 @@ pub(super) async fn page(
     engine: &EngineHandle,
     op: &'static str,
     args: &ListActors,
-) -> EngineResult<(Vec<(u16, Arc<Mailbox>)>, Option<Place>)> {
+) -> EngineResult<(Vec<(u16, Arc<Mailbox>)>, Option<Cursor>)> {
     engine.env.format.in_force().require(Format::FIVE, op)?;
     let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
-    let start = args.cursor.as_deref().map_or_else(|| Some(Place::default()), Place::parse);
+    let start = args.cursor.as_deref().map_or_else(|| Some(Cursor::default()), Cursor::parse);
     let start = start.ok_or_else(|| EngineError::invalid_input("cursor: not the `next` of an earlier page"))?;
     let (mut items, mut first, mut readers) = (Vec::new(), start.partition, 1);
     while first < partitions {
         let (end, room) = (first.saturating_add(readers).min(partitions), limit - items.len());
-        let places = (first..end).map(|partition| start.clone().max(Place { partition, ..Place::default() }));
+        let places = (first..end).map(|partition| start.clone().max(Cursor { partition, ..Cursor::default() }));
         let scans = try_join_all(places.map(|place| scan(engine, op, args, place, room))).await?;
         for (partition, (found, rest)) in (first..end).zip(scans) {
             items.extend(found.into_iter().map(|mailbox| (partition, mailbox)));
-            if let Some(next) = items.get(limit - 1).map(|(_, last)| Place::after(partition, &last.address)).or(rest) {
+            if let Some(next) = items.get(limit - 1).map(|(_, last)| Cursor::after(partition, &last.address)).or(rest) {
                 items.truncate(limit);
                 return Ok((items, Some(next)));
             }

@@ -4,7 +4,7 @@ use crate::engine::EngineHandle;
 use leasehold_contract::{ActorStored, EngineResult, MailboxAddress, PutActor};
 use leasehold_core::catalogue::DeclaredTask;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 
 /// The most declarations that are read. They begin with the methods of the actor.
 const METHODS_MAX: usize = 64;
@@ -35,7 +35,7 @@ async fn warning(engine: &EngineHandle, address: &MailboxAddress) -> EngineResul
 /// Returns the highest schema that is declared for an actor.
 async fn declared_in(engine: &EngineHandle, namespace: &str, name: &str) -> EngineResult<Option<u32>> {
     let before = DeclaredTask::key_of(namespace, &format!("{name}."), "");
-    let range = KeptKind::DeclaredTask.into();
+    let range = RecordKind::DeclaredTask.into();
     let tasks =
         engine.scan_named::<DeclaredTask>("put_actor", Partition::SYSTEM, range, Some(&before), METHODS_MAX).await?;
     let actors = tasks.iter().filter(|task| task.namespace.as_str() == namespace).filter_map(|task| task.actor());

@@ -1,11 +1,11 @@
 //! Joins a page of mailboxes with their states. A state may have a megabyte, so few are read at once.
 
-use super::pages::{self, Place};
+use super::pages::{self, Cursor};
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, ListActors};
 use leasehold_core::mailbox::{ActorState, Mailbox};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Kinded};
+use leasehold_core::record::{Kinded, RecordKind};
 use std::ops::ControlFlow;
 
 /// The most mailboxes that one call looks at.
@@ -30,19 +30,19 @@ pub(super) async fn walk(
         found.chunk_by(|one, other| one.0 == other.0).flat_map(|part| part.chunks(READ_STATES)).collect::<Vec<_>>()
     {
         let partition = part[0].0;
-        let keys: Vec<_> = part.iter().map(|(_, mailbox)| mailbox.address.record_key(KeptKind::ActorState)).collect();
+        let keys: Vec<_> = part.iter().map(|(_, mailbox)| mailbox.address.record_key(RecordKind::ActorState)).collect();
         let records = engine.read(op, Partition::flow(partition), &keys).await?;
         for ((_, mailbox), record) in part.iter().zip(&records) {
             let state = record.as_ref().and_then(ActorState::within).map(AsRef::as_ref);
             bytes += state.map_or(0, |state| state.json.bytes().len());
             if visit(mailbox, state).is_break() || bytes >= READ_BYTES_MAX {
                 let is_last = found.last().is_some_and(|(_, last)| last.address == mailbox.address);
-                let rest = if is_last { next } else { Some(Place::after(partition, &mailbox.address)) };
-                return Ok(rest.as_ref().map(Place::cursor));
+                let rest = if is_last { next } else { Some(Cursor::after(partition, &mailbox.address)) };
+                return Ok(rest.as_ref().map(Cursor::cursor));
             }
         }
     }
-    Ok(next.as_ref().map(Place::cursor))
+    Ok(next.as_ref().map(Cursor::cursor))
 }
 
 /// Breaks a walk once its page is full.

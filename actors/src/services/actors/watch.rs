@@ -7,7 +7,7 @@ use super::records::state_of;
 use crate::cluster::Peer;
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::relays::{Reads, Relay};
-use crate::shared::tails::Seat;
+use crate::shared::tails::TailPermit;
 use crate::supervision::Role;
 use futures::{StreamExt, stream};
 use leasehold_contract::{ActorFeed, ActorSnapshot, EngineError, EngineResult, Feed, MailboxAddress, WatchActor};
@@ -48,7 +48,7 @@ impl Reader {
         loop {
             let Err(error) = self.follow(&mut failures).await;
             failures += 1;
-            if !(error.is_retryable() || Peer::has_missed(&error)) || failures == FAILURES_MAX {
+            if !(error.is_retryable() || Peer::is_routing_error(&error)) || failures == FAILURES_MAX {
                 return error;
             }
             tracing::debug!(%error, "the watch of an actor waits for its store or its partition");
@@ -91,14 +91,14 @@ fn beside(engine: &EngineHandle, address: &MailboxAddress) -> ExecutionId {
 /// Yields an item whenever the state of an actor of this node may have changed. Fails once its partition has gone.
 pub(crate) async fn changes_here(engine: &EngineHandle, address: MailboxAddress) -> EngineResult<Feed<()>> {
     let (id, router) = (beside(engine, &address), engine.router.clone());
-    let seat = engine.env.tails.open_actor(id.home(), &address)?;
-    let version = seat.version();
+    let permit = engine.env.tails.open_actor(id.home(), &address)?;
+    let version = permit.version();
     // An answer proves that the partition's actor lives, and its end changes the version.
     router.lease_expires_here(id).await?;
-    Ok(Feed::new(stream::try_unfold((router, seat, version), move |(router, seat, seen)| async move {
-        let version = seat.changed(seen).await;
+    Ok(Feed::new(stream::try_unfold((router, permit, version), move |(router, permit, seen)| async move {
+        let version = permit.changed(seen).await;
         router.lease_expires_here(id).await?;
-        Ok(Some(((), (router, seat, version))))
+        Ok(Some(((), (router, permit, version))))
     })))
 }
 
@@ -106,7 +106,7 @@ pub(crate) async fn changes_here(engine: &EngineHandle, address: MailboxAddress)
 struct Watcher {
     relay: Arc<Relay>,
     /// Counts it against the node's bound of tails.
-    _seat: Seat,
+    _permit: TailPermit,
 }
 
 impl Watcher {
@@ -123,11 +123,11 @@ impl Watcher {
 pub(crate) async fn watch_actor(engine: &EngineHandle, args: WatchActor) -> EngineResult<ActorFeed> {
     engine.env.format.in_force().require(Format::FIVE, "watch_actor")?;
     let address = args.address()?;
-    let seat = engine.env.tails.open(beside(engine, &address))?;
+    let permit = engine.env.tails.open(beside(engine, &address))?;
     let relay = engine.relays.of(address.clone(), |reads| {
         engine.env.tasks.hold(Role::Request, Reader { engine: engine.clone(), address, reads }.run())
     });
-    let watcher = Watcher { relay, _seat: seat };
+    let watcher = Watcher { relay, _permit: permit };
     watcher.relay.reads.joins.note();
     let joined = watcher.relay.reads.joins.count();
     let first = watcher.read(|joins, _| joins >= joined).await?;

@@ -16,7 +16,7 @@ use leasehold_core::flow::Graph;
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::mailbox::{MailboxAddress, MessageOrder};
 use leasehold_core::record::{Execution, RecordKey};
-use leasehold_core::search::{Filter, Place};
+use leasehold_core::search::{Filter, SearchCursor};
 use std::collections::{BTreeMap, BTreeSet};
 
 const OP: &str = "act_in_bulk";
@@ -31,7 +31,7 @@ const AT_ONCE: usize = 8;
 #[derive(Default)]
 pub(super) struct Batch {
     pub targets: Vec<Target>,
-    pub next: Option<Place>,
+    pub next: Option<SearchCursor>,
     /// The flows with a missing member that is no target of a replay.
     pub incomplete: Vec<FlowId>,
     /// The last message that the job has taken, with these targets.
@@ -39,13 +39,13 @@ pub(super) struct Batch {
     /// The wave of each member and message. Other targets are in the first.
     waves: BTreeMap<ExecutionId, u32>,
     /// The flows that the job has taken, each with the place of its last match. The search meets refused ones again.
-    taken: BTreeMap<FlowId, Place>,
+    taken: BTreeMap<FlowId, SearchCursor>,
 }
 
 /// An execution that the search has found.
 struct Match {
     target: Target,
-    place: Place,
+    place: SearchCursor,
     flow_id: Option<FlowId>,
     is_message: bool,
 }
@@ -130,7 +130,7 @@ impl Batch {
         let convert = |found: &Execution| {
             let is_message = is_replayed_message(job, found);
             let target = job.target(found).filter(|_| !(is_message && messages.is_done()))?;
-            Some(Match { target, place: Place::of(found), flow_id: flow_of(job, found), is_message })
+            Some(Match { target, place: SearchCursor::of(found), flow_id: flow_of(job, found), is_message })
         };
         let found = scan(engine, &job.order.filter, Filter::matches, job.next, limit, convert).await?;
         if found.items.iter().any(|item| item.is_message) {
@@ -172,10 +172,14 @@ impl Batch {
     }
 
     /// Takes the matches of a flow that the search has met at a place.
-    fn take_flow(&mut self, job: &BulkJob, flow_id: FlowId, graph: &Graph, met_at: Place) {
-        let is_match = |member: &Execution| job.order.filter.matches(member) && Some(Place::of(member)) < job.next;
+    fn take_flow(&mut self, job: &BulkJob, flow_id: FlowId, graph: &Graph, met_at: SearchCursor) {
+        let is_match =
+            |member: &Execution| job.order.filter.matches(member) && Some(SearchCursor::of(member)) < job.next;
         let mut matches: Vec<_> = waves_of(job, graph).filter(|(member, _)| is_match(member)).collect();
-        self.taken.insert(flow_id, matches.iter().map(|(member, _)| Place::of(member)).fold(met_at, Place::min));
+        self.taken.insert(
+            flow_id,
+            matches.iter().map(|(member, _)| SearchCursor::of(member)).fold(met_at, SearchCursor::min),
+        );
         // An earlier turn has taken it. A member that matches only through that turn is no target.
         if waves_of(job, graph).any(|(member, _)| job.has_changed(member)) {
             return;

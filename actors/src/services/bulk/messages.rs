@@ -12,7 +12,7 @@ use leasehold_contract::{EngineResult, SEARCH_READ_MAX};
 use leasehold_core::bulk::{BulkJob, ReplayProgress, Target};
 use leasehold_core::mailbox::MessageOrder;
 use leasehold_core::record::Execution;
-use leasehold_core::search::{Filter, Place};
+use leasehold_core::search::{Filter, SearchCursor};
 use std::collections::BTreeMap;
 
 /// The most messages that a job holds in memory. It reads the matches again for each further window.
@@ -31,7 +31,7 @@ struct Window {
     oldest: BTreeMap<MessageOrder, Target>,
     is_truncated: bool,
     /// The place where reading continues, or `None` once all matches are read.
-    cursor: Option<Place>,
+    cursor: Option<SearchCursor>,
     /// The number of further matches within the job's limit, which selects the newest matches.
     room: u64,
 }

@@ -9,7 +9,7 @@ use crate::engine::records::unless_removed;
 use leasehold_contract::{ERASE_COPIES_MAX, EdgeDirection, EngineResult, ErasedExecution, Flows};
 use leasehold_core::flow::results::ENCODING;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{Execution, KeptKind, Named, Record, RecordKey};
+use leasehold_core::record::{Execution, Named, Record, RecordKey, RecordKind};
 use leasehold_core::steps::StoredStep;
 use std::collections::BTreeSet;
 
@@ -54,7 +54,7 @@ async fn children(engine: &EngineHandle, execution: &Execution) -> EngineResult<
     let mut after = None;
     let mut has_more = execution.journal()?.is_some();
     while has_more {
-        let range = KeptKind::StepEntry.under(id.uuid());
+        let range = RecordKind::StepEntry.under(id.uuid());
         let page = engine.scan_named::<StoredStep>(OP, id.home(), range, after.as_ref(), PAGE).await?;
         children.extend(page.iter().filter_map(|step| step.shown_blank().child_id));
         after = page.last().map(|step| step.key());

@@ -10,7 +10,7 @@ use leasehold_core::access::AuditEntry;
 use leasehold_core::command::EraseReasons;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Record};
+use leasehold_core::record::{Execution, Record, RecordKind};
 use leasehold_core::time::TimestampMs;
 
 /// The name of the call to each node.
@@ -19,7 +19,7 @@ pub(crate) const FORGET_SAMPLES: &str = "forget_samples";
 pub(super) async fn blank(engine: &EngineHandle, executions: &[&Execution]) -> EngineResult<()> {
     let Some(since) = executions.iter().map(|execution| execution.spec.created_at).min() else { return Ok(()) };
     let ids: Vec<_> = executions.iter().map(|execution| execution.id).collect();
-    for kind in [KeptKind::Loss, KeptKind::AuditEntry] {
+    for kind in [RecordKind::Loss, RecordKind::AuditEntry] {
         blank_kind(engine, kind, &ids, since).await?;
     }
     forget_samples_here(engine, &ids);
@@ -35,7 +35,7 @@ pub(crate) fn forget_samples_here(engine: &EngineHandle, ids: &[ExecutionId]) {
 
 async fn blank_kind(
     engine: &EngineHandle,
-    kind: KeptKind,
+    kind: RecordKind,
     ids: &[ExecutionId],
     since: TimestampMs,
 ) -> EngineResult<()> {

@@ -1,7 +1,7 @@
 //! Implements subscriptions to the event log, and its trimming.
 
 mod filter;
-mod places;
+mod positions;
 mod subscriber;
 mod trim;
 pub(crate) mod trimmer;

@@ -6,9 +6,9 @@
 //! It runs as a task, so a consumer that stops reading holds one page and no connection to the store.
 
 use super::filter;
-use super::places::checked_ends;
+use super::positions::checked_ends;
 use crate::engine::EngineHandle;
-use crate::shared::logs::{Attending, Push, READS_MAX};
+use crate::shared::logs::{Push, READS_MAX, SubscriberGuard};
 use crate::supervision::Role;
 use futures::{StreamExt, stream};
 use leasehold_backend::{LoggedEvent, Sleep};
@@ -57,7 +57,7 @@ struct Subscriber {
 pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineResult<EventFeed> {
     let (log, tag) = (&engine.env.log, filter::tag(&args)?);
     let store = *log.store.get().ok_or(EngineError::Unavailable { op: OP })?;
-    let seat = log.seats.clone().try_acquire_owned().map_err(|_| EngineError::ResourceExhausted {
+    let permit = log.permits.clone().try_acquire_owned().map_err(|_| EngineError::ResourceExhausted {
         pool: "subscriptions",
         max: SUBSCRIPTIONS_MAX as u64,
         retry_after_ms: Some(1000),
@@ -104,7 +104,7 @@ pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineRe
         unmarked: 0,
         checkpoint_at: None,
     };
-    let task = subscriber.engine.env.tasks.clone().hold(Role::Request, subscriber.run((seat, attending)));
+    let task = subscriber.engine.env.tasks.clone().hold(Role::Request, subscriber.run((permit, attending)));
     let later = stream::poll_fn(move |context| {
         // The feed owns the task.
         let _task = &task;
@@ -157,7 +157,7 @@ async fn start_before(
 }
 
 impl Subscriber {
-    async fn run(mut self, seat: (OwnedSemaphorePermit, Attending)) {
+    async fn run(mut self, permit: (OwnedSemaphorePermit, SubscriberGuard)) {
         let (items, stopped) = (self.items.clone(), self.engine.node.stopped.clone());
         let tasks = self.engine.env.tasks.clone();
         let refusal = tokio::select! {
@@ -166,7 +166,7 @@ impl Subscriber {
             refusal = tasks.catch(Role::Request, self.deliver()) => refusal.unwrap_or_default(),
         };
         let error = refusal.unwrap_or_else(|| disconnected(&self.args));
-        drop((self, seat));
+        drop((self, permit));
         // It fails only if the consumer has gone.
         drop(items.send(Err(error)).await);
     }

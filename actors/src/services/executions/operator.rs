@@ -7,7 +7,7 @@ use leasehold_contract::{
     PromoteDelayed, RecentFlowPage, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
 };
 use leasehold_core::command::flow::{AdvanceFlow, ReplayFlowOutcome};
-use leasehold_core::envelope::{Likeness, compare};
+use leasehold_core::envelope::{PayloadComparison, compare};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::record::{BlobKey, BlobKind};
@@ -71,7 +71,10 @@ impl Operator for EngineHandle {
 
         // Nobody can tell whether an erased payload was another, and a repeat must stay a plain duplicate.
         let is_same_payload = execution.is_erased()
-            || blobs.pop().flatten().is_some_and(|stored| compare(&stored, &request.input_payload) == Likeness::Same);
+            || blobs
+                .pop()
+                .flatten()
+                .is_some_and(|stored| compare(&stored, &request.input_payload) == PayloadComparison::Same);
         let same = [
             ("kind", execution.spec.kind == request.execution_kind),
             ("payload", is_same_payload),

@@ -12,7 +12,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{
     Edge, Flow, FlowKey, FlowRecord, FlowSummary, InPage, Member, MemberPage, OutPage, PAGE_MEMBERS,
 };
-use leasehold_core::record::{KeptKind, Record, RecordKey};
+use leasehold_core::record::{Record, RecordKey, RecordKind};
 use std::sync::Arc;
 
 impl EngineHandle {
@@ -127,7 +127,7 @@ impl EngineHandle {
             |flow: &Arc<Flow>| flow.flow_id,
             |after, limit| async move {
                 let after = after.map(|id| RecordKey::Flow(FlowKey::Flow(id)));
-                let records = backend.scan_kept(index, KeptKind::Flow.into(), after.as_ref(), limit).await?;
+                let records = backend.scan_kept(index, RecordKind::Flow.into(), after.as_ref(), limit).await?;
                 records.into_iter().map(header).collect::<Result<Vec<_>, _>>().map_err(StoreError::Corrupt)
             },
         );

@@ -7,7 +7,7 @@ use super::reads::header;
 use crate::engine::records::unless_removed;
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::lock;
-use crate::shared::meters::newest::{FlowPlace, KEPT_MAX, NewestFlows};
+use crate::shared::meters::newest::{FlowCursor, KEPT_MAX, NewestFlows};
 use futures::future::join;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, RecentFlow, RecentFlowPage};
@@ -15,7 +15,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::ids::{FlowId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, FlowSummary};
-use leasehold_core::record::{KeptKind, Record};
+use leasehold_core::record::{Record, RecordKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const OP: &str = "list_recent_flows";
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Wanted {
     only: Option<Namespace>,
-    before: Option<FlowPlace>,
+    before: Option<FlowCursor>,
     count: usize,
 }
 
@@ -34,11 +34,11 @@ pub(crate) struct Wanted {
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Newest {
     partitions: BTreeSet<u16>,
-    places: BTreeSet<FlowPlace>,
+    places: BTreeSet<FlowCursor>,
 }
 
 impl Newest {
-    fn offer(&mut self, wanted: &Wanted, place: FlowPlace, namespace: &Namespace) {
+    fn offer(&mut self, wanted: &Wanted, place: FlowCursor, namespace: &Namespace) {
         if wanted.before.is_none_or(|end| place < end) && wanted.only.as_ref().is_none_or(|only| only == namespace) {
             self.places.insert(place);
             if self.places.len() > wanted.count {
@@ -82,7 +82,7 @@ impl EngineHandle {
     }
 
     /// Returns the wanted flows, and maybe older ones.
-    async fn newest_flows(&self, wanted: &Wanted) -> EngineResult<BTreeSet<FlowPlace>> {
+    async fn newest_flows(&self, wanted: &Wanted) -> EngineResult<BTreeSet<FlowCursor>> {
         let others = remote_calls::call_all::<Newest>(self, remote_calls::NEWEST_FLOWS, wanted);
         let (own, others) = join(self.newest_flows_here(wanted), others).await;
         let mut newest = own?;
@@ -124,10 +124,10 @@ impl EngineHandle {
         partition: Partition,
         wanted: &Wanted,
         newest: &mut Newest,
-    ) -> EngineResult<BTreeMap<FlowPlace, Namespace>> {
+    ) -> EngineResult<BTreeMap<FlowCursor, Namespace>> {
         let (mut after, mut scanned) = (None, BTreeMap::new());
         loop {
-            let page = self.env.backend.scan_kept(partition, KeptKind::Flow.into(), after.as_ref(), PAGE_MAX).await;
+            let page = self.env.backend.scan_kept(partition, RecordKind::Flow.into(), after.as_ref(), PAGE_MAX).await;
             let page = page.map_err(self.store_failed(OP))?;
             after = page.last().map(Record::key).filter(|_| page.len() == PAGE_MAX);
             for record in page {

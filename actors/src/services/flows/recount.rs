@@ -8,7 +8,7 @@ use leasehold_core::command::RecountFlow;
 use leasehold_core::ids::FlowId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::FlowKey;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 
 const OP: &str = "reconcile_flow_counters";
 
@@ -24,7 +24,7 @@ pub(crate) async fn reconcile_flow_counters(
     let (mut counts, mut members) = (CountersReconciled::default(), 0);
     for index in cursor.map_or(0, |last| engine.flow_home(last).index)..engine.partition_count() {
         let (home, after) = (Partition::flow(index), after.take());
-        let page = engine.env.backend.scan_kept(home, KeptKind::Flow.into(), after.as_ref(), left as usize).await;
+        let page = engine.env.backend.scan_kept(home, RecordKind::Flow.into(), after.as_ref(), left as usize).await;
         for record in page.map_err(engine.store_failed(OP))? {
             let flow = header(record)?;
             match engine.router.submit(RecountFlow { flow_id: flow.flow_id, mends: !args.dry_run }).await {

@@ -27,10 +27,11 @@ impl EngineHandle {
         for _ in 0..TRIES {
             let execution = self.get(O::NAME, execution_id).await?;
             let quota = execution.quota_id();
-            let Some((_, ruling)) = ask::rulings(&self.env, &self.router, &[execution], None).await.pop() else {
+            let Some((_, admission)) = ask::admission_results(&self.env, &self.router, &[execution], None).await.pop()
+            else {
                 break;
             };
-            let ticket = match ruling? {
+            let ticket = match admission? {
                 Ok(ticket) => ticket,
                 Err(refusal) => {
                     self.router.submit(HoldBack { execution_id, refusal }).await?;
@@ -39,7 +40,7 @@ impl EngineHandle {
             };
             let answer = self.router.submit(Admitted { execution_id, ticket, command: command.clone() }).await;
             if let Some(quota) = ticket.and(quota).filter(|_| answer.is_err()) {
-                ask::doubt(&self.env, &self.router, quota, execution_id).await;
+                ask::request_audit(&self.env, &self.router, quota, execution_id).await;
             }
             if answer.as_ref().err() != Some(&NEEDS_ADMISSION) {
                 return O::outcome(*answer?)

@@ -219,7 +219,7 @@ impl EngineHandle {
     }
 }
 
-/// Returns true for an error that stands in place of a limit's ruling.
+/// Returns true for an error that stands in place of a limit's admission result.
 const fn is_unanswered(error: &EngineError) -> bool {
     matches!(
         error,

@@ -31,7 +31,7 @@
 //! logged each time. The `admit` command refuses an entry that can never become an execution, and records an
 //! event.
 
-use super::turns::{Item, Turns};
+use super::sequencer::{Item, Sequencer};
 use crate::env::Env;
 use crate::supervision::{Role, Task, Tasks};
 use crate::write::router::Router;
@@ -105,7 +105,7 @@ enum Stage {
 
 /// An entry that the store refused for good.
 #[derive(Clone, Copy)]
-struct PutOff {
+struct RefusedEntry {
     until: Duration,
     by: Duration,
 }
@@ -125,8 +125,8 @@ pub struct InboxState {
     in_flight: BTreeMap<i64, Partition>,
     /// Entries that were answered while a page was being read.
     settled_meanwhile: BTreeSet<i64>,
-    put_off: BTreeMap<i64, PutOff>,
-    turns: Turns,
+    put_off: BTreeMap<i64, RefusedEntry>,
+    turns: Sequencer,
     alarm: Option<Task>,
     tasks: Tasks,
 }
@@ -154,7 +154,7 @@ impl Actor for InboxActor {
             in_flight: BTreeMap::new(),
             settled_meanwhile: BTreeSet::new(),
             put_off: BTreeMap::new(),
-            turns: Turns::default(),
+            turns: Sequencer::default(),
             alarm: None,
             tasks,
         };
@@ -363,7 +363,7 @@ impl InboxState {
         let last = self.put_off.get(&number).map(|put_off| put_off.by);
         let by = last.map_or(self.env.options.inbox_sweep_every, |last| (last * 2).min(PUT_OFF_MAX));
         if last.is_some() || self.put_off.len() < IN_FLIGHT_MAX {
-            self.put_off.insert(number, PutOff { until: self.env.clock.monotonic() + by, by });
+            self.put_off.insert(number, RefusedEntry { until: self.env.clock.monotonic() + by, by });
         }
     }
 }

@@ -5,7 +5,7 @@
 //! created directly. The extra read happens only on a miss, and only on stores with outside writers.
 
 pub mod actor;
-mod turns;
+mod sequencer;
 
 use crate::engine::EngineHandle;
 use crate::write::permits;
@@ -44,7 +44,7 @@ impl EngineHandle {
         let Some(entry) = entry else { return Ok(()) };
         let admit = Admit::new(entry.number, entry.execution, &entry.create);
         // Out of turn, it would pass an earlier entry of its key. Decided twice, it would undo a later one.
-        if turns::key_of(&admit).is_some() {
+        if sequencer::key_of(&admit).is_some() {
             return self.await_sweep(op, id).await;
         }
         if let AdmitOutcome::Refused { error } = self.router.submit(admit).await? {

@@ -24,7 +24,7 @@ const READS_MAX: usize = 64;
 const PAGE: usize = 32;
 
 /// The place at which a walk goes on: a queue, and the priority below which it is read.
-type Place = ((Arc<ReadyGroup>, Partition), i32);
+type Cursor = ((Arc<ReadyGroup>, Partition), i32);
 
 /// Takes a turn whenever a lane has earned one.
 pub(crate) async fn run(engine: EngineHandle) {
@@ -44,11 +44,11 @@ pub(crate) async fn run(engine: EngineHandle) {
 }
 
 /// Walks once around the lane's queues. Returns the place at which its share or its reads ran out.
-async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from: Option<Place>) -> Option<Place> {
+async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from: Option<Cursor>) -> Option<Cursor> {
     engine.router.read_lanes(std::slice::from_ref(lane)).ended(&*engine.env.clock).await;
     // A queue whose aged work is still there has no worker for it.
     let queues = engine.node.dispatcher.get().queues(lane, rank_below(engine.env.time.now(), PRIORITY_MAX + 1));
-    let mut places: Vec<Place> = queues.into_iter().map(|queue| (queue, overtaking.priority)).collect();
+    let mut places: Vec<Cursor> = queues.into_iter().map(|queue| (queue, overtaking.priority)).collect();
     if let Some((queue, below)) = from {
         let passed = places.partition_point(|place| place.0 <= queue);
         places.rotate_left(passed);
@@ -71,7 +71,7 @@ async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from
 }
 
 /// Ages what is due in one page. Returns the lowest priority that has had its turn.
-async fn age(engine: &EngineHandle, place: &Place, share: &mut usize) -> EngineResult<i32> {
+async fn age(engine: &EngineHandle, place: &Cursor, share: &mut usize) -> EngineResult<i32> {
     let ((group, partition), below) = place;
     let after = Some((rank_below(engine.env.time.now(), *below), Uuid::nil()));
     let page = engine.env.backend.scan_ready(*partition, group, after, PAGE).await;

@@ -7,7 +7,7 @@ use leasehold_contract::EngineResult;
 use leasehold_core::command::{ApplyLaneOrder, Operation, SettleLaneOrder};
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, LaneOrder, Named};
+use leasehold_core::record::{LaneOrder, Named, RecordKind};
 use std::sync::Arc;
 
 impl EngineHandle {
@@ -67,7 +67,7 @@ async fn complete_one(engine: &EngineHandle, order: Arc<LaneOrder>) -> EngineRes
 async fn complete_all(engine: &EngineHandle) -> EngineResult<()> {
     let (mut after, mut outcome) = (None, Ok(()));
     loop {
-        let range = KeptKind::LaneOrder.into();
+        let range = RecordKind::LaneOrder.into();
         let page: Vec<Arc<LaneOrder>> =
             engine.scan_named("set_lane_state", Partition::SYSTEM, range, after.as_ref(), PAGE_MAX).await?;
         after = page.get(PAGE_MAX - 1).map(|last| last.key());

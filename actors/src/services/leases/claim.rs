@@ -1,7 +1,7 @@
 //! Claims one execution of a lane.
 
-use crate::cluster::demand;
 use crate::cluster::protocol::Claim;
+use crate::cluster::remote_claims;
 use crate::engine::{EngineHandle, arguments, rotation};
 use crate::shared::workers::rank_below;
 use crate::write::dispatcher::WorkerSpec;
@@ -76,9 +76,12 @@ impl EngineHandle {
             match self.router.claim_one(start, worker.request(None, 1)).await? {
                 None if self.env.cluster.is_some() => {
                     self.router.admit_claims()?;
-                    Box::pin(demand::claim_elsewhere(self, Claim { worker, credits: 1, searches: true, floors: None }))
-                        .await
-                        .pop()
+                    Box::pin(remote_claims::claim_elsewhere(
+                        self,
+                        Claim { worker, credits: 1, searches: true, floors: None },
+                    ))
+                    .await
+                    .pop()
                 }
                 task => task,
             }

@@ -35,7 +35,7 @@ const LOADS_AT_ONCE: usize = 8;
 
 /// The state of a listed execution's lease, according to its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum LeaseStatus {
     /// It ran out and was marked.
     Marked,
     /// Only its owner knows whether it ran out.
@@ -82,13 +82,13 @@ impl EngineHandle {
     ) -> EngineResult<()> {
         let executions = self.load_listed(&listed).await?;
         for lease in listed {
-            let standing = executions
+            let lease_status = executions
                 .get(&lease.execution_id)
-                .map_or(Standing::Out, |execution| standing(execution, &lease, namespace));
-            let expired = match standing {
-                Standing::Marked => true,
-                Standing::Out => false,
-                Standing::AskOwner { promised_until_at_most } => {
+                .map_or(LeaseStatus::Out, |execution| lease_status(execution, &lease, namespace));
+            let expired = match lease_status {
+                LeaseStatus::Marked => true,
+                LeaseStatus::Out => false,
+                LeaseStatus::AskOwner { promised_until_at_most } => {
                     match self.router.lease_expires_at(lease.execution_id).await {
                         Ok(promised) => promised.is_none_or(|until| until <= as_of),
                         Err(EngineError::PartitionUnavailable { .. }) => promised_until_at_most <= as_of,
@@ -118,23 +118,23 @@ impl EngineHandle {
     }
 }
 
-fn standing(execution: &Execution, listed: &ExpiredLease, namespace: Option<&Namespace>) -> Standing {
+fn lease_status(execution: &Execution, listed: &ExpiredLease, namespace: Option<&Namespace>) -> LeaseStatus {
     if namespace.is_some_and(|namespace| *namespace != execution.spec.namespace) {
-        return Standing::Out;
+        return LeaseStatus::Out;
     }
     let Some(lease) = execution.lease.as_ref().filter(|lease| lease.lease_epoch == listed.lease_epoch) else {
-        return Standing::Out;
+        return LeaseStatus::Out;
     };
     standing_of(execution.vector().ownership_state(), lease)
 }
 
-fn standing_of(ownership: OwnershipState, lease: &Lease) -> Standing {
+fn standing_of(ownership: OwnershipState, lease: &Lease) -> LeaseStatus {
     match ownership {
-        OwnershipState::LeaseExpiredReclaimable => Standing::Marked,
+        OwnershipState::LeaseExpiredReclaimable => LeaseStatus::Marked,
         // A renewal is answered for at most one time to live beyond what is stored.
-        OwnershipState::Leased => Standing::AskOwner { promised_until_at_most: lease.expires_at.plus(lease.ttl_ms) },
+        OwnershipState::Leased => LeaseStatus::AskOwner { promised_until_at_most: lease.expires_at.plus(lease.ttl_ms) },
         // A revoked lease was taken away; it did not run out.
-        OwnershipState::LeaseRevoked | OwnershipState::Unowned => Standing::Out,
+        OwnershipState::LeaseRevoked | OwnershipState::Unowned => LeaseStatus::Out,
     }
 }
 
@@ -187,21 +187,21 @@ mod tests {
     fn only_the_lease_that_was_listed_counts_and_only_in_its_namespace() {
         let execution = fixture::claimed();
         let lease = listed(&execution);
-        let asked = Standing::AskOwner { promised_until_at_most: TimestampMs(62_000) };
-        assert_eq!(standing(&execution, &lease, None), asked);
-        assert_eq!(standing(&execution, &lease, Some(&Namespace::new("tenant"))), asked);
-        assert_eq!(standing(&execution, &lease, Some(&Namespace::new("other"))), Standing::Out);
+        let asked = LeaseStatus::AskOwner { promised_until_at_most: TimestampMs(62_000) };
+        assert_eq!(lease_status(&execution, &lease, None), asked);
+        assert_eq!(lease_status(&execution, &lease, Some(&Namespace::new("tenant"))), asked);
+        assert_eq!(lease_status(&execution, &lease, Some(&Namespace::new("other"))), LeaseStatus::Out);
         let replaced = ExpiredLease { lease_epoch: LeaseEpoch(9), ..lease.clone() };
-        assert_eq!(standing(&execution, &replaced, None), Standing::Out);
-        assert_eq!(standing(&fixture::created(), &lease, None), Standing::Out);
+        assert_eq!(lease_status(&execution, &replaced, None), LeaseStatus::Out);
+        assert_eq!(lease_status(&fixture::created(), &lease, None), LeaseStatus::Out);
     }
 
     #[test]
     fn a_marked_lease_counts_and_a_revoked_one_does_not() {
         let lease = fixture::claimed().lease.clone().unwrap();
-        assert_eq!(standing_of(OwnershipState::LeaseExpiredReclaimable, &lease), Standing::Marked);
-        assert_eq!(standing_of(OwnershipState::LeaseRevoked, &lease), Standing::Out);
-        assert_eq!(standing_of(OwnershipState::Unowned, &lease), Standing::Out);
+        assert_eq!(standing_of(OwnershipState::LeaseExpiredReclaimable, &lease), LeaseStatus::Marked);
+        assert_eq!(standing_of(OwnershipState::LeaseRevoked, &lease), LeaseStatus::Out);
+        assert_eq!(standing_of(OwnershipState::Unowned, &lease), LeaseStatus::Out);
     }
 
     #[test]

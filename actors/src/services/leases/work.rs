@@ -1,7 +1,7 @@
 //! Claims work through the dispatcher and waits for executions to end.
 
-use crate::cluster::demand;
 use crate::cluster::protocol::Claim;
+use crate::cluster::remote_claims;
 use crate::engine::EngineHandle;
 use crate::services::actors::task_of;
 use crate::services::executions::reads::in_record;
@@ -117,7 +117,7 @@ impl EngineHandle {
             // The news of work that was answered before this poll may still be on its way.
             (tasks, Some(worker)) if tasks.is_empty() && has_time => {
                 let claim = Claim { worker, credits: credits - prefetch, searches: false, floors: None };
-                Ok(Box::pin(demand::claim_elsewhere(self, claim)).await)
+                Ok(Box::pin(remote_claims::claim_elsewhere(self, claim)).await)
             }
             (tasks, _) => Ok(tasks),
         }
@@ -180,7 +180,7 @@ impl EngineHandle {
         }
         let mut ids = Vec::new();
         if self.env.cluster.is_some() {
-            ids = Box::pin(demand::leased_anywhere(self, request_id)).await.executions;
+            ids = Box::pin(remote_claims::leased_anywhere(self, request_id)).await.executions;
         } else {
             for partition in self.env.options.partitions.flows() {
                 ids.extend(self.router.claimed_before(partition, request_id).await?);
@@ -214,7 +214,7 @@ impl EngineHandle {
     async fn recover(&self, request_id: RequestId, worker: &WorkerSpec, most: usize) -> Vec<Assignment> {
         let ids = tokio::select! {
             biased;
-            leased = demand::leased_anywhere(self, request_id) => leased.executions,
+            leased = remote_claims::leased_anywhere(self, request_id) => leased.executions,
             () = self.env.clock.sleep(LOOKUP_MAX) => Vec::new(),
         };
         // On a distant store, reading all of them could take longer than their leases.

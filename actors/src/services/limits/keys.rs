@@ -12,7 +12,7 @@ use leasehold_core::command::limits::{AdjustKey, TendLimit};
 use leasehold_core::error::Entity;
 use leasehold_core::format::Format;
 use leasehold_core::ids::QuotaPolicyId;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_core::record::limits::{KeyRange, LimitId, OwnTerms, Quota, QuotaKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,9 +74,9 @@ async fn scan(
     limit: usize,
 ) -> EngineResult<(Vec<Arc<Quota>>, Option<QuotaPolicyId>)> {
     let range = KeyRange::of(id);
-    let after = after.map_or_else(|| range.start(KeptKind::Quota), |after| LimitId::Quota(after).key());
+    let after = after.map_or_else(|| range.start(RecordKind::Quota), |after| LimitId::Quota(after).key());
     let mut page: Vec<Arc<Quota>> =
-        engine.scan_named("list_quota_keys", home(engine, id), KeptKind::Quota.into(), Some(&after), limit).await?;
+        engine.scan_named("list_quota_keys", home(engine, id), RecordKind::Quota.into(), Some(&after), limit).await?;
     page.retain(|quota| range.contains(quota.id));
     let next = page.get(limit - 1).map(|last| last.id);
     Ok((page, next))

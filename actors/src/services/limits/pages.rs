@@ -1,7 +1,7 @@
 //! Pages through the budgets or quota policies of all partitions.
 
 use crate::engine::EngineHandle;
-use crate::write::limits::upkeep::Upkeep;
+use crate::write::limits::maintenance::LimitMaintenance;
 use leasehold_contract::{CountersReconciled, EngineError, EngineResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Head, LimitId};
@@ -80,11 +80,14 @@ impl<T: Named> Family<T> {
         for record in records {
             let ((id, head), now) = ((self.head)(&record), engine.env.time.now());
             let limit = (self.limit)(id);
-            let upkeep =
-                Upkeep { env: &engine.env, router: &engine.router, home: limit.home(&engine.env.options.partitions) };
+            let upkeep = LimitMaintenance {
+                env: &engine.env,
+                router: &engine.router,
+                home: limit.home(&engine.env.options.partitions),
+            };
             let recount = async {
                 if !dry_run && head.due_at.is_some_and(|at| at <= now) {
-                    upkeep.tend(limit, now).await?;
+                    upkeep.maintain(limit, now).await?;
                 }
                 upkeep.recount(limit, !dry_run).await
             };

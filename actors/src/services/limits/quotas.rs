@@ -7,7 +7,7 @@ use super::pages::{Family, check_home};
 use super::quota_record::{home, load};
 use super::warnings::{quota_differences, quota_zeros, total_differences, total_zeros};
 use crate::engine::EngineHandle;
-use crate::write::limits::upkeep::Upkeep;
+use crate::write::limits::maintenance::LimitMaintenance;
 use leasehold_contract::{
     AdmissionOutcome, CheckAdmission, CountersReconciled, CreateQuotaPolicy, CreateQuotaPolicyWithWarnings,
     DeleteQuotaPolicy, EngineError, EngineResult, LimitAnswer, LimitOutcome, ListQuotaPolicies, QuotaLimits,
@@ -37,7 +37,7 @@ fn describe(engine: &EngineHandle, quota: &Quota) -> EngineResult<Option<QuotaSt
 
 /// Reads a policy once its total has counted the running work. After a failure, the policy's alarm does the count.
 async fn counted(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
-    let upkeep = Upkeep { env: &engine.env, router: &engine.router, home: home(engine, id) };
+    let upkeep = LimitMaintenance { env: &engine.env, router: &engine.router, home: home(engine, id) };
     upkeep.count_keys(&*load(engine, id).await?).await?;
     load(engine, id).await
 }

@@ -146,7 +146,7 @@ pub(crate) async fn trim_retention(engine: &EngineHandle, args: TrimRetention) -
     engine.router.at_owner(Partition::SYSTEM, trim).await
 }
 
-/// Has the sweep look for ends and reminders that other nodes report only seconds later. False without a cluster.
+/// Has the sweep look for ends and cleanup markers that other nodes report only seconds later. False without a cluster.
 fn assume_reports(engine: &EngineHandle) -> bool {
     let env = &engine.env;
     if env.cluster.is_some() {
@@ -173,7 +173,7 @@ pub(crate) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> Eng
         shared.wake.notify_one();
         if sweeps {
             sweeps = sweep::turn(engine, &mut plan, &rules, &mut work).await?;
-            // A removal leaves reminders of what remains.
+            // A removal leaves cleanup markers of what remains.
             if !sweeps && removed < work.executions + work.flows {
                 (removed, sweeps) = (work.executions + work.flows, assume_reports(engine));
             }

@@ -4,7 +4,7 @@ use crate::engine::EngineHandle;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, RetentionPreview, SetRetentionRule};
 use leasehold_core::retention::{Keep, RetentionRules};
-use leasehold_core::search::Place;
+use leasehold_core::search::SearchCursor;
 
 pub(super) const OP: &str = "set_retention";
 
@@ -28,9 +28,9 @@ pub(super) async fn count(
     let (now, failures, mut newer) = (engine.env.time.now(), rules.kept_failures()?, 0);
     let aged = keep.max_age_ms.map(|ms| now.minus(ms));
     // Only a limit by count needs the executions that are young enough.
-    let mut before = aged.filter(|_| keep.max_count.is_none()).map(|at| Place::first_at(at.plus(1)));
+    let mut before = aged.filter(|_| keep.max_count.is_none()).map(|at| SearchCursor::first_at(at.plus(1)));
     for _ in 0..READ_MAX / PAGE_MAX {
-        let read = engine.env.backend.list_newest(true, before.map(|Place(at, id)| (at, id)), PAGE_MAX);
+        let read = engine.env.backend.list_newest(true, before.map(|SearchCursor(at, id)| (at, id)), PAGE_MAX);
         let page = engine.env.search.read(read).await.map_err(engine.store_failed(OP))?;
         let ruled = page.iter().filter(|ended| rules.class_of(&ended.lane_id) == class);
         for ended in ruled.filter(|ended| ended.own_retention_ms().is_none() && !ended.is_being_removed()) {
@@ -42,7 +42,7 @@ pub(super) async fn count(
         if page.len() < PAGE_MAX {
             return Ok(preview);
         }
-        before = page.last().map(|last| Place::of(last));
+        before = page.last().map(|last| SearchCursor::of(last));
     }
     preview.is_partial = true;
     Ok(preview)

@@ -1,4 +1,4 @@
-//! Sends the steps that remove executions, flows and what reminders name.
+//! Sends the steps that remove executions, flows and what cleanup markers name.
 
 use crate::engine::EngineHandle;
 use futures::future::{join_all, try_join_all};
@@ -7,7 +7,7 @@ use leasehold_core::command::{DismissReminders, PurgeExecution, RemoveExecutions
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Record, RecordKey};
-use leasehold_core::retention::{Cuts, Reminded, Reminder};
+use leasehold_core::retention::{CleanupMarker, Cutoffs, Reminded};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) struct Work {
     pub entries: usize,
     pub executions: u64,
     pub flows: u64,
-    /// The partitions with a due reminder whose subject is corrupt. Such a reminder may stay.
+    /// The partitions with a due cleanup marker whose subject is corrupt. Such a cleanup marker may stay.
     pub stuck: BTreeSet<Partition>,
 }
 
@@ -44,7 +44,7 @@ pub(super) fn unless_corrupt<T: Default>(result: EngineResult<T>) -> EngineResul
 /// Judges executions and flows, and the flows of those executions.
 pub(super) async fn judge(
     engine: &EngineHandle,
-    cuts: &Arc<Cuts>,
+    cuts: &Arc<Cutoffs>,
     mut ids: Vec<ExecutionId>,
     reminded: BTreeSet<FlowId>,
     work: &mut Work,
@@ -81,15 +81,15 @@ pub(super) async fn judge(
     Ok(())
 }
 
-/// Acts on due reminders, then dismisses them.
+/// Acts on due cleanup markers, then dismisses them.
 pub(super) async fn attend(
     engine: &EngineHandle,
-    cuts: &Arc<Cuts>,
+    cuts: &Arc<Cutoffs>,
     due: Vec<DismissReminders>,
     work: &mut Work,
 ) -> EngineResult<()> {
     let (mut ids, mut flows, mut hidden) = (Vec::new(), BTreeSet::new(), Vec::new());
-    for Reminder { of, .. } in due.iter().flat_map(|step| &step.reminders).map(Arc::as_ref) {
+    for CleanupMarker { of, .. } in due.iter().flat_map(|step| &step.reminders).map(Arc::as_ref) {
         match of {
             Reminded::Execution(id) | Reminded::Failure(id) => ids.push(*id),
             Reminded::Remains(id) => hidden.push(*id),
@@ -98,7 +98,7 @@ pub(super) async fn attend(
         }
     }
     judge(engine, cuts, ids, flows, work).await?;
-    // The others keep their reminders for the next turn.
+    // The others keep their cleanup markers for the next turn.
     hidden.truncate(AT_ONCE);
     for (id, purged) in hidden.iter().zip(join_all(hidden.iter().map(|id| purge(engine, *id))).await) {
         match unless_corrupt(purged.map(Some))? {

@@ -1,4 +1,5 @@
-//! Sends a node's new ends and reminders to the owner of the system partition, which sweeps for the whole cluster.
+//! Sends a node's new ends and cleanup markers to the owner of the system partition, which sweeps for the whole
+//! cluster.
 
 use super::sweep;
 use crate::engine::{EngineHandle, remote_calls};
@@ -42,7 +43,7 @@ pub(super) async fn send(engine: &EngineHandle) -> EngineResult<Keep> {
     let rule = remote_calls::call(&peer, remote_calls::REPORT_ENDS, &report).await;
     rule.map_err(|error| {
         report.file(engine);
-        if crate::cluster::Peer::has_missed(&error) { away } else { error }
+        if crate::cluster::Peer::is_routing_error(&error) { away } else { error }
     })
 }
 

@@ -8,8 +8,8 @@ use leasehold_backend::{Ended, PAGE_MAX};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{DismissReminders, SaveSweep};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Record, RecordKey};
-use leasehold_core::retention::{Cuts, Keep, Place, Reminded, Reminder, RetentionRules, SweepProgress};
+use leasehold_core::record::{Record, RecordKey, RecordKind};
+use leasehold_core::retention::{CleanupMarker, Cutoffs, Keep, Reminded, RetentionRules, SweepCursor, SweepProgress};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const LONG_TURN: usize = 3 * TURN;
 /// The entries of a turn on a backlog.
 pub(super) const PAGE: usize = 512;
 
-/// The wait of a partition's reminders after one of them met a corrupt record.
+/// The wait of a partition's cleanup markers after one of them met a corrupt record.
 const STUCK_PAUSE_MS: u64 = 60_000;
 
 /// The most entries that a restart reads again.
@@ -81,7 +81,7 @@ pub(super) async fn turn(
         walk_keys(engine, plan, work).await?;
     } else {
         plan.pass = None;
-        plan.backlog &= plan.counting && plan.progress.counted < Some(Place::behind(plan.since));
+        plan.backlog &= plan.counting && plan.progress.counted < Some(SweepCursor::behind(plan.since));
     }
     save(engine, plan, now).await;
     Ok(plan.pass.is_some() || plan.counting)
@@ -109,12 +109,12 @@ async fn count(
     now: TimestampMs,
     work: &mut Work,
 ) -> EngineResult<()> {
-    let until = Some(Place::behind(now.minus(COUNT_LAG_MS)));
+    let until = Some(SweepCursor::behind(now.minus(COUNT_LAG_MS)));
     let (page, last) =
         if rules.counts() { page(engine, plan.progress.counted, until, pace(plan)).await? } else { (Vec::new(), true) };
     let (settled, young) = page.split_at(page.partition_point(|place| place.0 <= now.minus(COUNT_LAG_MS)));
     let mut keys = BTreeMap::<_, Vec<_>>::new();
-    for Place(_, id) in settled {
+    for SweepCursor(_, id) in settled {
         keys.entry(id.home()).or_default().push(RecordKey::Execution(id.uuid()));
     }
     let (keys, mut found) = (Vec::from_iter(keys), BTreeMap::new());
@@ -122,7 +122,7 @@ async fn count(
         let records = join_all(keys.iter().map(|(home, keys)| engine.read(OP, *home, keys))).await;
         let records = records.into_iter().map(removal::unless_corrupt).collect::<EngineResult<Vec<_>>>()?;
         for execution in records.iter().flatten().flatten().filter_map(Record::as_execution) {
-            found.extend(execution.ended_at().map(|at| (Place(at, execution.id), execution.clone())));
+            found.extend(execution.ended_at().map(|at| (SweepCursor(at, execution.id), execution.clone())));
         }
     }
     for place in settled {
@@ -138,13 +138,14 @@ async fn count(
     Ok(())
 }
 
-/// Attends to the due reminders of some partitions.
-async fn remind(engine: &EngineHandle, plan: &mut Plan, cuts: &Arc<Cuts>, work: &mut Work) -> EngineResult<()> {
+/// Attends to the due cleanup markers of some partitions.
+async fn remind(engine: &EngineHandle, plan: &mut Plan, cuts: &Arc<Cutoffs>, work: &mut Work) -> EngineResult<()> {
     let homes: Vec<_> =
         plan.reminders.iter().filter(|(_, at)| **at <= cuts.at).map(|(home, _)| *home).take(8).collect();
     let mut due = Vec::new();
     for partition in homes {
-        let mut reminders = engine.scan_named::<Reminder>(OP, partition, KeptKind::Reminder.into(), None, STEP).await?;
+        let mut reminders =
+            engine.scan_named::<CleanupMarker>(OP, partition, RecordKind::Reminder.into(), None, STEP).await?;
         match reminders.first() {
             Some(first) => plan.reminders.insert(partition, first.due_at),
             None => plan.reminders.remove(&partition),
@@ -155,7 +156,7 @@ async fn remind(engine: &EngineHandle, plan: &mut Plan, cuts: &Arc<Cuts>, work: 
         }
     }
     removal::attend(engine, cuts, due, work).await?;
-    // Reminders go before all else, so one that stays due would stop the sweep.
+    // Cleanup markers go before all else, so one that stays due would stop the sweep.
     let later = engine.env.time.now().max(cuts.at).plus(STUCK_PAUSE_MS);
     plan.reminders.extend(std::mem::take(&mut work.stuck).into_iter().map(|partition| (partition, later)));
     Ok(())
@@ -166,7 +167,8 @@ async fn walk_keys(engine: &EngineHandle, plan: &mut Plan, work: &mut Work) -> E
     let partition = Partition::flow(plan.progress.keys_walked);
     let page = engine.env.backend.scan_idempotency(partition, plan.key_cursor.as_deref(), 4 * STEP).await;
     let (keys, cursor) = page.map_err(engine.store_failed(OP))?;
-    let reminders = keys.iter().map(|known| Arc::new(Reminder::at_once(Reminded::Key(known.key.clone())))).collect();
+    let reminders =
+        keys.iter().map(|known| Arc::new(CleanupMarker::at_once(Reminded::Key(known.key.clone())))).collect();
     engine.router.submit(DismissReminders { partition, reminders }).await?;
     work.entries += keys.len();
     plan.progress.keys_walked += u16::from(cursor.is_none());
@@ -178,19 +180,19 @@ async fn walk_keys(engine: &EngineHandle, plan: &mut Plan, work: &mut Work) -> E
 /// Reads entries until one lies beyond `until` or there are `enough`. Also returns true if the index has no more.
 async fn page(
     engine: &EngineHandle,
-    after: Option<Place>,
-    until: Option<Place>,
+    after: Option<SweepCursor>,
+    until: Option<SweepCursor>,
     enough: usize,
-) -> EngineResult<(Vec<Place>, bool)> {
-    let (mut places, mut size) = (Vec::<Place>::new(), PAGE);
+) -> EngineResult<(Vec<SweepCursor>, bool)> {
+    let (mut places, mut size) = (Vec::<SweepCursor>::new(), PAGE);
     loop {
         let from = places
             .last()
             .copied()
             .or(after)
-            .map(|Place(completed_at, execution_id)| Ended { completed_at, execution_id });
+            .map(|SweepCursor(completed_at, execution_id)| Ended { completed_at, execution_id });
         let page = engine.env.backend.list_ended(from, size).await.map_err(engine.store_failed(OP))?;
-        places.extend(page.iter().map(|entry| Place(entry.completed_at, entry.execution_id)));
+        places.extend(page.iter().map(|entry| SweepCursor(entry.completed_at, entry.execution_id)));
         if page.len() < size || places.len() >= enough || places.last().copied() > until {
             return Ok((places, page.len() < size));
         }

@@ -19,7 +19,7 @@ use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use leasehold_core::schedule::{
-    Address, Conduct, Definition, ScheduleTarget, Target, Times, Timing, check_full_name, check_name, within,
+    Address, Definition, RunPolicy, ScheduleTarget, Target, Times, Timing, check_full_name, check_name, within,
 };
 use leasehold_core::time::Rfc3339;
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
         _ => return Err(EngineError::invalid_input("execution and flow: give exactly one of them")),
     };
     let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
-    let definition = Definition::new(&timing, Conduct { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
+    let definition = Definition::new(&timing, RunPolicy { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
     // An older owner would store the policy, and ignore a newer member of it such as `fair_key`.
     let policies = match &target {
         Target::Execution(execution) => vec![&execution.policy],

@@ -11,7 +11,7 @@ use leasehold_contract::{
 use leasehold_core::command::schedules::{ChangeSchedule, ScheduleChange};
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_core::schedule::{Address, Schedule, check_name};
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ async fn page(
         let scan = async |index: u16| {
             let after = cursor.iter().filter(|last| last.partition == index).chain(&prefix).map(Address::key).max();
             engine
-                .scan_named::<Schedule>(op, Partition::flow(index), KeptKind::Schedule.into(), after.as_ref(), room)
+                .scan_named::<Schedule>(op, Partition::flow(index), RecordKind::Schedule.into(), after.as_ref(), room)
                 .await
         };
         let pages = try_join_all((first..end).map(scan)).await?;

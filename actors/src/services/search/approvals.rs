@@ -8,9 +8,9 @@ use leasehold_contract::{ApprovalPage, EngineResult, ListApprovals, PendingAppro
 use leasehold_core::approval::{self, VOTES_MAX};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{
-    Execution, KeptKind, KeptRange, Record, RecordKey, Signal, SignalKey, Suspended, Suspension, WaitKey, Waits,
+    Execution, Record, RecordKey, RecordKind, RecordRange, Signal, SignalKey, Suspended, Suspension, WaitKey, Waits,
 };
-use leasehold_core::search::{Filter, Place};
+use leasehold_core::search::{Filter, SearchCursor};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -23,7 +23,8 @@ const SUSPENDED_MAX: usize = 100_000;
 pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -> EngineResult<ApprovalPage> {
     let filter = Filter { lane_id: args.lane, namespace: args.namespace, ..Filter::default() };
     filter.check()?;
-    let (limit, cursor) = (page_length(args.limit)?, args.cursor.as_deref().map(str::parse::<Place>).transpose()?);
+    let (limit, cursor) =
+        (page_length(args.limit)?, args.cursor.as_deref().map(str::parse::<SearchCursor>).transpose()?);
     let is_wanted = |suspension: &&Suspension| {
         let waits_for = |key: &str| approval::lacking(suspension).1.iter().any(|bound| *bound.waitpoint_key == *key);
         approval::waits_for_people(&suspension.reason) && args.approver.as_deref().is_none_or(waits_for)
@@ -32,7 +33,7 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
     for index in 0..engine.partition_count() {
         let (partition, mut after) = (Partition::flow(index), None);
         while !page.is_partial {
-            let entries = kept(engine, partition, KeptKind::Suspended.into(), after, PAGE_MAX).await?;
+            let entries = kept(engine, partition, RecordKind::Suspended.into(), after, PAGE_MAX).await?;
             after = entries.last().filter(|_| entries.len() == PAGE_MAX).map(Record::key);
             seen += entries.len();
             page.is_partial = seen > SUSPENDED_MAX;
@@ -58,7 +59,7 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
             }
         }
     }
-    page.next = first.keys().nth(limit - 1).filter(|_| first.len() > limit).map(Place::to_string);
+    page.next = first.keys().nth(limit - 1).filter(|_| first.len() > limit).map(SearchCursor::to_string);
     for (execution, suspension, signal_count) in first.into_values().take(limit) {
         page.items.push(pending(engine, &execution, &suspension, signal_count > 0).await?);
     }
@@ -86,7 +87,7 @@ fn keys(entries: Vec<Record>) -> Vec<RecordKey> {
 async fn kept(
     engine: &EngineHandle,
     partition: Partition,
-    range: KeptRange,
+    range: RecordRange,
     after: Option<RecordKey>,
     limit: usize,
 ) -> EngineResult<Vec<Record>> {
@@ -97,7 +98,7 @@ async fn kept(
 /// Reads the signals of an execution at once, or waitpoint by waitpoint if they are many.
 async fn signals(engine: &EngineHandle, execution: &Execution, open: &Suspension) -> EngineResult<Vec<Arc<Signal>>> {
     let id = execution.id.uuid();
-    let read = |after| kept(engine, execution.id.home(), KeptKind::Signal.under(id), after, VOTES_MAX);
+    let read = |after| kept(engine, execution.id.home(), RecordKind::Signal.under(id), after, VOTES_MAX);
     let all = read(None).await?;
     if all.len() < VOTES_MAX {
         return Ok(all.into_iter().filter_map(Signal::of).collect());

@@ -7,22 +7,22 @@ use crate::services::tag_index::TagLookup;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, SEARCH_READ_MAX};
 use leasehold_core::record::Execution;
-use leasehold_core::search::{Filter, Place};
+use leasehold_core::search::{Filter, SearchCursor};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// The matches of one bounded scan.
 pub(crate) struct Found<T> {
     pub items: Vec<T>,
-    pub next: Option<Place>,
+    pub next: Option<SearchCursor>,
     pub examined: usize,
 }
 
 /// One of the two lists.
 struct List {
     ended: bool,
-    before: Option<Place>,
-    read: VecDeque<(Place, Option<Arc<Execution>>)>,
+    before: Option<SearchCursor>,
+    read: VecDeque<(SearchCursor, Option<Arc<Execution>>)>,
     /// The length of the next read; `None` after the last. With 0 the list goes on in the next page.
     chunk: Option<usize>,
 }
@@ -38,9 +38,10 @@ impl List {
             self.read = lookup.read(self.ended, self.before, wanted).await?.into();
             lookup.is_exhausted(self.ended)
         } else {
-            let read = engine.env.backend.list_newest(self.ended, self.before.map(|Place(at, id)| (at, id)), wanted);
+            let read =
+                engine.env.backend.list_newest(self.ended, self.before.map(|SearchCursor(at, id)| (at, id)), wanted);
             let page = engine.env.search.read(read).await.map_err(engine.store_failed("search_executions"))?;
-            self.read = page.into_iter().map(|execution| (Place::of(&execution), Some(execution))).collect();
+            self.read = page.into_iter().map(|execution| (SearchCursor::of(&execution), Some(execution))).collect();
             false
         };
 
@@ -55,11 +56,11 @@ pub(crate) async fn scan<T>(
     engine: &EngineHandle,
     filter: &Filter,
     fits: fn(&Filter, &Execution) -> bool,
-    cursor: Option<Place>,
+    cursor: Option<SearchCursor>,
     limit: usize,
     convert: impl Fn(&Execution) -> Option<T>,
 ) -> EngineResult<Found<T>> {
-    let before = cursor.into_iter().chain(filter.until.map(Place::first_at)).min();
+    let before = cursor.into_iter().chain(filter.until.map(SearchCursor::first_at)).min();
     let mut lookup = TagLookup::new(engine, filter, before).await?;
     // The open ones are read first, so one that ends between the first two reads is not missed.
     let mut lists = [false, true].map(|ended| {

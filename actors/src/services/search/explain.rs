@@ -10,7 +10,7 @@ use leasehold_core::ids::FlowId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, Member};
 use leasehold_core::record::limits::{Budget, LimitId, Lingering, Quota, QuotaKey, Slots, Waiter};
-use leasehold_core::record::{Execution, KeptKind, Record, RecordKey, WaitKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordKind, WaitKey};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -111,7 +111,7 @@ async fn lingering_slots(
     key: Option<&QuotaKey>,
 ) -> EngineResult<Vec<TimestampMs>> {
     let home = LimitId::Quota(quota.id).home(&engine.env.options.partitions);
-    let range = KeptKind::QuotaSlots.under(LimitId::Quota(quota.id).uuid());
+    let range = RecordKind::QuotaSlots.under(LimitId::Quota(quota.id).uuid());
     let page = engine.env.backend.scan_kept(home, range, None, SLOTS_READ_MAX).await;
     let page = page.map_err(engine.store_failed(OP))?;
     let (mut ends, mut holders) = (Vec::new(), Vec::new());
@@ -153,7 +153,7 @@ fn name_lingering(blocker: &mut Blocker, ends: &[TimestampMs], needed_first: u64
 
 /// Counts the waiters of a limit that rank before an execution.
 async fn count_ahead(engine: &EngineHandle, execution: &Execution, limit: LimitId) -> EngineResult<u64> {
-    let (home, range) = (limit.home(&engine.env.options.partitions), KeptKind::LimitWaiter.under(limit.uuid()));
+    let (home, range) = (limit.home(&engine.env.options.partitions), RecordKind::LimitWaiter.under(limit.uuid()));
     let is_ahead =
         |waiter: &Waiter| (waiter.rank, waiter.execution_id.uuid()) < (execution.rank(), execution.id.uuid());
     let (mut count, mut after) = (0, None);

@@ -12,8 +12,8 @@ use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Beneath, FlowKey, Member};
 use leasehold_core::record::limits::{KeyRange, LimitId, Slots};
-use leasehold_core::record::{Execution, KeptKind, KeptRange, Named, Record, RecordKey};
-use leasehold_core::search::{Filter, Place};
+use leasehold_core::record::{Execution, Named, Record, RecordKey, RecordKind, RecordRange};
+use leasehold_core::search::{Filter, SearchCursor};
 use leasehold_core::state::{EligibilityState, PublicState};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ use std::sync::Arc;
 const OP: &str = "find_executions";
 
 /// A match, with the record of its member if only that can show a hold.
-type Candidate = (Place, FoundExecution, Option<FlowKey>);
+type Candidate = (SearchCursor, FoundExecution, Option<FlowKey>);
 
 pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecutions) -> EngineResult<SearchPage> {
     find_executions(engine, args.into()).await
@@ -50,7 +50,7 @@ pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions)
         let fits = args.budget.is_none_or(|id| execution.budget_ids().contains(&id))
             && args.quota.is_none_or(|id| execution.quota_policy_id() == Some(id))
             && (cause.is_none() || cause == Cause::of(execution));
-        fits.then(|| (Place::of(execution), FoundExecution::from(execution), member))
+        fits.then(|| (SearchCursor::of(execution), FoundExecution::from(execution), member))
     };
     let mut found = match args.slot_of {
         Some(quota) => holders(engine, quota, &filter, cursor, convert).await?,
@@ -58,7 +58,7 @@ pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions)
         None => scan(engine, &filter, Filter::finds, cursor, if args.held { PAGE_MAX } else { limit }, convert).await?,
     };
     let held = held_members(engine, &found.items).await?;
-    found.items.retain(|(Place(_, id), _, member)| member.is_none() || held.contains(id));
+    found.items.retain(|(SearchCursor(_, id), _, member)| member.is_none() || held.contains(id));
     if found.items.len() > limit {
         found.items.truncate(limit);
         found.next = found.items.last().map(|(place, ..)| *place);
@@ -74,11 +74,11 @@ async fn holders(
     engine: &EngineHandle,
     quota: QuotaPolicyId,
     filter: &Filter,
-    cursor: Option<Place>,
+    cursor: Option<SearchCursor>,
     convert: impl Fn(&Execution) -> Option<Candidate>,
 ) -> EngineResult<Found<Candidate>> {
     let (home, of_keys) = (LimitId::Quota(quota).home(&engine.env.options.partitions), KeyRange::of(quota));
-    let (kind, mut found) = (KeptKind::QuotaSlots, Found { items: Vec::new(), next: None, examined: 0 });
+    let (kind, mut found) = (RecordKind::QuotaSlots, Found { items: Vec::new(), next: None, examined: 0 });
     let (policy, mut homes) = (quota_record::load(engine, quota).await?, BTreeMap::<u16, BTreeSet<ExecutionId>>::new());
     for page in engine.env.search.read(quota_record::pooled(engine, &policy)).await? {
         homes.insert(page.partition, page.held.iter().map(|held| held.execution_id).collect());
@@ -87,7 +87,7 @@ async fn holders(
     while let Some((range, after)) = scans.pop() {
         let page = engine.env.search.read(engine.env.backend.scan_kept(home, range, after.as_ref(), PAGE_MAX)).await;
         let page = page.map_err(engine.store_failed(OP))?;
-        let is_own = |slots: &Arc<Slots>| range != KeptRange::from(kind) || of_keys.contains(slots.quota_id);
+        let is_own = |slots: &Arc<Slots>| range != RecordRange::from(kind) || of_keys.contains(slots.quota_id);
         let page: Vec<_> = page.iter().filter_map(Record::named::<Slots>).filter(is_own).collect();
         for slots in &page {
             homes.entry(slots.partition).or_default().extend(slots.held.keys());
@@ -98,7 +98,8 @@ async fn holders(
         let keys: Vec<_> = ids.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
         let records = engine.env.search.read(engine.read(OP, Partition::flow(partition), &keys)).await?;
         let executions = records.iter().flatten().filter_map(Record::as_execution);
-        let fitting = executions.filter(|one| filter.finds(one) && cursor.is_none_or(|end| Place::of(one) < end));
+        let fitting =
+            executions.filter(|one| filter.finds(one) && cursor.is_none_or(|end| SearchCursor::of(one) < end));
         found.items.extend(fitting.filter_map(|execution| convert(execution)));
         found.examined += keys.len();
     }
@@ -109,7 +110,7 @@ async fn holders(
 /// Returns the candidates that have a hold beneath their dependencies.
 async fn held_members(engine: &EngineHandle, candidates: &[Candidate]) -> EngineResult<BTreeSet<ExecutionId>> {
     let (mut homes, mut held) = (BTreeMap::<_, (Vec<_>, Vec<_>)>::new(), BTreeSet::new());
-    for (Place(_, id), _, member) in candidates {
+    for (SearchCursor(_, id), _, member) in candidates {
         if let Some(key) = member {
             homes.entry(id.home()).or_default().extend([(*id, RecordKey::from(*key))]);
         }

@@ -9,7 +9,7 @@ use leasehold_contract::{EngineError, EngineResult, EventView, ExecutionEvents, 
 use leasehold_core::event::EventId;
 use leasehold_core::log::{EventKey, LogStart};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Signal, WaitKey, Waits};
+use leasehold_core::record::{Execution, RecordKind, Signal, WaitKey, Waits};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 
@@ -69,7 +69,7 @@ async fn last_change(engine: &EngineHandle, execution: &Execution) -> EngineResu
     }
     // A signal that resumes nothing, a refused token and a new waitpoint may leave the execution's record as it is.
     let waits = engine.read_wait::<Waits>(OP, id.home(), WaitKey::Waits(id.uuid())).await?;
-    let signals = engine.env.backend.scan_kept(id.home(), KeptKind::Signal.under(id.uuid()), None, PAGE);
+    let signals = engine.env.backend.scan_kept(id.home(), RecordKind::Signal.under(id.uuid()), None, PAGE);
     let signals = engine.env.search.read(signals).await.map_err(engine.store_failed(OP))?;
     let is_known = signals.len() < PAGE && execution.vector().public_state() != PublicState::Active;
     let accepted = signals.into_iter().filter_map(Signal::of).map(|signal| signal.accepted_at);

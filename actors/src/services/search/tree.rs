@@ -4,7 +4,7 @@ use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::explain::{Review, Tree, has_failed, needs_review};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{Execution, KeptKind, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordKind};
 use leasehold_core::state::PublicState;
 use leasehold_core::steps::{ChildRole, Journal, StoredStep};
 use std::collections::BTreeMap;
@@ -56,7 +56,7 @@ pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Ex
     }
     if let Some(message) = execution.message()? {
         tree.mailbox =
-            engine.load_named(op, execution.id.home(), message.address.record_key(KeptKind::Mailbox)).await?;
+            engine.load_named(op, execution.id.home(), message.address.record_key(RecordKind::Mailbox)).await?;
     }
     if has_failed(execution) {
         tree.parent = reader.find(execution.parent()?.map(|link| link.id)).await?;

@@ -19,7 +19,7 @@ type Limited = Vec<(Vec<LimitId>, u64)>;
 pub(crate) fn limited_here(engine: &EngineHandle, args: &ReadLaneDemand) -> Limited {
     let mut sums = BTreeMap::<_, u64>::new();
     for tally in engine.env.meters.tallies().values() {
-        for (limits, count) in lock(tally).stock.limited(&args.lane_id) {
+        for (limits, count) in lock(tally).inventory.limited(&args.lane_id) {
             *sums.entry(limits).or_default() += count;
         }
     }

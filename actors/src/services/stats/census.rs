@@ -2,11 +2,11 @@
 //!
 //! Partitions with stored counts are walked together, by time: the later ends, then all that is open. Any other is
 //! walked whole, by id. Without a reader only the ends are walked, once, so that their counts can be stored.
-//! A first walk by time begins at the takeover, because a stock counts the later ends as they are made.
+//! A first walk by time begins at the takeover, because an inventory counts the later ends as they are made.
 
 use crate::engine::EngineHandle;
 use crate::env::store_error::engine_error;
-use crate::shared::meters::{CensusPlace, SharedTally, Stock, lock};
+use crate::shared::meters::{CensusCursor, Inventory, SharedTally, lock};
 use crate::write::messages::PartitionMsg;
 use futures::future::{BoxFuture, join_all};
 use leasehold_backend::{StoreResult, newest_place};
@@ -73,18 +73,18 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     })
 }
 
-/// Starts a stock from its stored counts and returns them, unless its walk has begun.
+/// Starts an inventory from its stored counts and returns them, unless its walk has begun.
 fn resume(tally: &SharedTally, is_wanted: bool) -> Option<Arc<EndedCounts>> {
     let mut tally = lock(tally);
     let stored = tally.history.clone().or_else(|| (!is_wanted).then(Arc::default))?;
-    if !tally.stock.has_resumed(&stored) {
-        tally.stock.abandon_page();
-        if tally.stock.edge != CensusPlace::Start {
+    if !tally.inventory.has_resumed(&stored) {
+        tally.inventory.abandon_page();
+        if tally.inventory.edge != CensusCursor::Start {
             return None;
         }
-        tally.stock = Stock::resume(&stored, None);
+        tally.inventory = Inventory::resume(&stored, None);
     }
-    tally.stock.begin_page();
+    tally.inventory.begin_page();
     Some(stored)
 }
 
@@ -99,8 +99,8 @@ impl Census {
         let walked = self.walk_by_time(&tallies, is_wanted).await;
         for mut tally in tallies.values().map(|tally| lock(tally)) {
             tally.is_tried |= !walked.as_ref().is_err_and(EngineError::is_retryable);
-            if is_wanted || !tally.stock.knows_ends() {
-                tally.stock.abandon_page();
+            if is_wanted || !tally.inventory.knows_ends() {
+                tally.inventory.abandon_page();
             }
         }
         match walked {
@@ -112,7 +112,7 @@ impl Census {
         }
         for (partition, tally) in tallies {
             if let Err(error) = self.walk_by_id(partition, &tally).await {
-                lock(&tally).stock.abandon_page();
+                lock(&tally).inventory.abandon_page();
                 outcome = Err(error);
             }
         }
@@ -137,22 +137,22 @@ impl Census {
             walking.insert(*partition, tally.clone());
         }
         let Some(oldest) = times.into_iter().min() else { return Ok(()) };
-        self.count(&walking, unreversed, CensusPlace::Unreversed).await?;
-        let live: Option<Vec<_>> = walking.values().map(|tally| lock(tally).stock.live_after).collect();
-        let mut edge = live.into_iter().flatten().max().map_or(CensusPlace::Unreversed, |time| {
-            CensusPlace::Ended(Reverse((time.plus(1), ExecutionId::from_parts(0, Uuid::nil()))))
+        self.count(&walking, unreversed, CensusCursor::Unreversed).await?;
+        let live: Option<Vec<_>> = walking.values().map(|tally| lock(tally).inventory.live_after).collect();
+        let mut edge = live.into_iter().flatten().max().map_or(CensusCursor::Unreversed, |time| {
+            CensusCursor::Ended(Reverse((time.plus(1), ExecutionId::from_parts(0, Uuid::nil()))))
         });
         let (goal, mut allowance) =
-            if is_wanted { (CensusPlace::End, saved) } else { (CensusPlace::AllEnded, UNASKED_MAX) };
+            if is_wanted { (CensusCursor::End, saved) } else { (CensusCursor::AllEnded, UNASKED_MAX) };
         while edge != goal && allowance > 0 && is_wanted == env.meters.is_wanted() {
-            let has_ended = edge < CensusPlace::AllEnded;
-            let before = if let CensusPlace::Ended(at) | CensusPlace::Open(at) = edge { Some(at.0) } else { None };
+            let has_ended = edge < CensusCursor::AllEnded;
+            let before = if let CensusCursor::Ended(at) | CensusCursor::Open(at) = edge { Some(at.0) } else { None };
             let page = self.read(&walking, env.backend.list_newest(has_ended, before, PAGE)).await?;
             edge = match page.get(PAGE - 1).map(|last| newest_place(last)) {
-                Some(last) if has_ended && last.0 > oldest => CensusPlace::Ended(Reverse(last)),
-                _ if has_ended => CensusPlace::AllEnded,
-                Some(last) => CensusPlace::Open(Reverse(last)),
-                None => CensusPlace::End,
+                Some(last) if has_ended && last.0 > oldest => CensusCursor::Ended(Reverse(last)),
+                _ if has_ended => CensusCursor::AllEnded,
+                Some(last) => CensusCursor::Open(Reverse(last)),
+                None => CensusCursor::End,
             };
             let wasted = page.iter().filter(|one| !is_wanted || !walking.contains_key(&one.id.home())).count();
             allowance = allowance.saturating_sub(wasted as u64);
@@ -163,26 +163,26 @@ impl Census {
 
     async fn walk_by_id(&mut self, partition: Partition, tally: &SharedTally) -> EngineResult<()> {
         let (env, walking, mut last) = (self.engine.env.clone(), Tallies::from([(partition, tally.clone())]), None);
-        while !lock(tally).stock.is_exact() {
+        while !lock(tally).inventory.is_exact() {
             let handle = self.engine.router.handle(partition)?;
-            let edge = lock(tally).stock.edge;
+            let edge = lock(tally).inventory.edge;
             if last.replace(edge) == Some(edge) {
                 // Another actor has the partition, with a tally of its own.
                 return Err(handle.unavailable());
             }
-            let after = if let CensusPlace::Id(id) = edge { Some(id) } else { None };
+            let after = if let CensusCursor::Id(id) = edge { Some(id) } else { None };
             let page = self.read(&walking, env.backend.list_executions(partition, after, PAGE)).await?;
-            let edge = page.get(PAGE - 1).map_or(CensusPlace::End, |last| CensusPlace::Id(last.id.uuid()));
+            let edge = page.get(PAGE - 1).map_or(CensusCursor::End, |last| CensusCursor::Id(last.id.uuid()));
             self.count(&walking, page, edge).await?;
         }
         Ok(())
     }
 
-    /// Reads a page, while the stocks note their changes.
+    /// Reads a page, while the inventories note their changes.
     async fn read(&mut self, walking: &Tallies, page: BoxFuture<'_, StoreResult<Page>>) -> EngineResult<Page> {
         let env = &self.engine.env;
         for tally in walking.values() {
-            lock(tally).stock.begin_page();
+            lock(tally).inventory.begin_page();
         }
         let begun = env.clock.monotonic();
         let page = env.read_order.heads.pass(page).await;
@@ -191,7 +191,7 @@ impl Census {
     }
 
     /// Has each partition count its share of a page. Pauses after a burst.
-    async fn count(&mut self, walking: &Tallies, page: Page, edge: CensusPlace) -> EngineResult<()> {
+    async fn count(&mut self, walking: &Tallies, page: Page, edge: CensusCursor) -> EngineResult<()> {
         let (env, pace) = (&self.engine.env, &mut self.pace);
         let (begun, mut shares) = (env.clock.monotonic(), BTreeMap::<_, Page>::new());
         pace.read += page.len();
@@ -212,9 +212,9 @@ impl Census {
                 counted.await.map_err(|_| handle.unavailable())
             });
         }
-        // Every answer is awaited, so that no page of this walk reaches a stock during the next one.
+        // Every answer is awaited, so that no page of this walk reaches an inventory during the next one.
         let counted = join_all(answers).await;
-        if edge == CensusPlace::End {
+        if edge == CensusCursor::End {
             env.meters.progress.notify_waiters();
         }
         pace.took += env.clock.monotonic().saturating_sub(begun);
@@ -231,18 +231,18 @@ impl Census {
 
 #[cfg(test)]
 mod tests {
-    use crate::shared::meters::{CensusPlace, Stock};
+    use crate::shared::meters::{CensusCursor, Inventory};
     use crate::tests::fixture::{claimed, created};
     use std::collections::BTreeMap;
 
     #[test]
     fn a_change_or_a_removal_during_the_read_overrules_the_page() {
         for (new, expected) in [(Some(claimed()), Some((0, 1))), (None, None)] {
-            let (mut stock, mut depths) = (Stock::new(false), BTreeMap::new());
-            stock.begin_page();
-            stock.change(Some(&created()), new.as_ref());
-            stock.finish_page(vec![created()], CensusPlace::End, BTreeMap::new());
-            stock.add_to(&mut depths, None);
+            let (mut inventory, mut depths) = (Inventory::new(false), BTreeMap::new());
+            inventory.begin_page();
+            inventory.change(Some(&created()), new.as_ref());
+            inventory.finish_page(vec![created()], CensusCursor::End, BTreeMap::new());
+            inventory.add_to(&mut depths, None);
             assert_eq!(depths.get("mail").map(|depth| (depth.runnable, depth.leased)), expected);
         }
     }

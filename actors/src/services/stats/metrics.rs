@@ -2,7 +2,7 @@
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
-use crate::shared::meters::{Depth, Sheet, Tally, lock};
+use crate::shared::meters::{Depth, SampleSet, Tally, lock};
 use crate::write::messages::PartitionMsg;
 use futures::FutureExt;
 use leasehold_core::ids::Namespace;
@@ -20,26 +20,26 @@ const UNAVAILABLE: &str = "partition_unavailable";
 impl EngineHandle {
     /// Returns the metrics of this node in the text format of Prometheus. It never waits for the store.
     pub async fn metrics(&self) -> String {
-        let (meters, mut sheet) = (&self.env.meters, Sheet::default());
+        let (meters, mut samples) = (&self.env.meters, SampleSet::default());
         for (reason, count) in self.stuck().await {
-            sheet.count(Metric::Stuck, &[reason], count);
+            samples.count(Metric::Stuck, &[reason], count);
         }
         let totals = meters.drained().clone();
-        totals.write(&mut sheet);
-        self.write_partitions(&mut sheet);
-        self.write_lanes(&mut sheet);
-        self.write_cluster(&mut sheet);
-        self.write_node(&mut sheet);
+        totals.write(&mut samples);
+        self.write_partitions(&mut samples);
+        self.write_lanes(&mut samples);
+        self.write_cluster(&mut samples);
+        self.write_node(&mut samples);
         meters.scraped.notify_one();
         for (labels, count) in &*lock(&meters.findings) {
-            sheet.count(Metric::Findings, &labels.each_ref().map(String::as_str), *count);
+            samples.count(Metric::Findings, &labels.each_ref().map(String::as_str), *count);
         }
         for noticed_at in &*lock(&meters.commit_losses) {
-            sheet.count(Metric::CommitLosses, &[noticed_at], 1);
+            samples.count(Metric::CommitLosses, &[noticed_at], 1);
         }
-        sheet.longest(Metric::StartTime, &[], meters.started.1.0 as u64);
-        sheet.count(Metric::BuildInfo, &[env!("CARGO_PKG_VERSION"), self.tag().as_str()], 1);
-        sheet.into_text()
+        samples.longest(Metric::StartTime, &[], meters.started.1.0 as u64);
+        samples.count(Metric::BuildInfo, &[env!("CARGO_PKG_VERSION"), self.tag().as_str()], 1);
+        samples.into_text()
     }
 
     /// Gives the counters of these namespaces the label `namespace`. Only the first call has an effect.
@@ -52,25 +52,25 @@ impl EngineHandle {
         self.env.meters.totals().requested(route, status, took);
     }
 
-    fn write_node(&self, sheet: &mut Sheet) {
-        sheet.longest(
+    fn write_node(&self, samples: &mut SampleSet) {
+        samples.longest(
             Metric::LeaseLeft,
             &[],
             self.node.lease.as_ref().map_or(0, |lease| lease.left().as_millis() as u64),
         );
         let (runtime, now) = (tokio::runtime::Handle::current().metrics(), self.env.clock.monotonic());
         for (call, ms) in super::findings::progress::store_times(self) {
-            sheet.longest(Metric::StoreTime, &[call], ms);
+            samples.longest(Metric::StoreTime, &[call], ms);
         }
         let threads = runtime.num_workers();
         let busy =
             (0..threads).map(|thread| runtime.worker_total_busy_duration(thread)).sum::<Duration>() / threads as u32;
         let (then, before) = std::mem::replace(&mut self.env.meters.totals().busy, (now, busy));
         let thousandths = busy.saturating_sub(before).as_micros().checked_div(now.saturating_sub(then).as_millis());
-        sheet.longest(Metric::Busy, &[], thousandths.unwrap_or(0).min(1000) as u64);
+        samples.longest(Metric::Busy, &[], thousandths.unwrap_or(0).min(1000) as u64);
     }
 
-    fn write_lanes(&self, sheet: &mut Sheet) {
+    fn write_lanes(&self, samples: &mut SampleSet) {
         let (mut depths, _) = self.env.meters.depths(None);
         let (free, now) = (self.node.dispatcher.get().free_slots(), self.env.time.now());
         for lane in free.keys() {
@@ -84,33 +84,33 @@ impl EngineHandle {
             let lane = self.env.meters.totals().label(lane);
             let lane = lane.as_str();
             for state in PublicState::ALL {
-                sheet.count(Metric::Executions, &[lane, state.as_str()], depth.of(*state));
+                samples.count(Metric::Executions, &[lane, state.as_str()], depth.of(*state));
             }
-            sheet.longest(Metric::OldestRunnable, &[lane], depth.oldest_runnable.map_or(0, |since| now.since(since)));
-            sheet.count(Metric::WorkerSlots, &[lane, "free"], free);
-            sheet.count(Metric::WorkerSlots, &[lane, "busy"], depth.leased);
+            samples.longest(Metric::OldestRunnable, &[lane], depth.oldest_runnable.map_or(0, |since| now.since(since)));
+            samples.count(Metric::WorkerSlots, &[lane, "free"], free);
+            samples.count(Metric::WorkerSlots, &[lane, "busy"], depth.leased);
         }
     }
 
-    fn write_partitions(&self, sheet: &mut Sheet) {
+    fn write_partitions(&self, samples: &mut SampleSet) {
         let (tallies, routes) = (self.env.meters.tallies(), self.router.routes());
         let (mut served, mut counting) = (0, 0);
         for (_, tally) in tallies.iter().filter(|(partition, _)| routes.get(**partition).is_some()) {
-            let Tally { stock, oldest_post, .. } = &*lock(tally);
-            sheet.longest(Metric::OldestPost, &[], oldest_post.map_or(0, |at| self.env.time.now().since(at)));
-            served += u64::from(stock.is_exact());
-            counting += u64::from(!stock.is_exact());
-            for (reason, count) in BlockingReason::ALL.iter().zip(stock.suspended).filter(|(_, count)| *count > 0) {
-                sheet.count(Metric::Suspended, &[reason.as_str()], count);
+            let Tally { inventory, oldest_post, .. } = &*lock(tally);
+            samples.longest(Metric::OldestPost, &[], oldest_post.map_or(0, |at| self.env.time.now().since(at)));
+            served += u64::from(inventory.is_exact());
+            counting += u64::from(!inventory.is_exact());
+            for (reason, count) in BlockingReason::ALL.iter().zip(inventory.suspended).filter(|(_, count)| *count > 0) {
+                samples.count(Metric::Suspended, &[reason.as_str()], count);
             }
         }
         let unserved = self.cluster_report().map_or_else(|| routes.unserved().len(), |cluster| cluster.free);
         for (state, count) in [("served", served), ("counting", counting), ("unserved", unserved as u64)] {
-            sheet.count(Metric::Partitions, &[state], count);
+            samples.count(Metric::Partitions, &[state], count);
         }
         for reason in [BlockingReason::WaitingForApproval, BlockingReason::WaitingForSignal] {
-            sheet.count(Metric::Suspended, &[reason.as_str()], 0);
-            sheet.count(Metric::SuspensionTimeouts, &[reason.as_str()], 0);
+            samples.count(Metric::Suspended, &[reason.as_str()], 0);
+            samples.count(Metric::SuspensionTimeouts, &[reason.as_str()], 0);
         }
     }
 
@@ -133,7 +133,7 @@ impl EngineHandle {
             };
             let mut depths = BTreeMap::new();
             if found.is_none() {
-                lock(&tally).stock.add_to(&mut depths, None);
+                lock(&tally).inventory.add_to(&mut depths, None);
             }
             let waiting: u64 = depths.values().map(Depth::live).sum();
             for (reason, count) in found.into_iter().flatten().chain([(UNAVAILABLE, waiting)]) {

@@ -10,7 +10,7 @@ use leasehold_contract::{CheckJournals, EngineError, EngineResult, IndexFlaw, In
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::invariant::{check_child, check_journal};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Named, RecordKey};
+use leasehold_core::record::{Execution, Named, RecordKey, RecordKind};
 use leasehold_core::steps::{StoredStep, timer_key};
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ async fn flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize)
     if execution.journal()?.is_none() {
         return Ok(None);
     }
-    let (range, mut seqs, mut after) = (KeptKind::StepEntry.under(id.uuid()), Vec::new(), None);
+    let (range, mut seqs, mut after) = (RecordKind::StepEntry.under(id.uuid()), Vec::new(), None);
     loop {
         let page = engine.scan_named::<StoredStep>(OP, home, range, after.as_ref(), READ_ENTRIES).await?;
         *entries += page.len();

@@ -11,7 +11,7 @@ use leasehold_core::command::{ChildStatus, RecoverChild};
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Effect, Execution, Intent, KeptKind, Named, RecordKey};
+use leasehold_core::record::{Effect, Execution, Intent, Named, RecordKey, RecordKind};
 use leasehold_core::steps::StoredStep;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -172,7 +172,7 @@ async fn recover(
 async fn awaited_spawns(engine: &EngineHandle, parent: &Execution) -> EngineResult<Vec<Spawn>> {
     let id = parent.id;
     let floor = parent.journal()?.map_or(1, |journal| journal.floor);
-    let range = KeptKind::StepEntry.under(id.uuid());
+    let range = RecordKind::StepEntry.under(id.uuid());
     let mut after = StoredStep::key_of(id, floor - 1);
     let mut children = Vec::new();
     loop {
@@ -206,7 +206,7 @@ async fn undelivered(engine: &EngineHandle, sender: Partition) -> EngineResult<B
     let mut found = BTreeSet::new();
     let mut after = None;
     loop {
-        let page = engine.scan_named::<Intent>(OP, sender, KeptKind::Intent.into(), after.as_ref(), PAGE);
+        let page = engine.scan_named::<Intent>(OP, sender, RecordKind::Intent.into(), after.as_ref(), PAGE);
         let page = engine.env.search.read(page).await?;
         let posts = page.iter().flat_map(|intent| &intent.effects).filter_map(Effect::as_post);
         found.extend(posts.filter_map(|post| Some((post.to, post.child()?))));

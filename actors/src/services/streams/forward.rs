@@ -63,7 +63,8 @@ impl Follower {
                 None => break,
             };
             self.feed = loop {
-                let has_moved = Peer::has_missed(&error) || matches!(error, EngineError::StreamDisconnected { .. });
+                let has_moved =
+                    Peer::is_routing_error(&error) || matches!(error, EngineError::StreamDisconnected { .. });
                 if !has_moved || tries == PAUSES_MAX || self.engine.node.stopped.is_cancelled() {
                     return Err(error);
                 }

@@ -2,7 +2,7 @@
 
 use super::page::{self, Page, Query};
 use crate::engine::EngineHandle;
-use crate::shared::tails::Seat;
+use crate::shared::tails::TailPermit;
 use leasehold_contract::EngineResult;
 use leasehold_core::stream::{FrameId, StoredFrame};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 pub(super) struct Tail {
     pub engine: EngineHandle,
     pub query: Query,
-    seat: Seat,
+    permit: TailPermit,
     /// The version of the buffer and the number of the newest frame, while the tail has caught up.
     caught_up: Option<(u64, u64)>,
     /// The version of the buffer at which this node last owned the partition.
@@ -19,8 +19,8 @@ pub(super) struct Tail {
 
 impl Tail {
     pub fn open(engine: &EngineHandle, query: Query) -> EngineResult<Self> {
-        let seat = engine.env.tails.open(query.stream.execution_id)?;
-        Ok(Self { engine: engine.clone(), query, seat, caught_up: None, owned_at: None })
+        let permit = engine.env.tails.open(query.stream.execution_id)?;
+        Ok(Self { engine: engine.clone(), query, permit, caught_up: None, owned_at: None })
     }
 
     /// Moves to the beginning of the next attempt.
@@ -42,7 +42,7 @@ impl Tail {
             self.engine.router.lease_expires_here(id).await?;
             self.owned_at = Some(version);
         }
-        Ok(self.seat.pushed(version, self.query.stream, seen).await)
+        Ok(self.permit.pushed(version, self.query.stream, seen).await)
     }
 
     /// Returns the next page, which may be empty. A tail that has caught up first waits for a change.
@@ -57,7 +57,7 @@ impl Tail {
             (version, Page { frames, has_more, last_id, ..Page::default() })
         } else {
             let _permit = self.engine.env.tails.catch_up(&*self.engine.env.clock).await?;
-            (self.seat.version(), page::read(&self.engine, &self.query).await?)
+            (self.permit.version(), page::read(&self.engine, &self.query).await?)
         };
         self.caught_up = (!page.has_more).then_some((version, page.last_id.seq));
         if let Some(last) = page.frames.last() {

@@ -12,10 +12,10 @@ use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::handle::HandlePayload;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{
-    KeptKind, RecordKey, Signal, SignalPayload, Suspended, WaitKey, Waitpoint, WaitpointOwner, Waits,
-};
 use leasehold_core::record::{Record, SignalBytes, SignalKey, WaitRecord};
+use leasehold_core::record::{
+    RecordKey, RecordKind, Signal, SignalPayload, Suspended, WaitKey, Waitpoint, WaitpointOwner, Waits,
+};
 use leasehold_core::token::{Keyring, Kids};
 use leasehold_core::wait_lists::{self, Page, SuspendedCursor, SuspendedInfo, observed_signals};
 use std::sync::Arc;
@@ -169,7 +169,7 @@ impl EngineHandle {
         let page = paging::page(cursor, limit, place, |after, limit| async move {
             let after = after
                 .map(|after| RecordKey::Wait(WaitKey::Suspended(after.suspended_at_ms, after.execution_id.uuid())));
-            let records = backend.scan_kept(index, KeptKind::Suspended.into(), after.as_ref(), limit).await?;
+            let records = backend.scan_kept(index, RecordKind::Suspended.into(), after.as_ref(), limit).await?;
             records.into_iter().map(suspended).collect::<Result<Vec<_>, _>>().map_err(StoreError::Corrupt)
         });
         let (entries, next_cursor) = page.await.map_err(self.store_failed("list_suspended"))?;

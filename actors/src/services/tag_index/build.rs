@@ -11,7 +11,7 @@ use leasehold_core::command::IndexTags;
 use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::tag_index::{TagEntry, TagProgress};
-use leasehold_core::record::{KeptKind, Record};
+use leasehold_core::record::{Record, RecordKind};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -26,7 +26,7 @@ const COMMIT_ENTRIES: usize = 512;
 /// The partitions that are built at once. Their steps share commits.
 const PARTITIONS_AT_ONCE: usize = 2;
 
-/// The interval at which the duty looks for the format switch or a new life. That does not read the store.
+/// The interval at which the duty looks for the format switch or a new incarnation. That does not read the store.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 fn has_always_had_index(engine: &EngineHandle) -> bool {
@@ -47,19 +47,19 @@ pub(super) async fn is_complete(engine: &EngineHandle, op: &'static str) -> Engi
     if env.format.in_force() < Format::SEVEN {
         return Ok(false);
     }
-    let life = engine.identity();
-    if has_always_had_index(engine) || life.is_some() && *lock(&env.search.tags_complete_in) == life {
+    let incarnation = engine.identity();
+    if has_always_had_index(engine) || incarnation.is_some() && *lock(&env.search.tags_complete_in) == incarnation {
         return Ok(true);
     }
 
     let partitions: Vec<_> = env.options.partitions.flows().collect();
-    let read = env.backend.scan_kept_many(&partitions, KeptKind::TagProgress.into(), None, 1);
+    let read = env.backend.scan_kept_many(&partitions, RecordKind::TagProgress.into(), None, 1);
     let records = env.search.read(read).await.map_err(engine.store_failed(op))?;
     let complete = records.iter().filter_map(Record::named::<TagProgress>).filter(|one| **one == TagProgress::Complete);
     if complete.count() < partitions.len() {
         return Ok(false);
     }
-    *lock(&env.search.tags_complete_in) = life;
+    *lock(&env.search.tags_complete_in) = incarnation;
     Ok(true)
 }
 

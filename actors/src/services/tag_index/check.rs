@@ -4,14 +4,14 @@
 
 use super::build;
 use crate::engine::EngineHandle;
-use leasehold_backend::{AUDIT_PAGE, AuditPlace};
+use leasehold_backend::{AUDIT_PAGE, AuditCursor};
 use leasehold_contract::{EngineError, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled};
 use leasehold_core::command::{IndexTags, RepairTagEntry};
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::tag_index::{TagEntry, TagProgress};
-use leasehold_core::record::{KeptKind, Named, Record, RecordKey};
+use leasehold_core::record::{Named, Record, RecordKey, RecordKind};
 use uuid::Uuid;
 
 const OP: &str = "reconcile_execution_index";
@@ -21,22 +21,22 @@ const EXECUTIONS: u8 = 200;
 const ENTRIES: u8 = 201;
 
 /// Returns the start of the first pass, if the store has a tag index.
-pub(crate) fn start(engine: &EngineHandle) -> Option<AuditPlace> {
-    (engine.env.format.in_force() >= Format::SEVEN).then(|| AuditPlace { pass: EXECUTIONS, ..AuditPlace::default() })
+pub(crate) fn start(engine: &EngineHandle) -> Option<AuditCursor> {
+    (engine.env.format.in_force() >= Format::SEVEN).then(|| AuditCursor { pass: EXECUTIONS, ..AuditCursor::default() })
 }
 
 /// Returns true if the place lies in one of these passes.
-pub(crate) const fn covers(place: &AuditPlace) -> bool {
+pub(crate) const fn covers(place: &AuditCursor) -> bool {
     matches!(place.pass, EXECUTIONS | ENTRIES)
 }
 
 /// Checks one page, adds its results to the outcome, and returns the next place.
 pub(crate) async fn page(
     engine: &EngineHandle,
-    place: &AuditPlace,
+    place: &AuditCursor,
     dry_run: bool,
     outcome: &mut IndexReconciled,
-) -> EngineResult<Option<AuditPlace>> {
+) -> EngineResult<Option<AuditCursor>> {
     let index = u16::try_from(place.partition).ok().filter(|index| *index < engine.partition_count());
     let index = index.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` of an earlier call"))?;
     let mut check = Check { engine, partition: Partition::flow(index), dry_run, outcome };
@@ -54,10 +54,10 @@ pub(crate) async fn page(
     };
 
     Ok(match last {
-        Some(after) => Some(AuditPlace { after, ..*place }),
-        None if place.pass == EXECUTIONS => Some(AuditPlace { pass: ENTRIES, after: Vec::new(), ..*place }),
+        Some(after) => Some(AuditCursor { after, ..*place }),
+        None if place.pass == EXECUTIONS => Some(AuditCursor { pass: ENTRIES, after: Vec::new(), ..*place }),
         None if index + 1 == engine.partition_count() => None,
-        None => Some(AuditPlace { pass: EXECUTIONS, partition: place.partition + 1, after: Vec::new() }),
+        None => Some(AuditCursor { pass: EXECUTIONS, partition: place.partition + 1, after: Vec::new() }),
     })
 }
 
@@ -97,7 +97,7 @@ impl Check<'_> {
     /// Looks for entries that no execution accounts for. Returns the last name of a full page, without its kind.
     async fn entries(&mut self, after: &[u8]) -> EngineResult<Option<Vec<u8>>> {
         let Self { engine, partition, .. } = *self;
-        let kind = KeptKind::TagEntry;
+        let kind = RecordKind::TagEntry;
         let after = kind.key(&[after]);
         let page = engine.scan_named::<TagEntry>(OP, partition, kind.into(), Some(&after), AUDIT_PAGE).await?;
         self.outcome.processed += page.len() as u32;

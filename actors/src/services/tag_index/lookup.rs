@@ -10,7 +10,7 @@ use leasehold_core::mailbox::ADDRESS_TAG;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::tag_index::{TagEntry, TagList};
 use leasehold_core::record::{Execution, Record, RecordKey};
-use leasehold_core::search::{ANY_KEY, Filter, Place};
+use leasehold_core::search::{ANY_KEY, Filter, SearchCursor};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl<'a> TagLookup<'a> {
     pub async fn new(
         engine: &'a EngineHandle,
         filter: &'a Filter,
-        cursor: Option<Place>,
+        cursor: Option<SearchCursor>,
     ) -> EngineResult<Option<Self>> {
         let tag = filter.tag.as_deref().and_then(|tag| tag.split_once('='));
         let Some((key, value)) = tag.filter(|(key, _)| *key != ANY_KEY) else { return Ok(None) };
@@ -68,9 +68,9 @@ impl<'a> TagLookup<'a> {
     pub async fn read(
         &mut self,
         ended: bool,
-        before: Option<Place>,
+        before: Option<SearchCursor>,
         wanted: usize,
-    ) -> EngineResult<Vec<(Place, Option<Arc<Execution>>)>> {
+    ) -> EngineResult<Vec<(SearchCursor, Option<Arc<Execution>>)>> {
         let places = self.own_places(ended, before, wanted).await?;
         let messages = &self.messages.lists[usize::from(ended)];
         let unread: Vec<_> = places.iter().copied().filter(|place| !messages.contains_key(place)).collect();
@@ -81,13 +81,18 @@ impl<'a> TagLookup<'a> {
         let executions: BTreeMap<_, _> = records
             .filter_map(Record::as_execution)
             .filter(is_listed)
-            .map(|one| (Place::of(one), one.clone()))
+            .map(|one| (SearchCursor::of(one), one.clone()))
             .collect();
         Ok(places.into_iter().map(|place| (place, executions.get(&place).or(messages.get(&place)).cloned())).collect())
     }
 
     /// Skips other namespaces here, so that a page's counts and cursor do not reveal which tags those have.
-    async fn own_places(&mut self, ended: bool, mut before: Option<Place>, wanted: usize) -> EngineResult<Vec<Place>> {
+    async fn own_places(
+        &mut self,
+        ended: bool,
+        mut before: Option<SearchCursor>,
+        wanted: usize,
+    ) -> EngineResult<Vec<SearchCursor>> {
         let mut places = Vec::new();
         let mut limit = wanted;
         loop {
@@ -117,7 +122,12 @@ impl<'a> TagLookup<'a> {
     /// Returns the newest `limit` places of all partitions, each with true if it is in the filter's namespace.
     ///
     /// Each partition is first asked for a small share. Only those that may hold more of the result are asked again.
-    async fn merge(&self, ended: bool, before: Option<Place>, limit: usize) -> EngineResult<BTreeMap<Place, bool>> {
+    async fn merge(
+        &self,
+        ended: bool,
+        before: Option<SearchCursor>,
+        limit: usize,
+    ) -> EngineResult<BTreeMap<SearchCursor, bool>> {
         let env = &self.engine.env;
         let list = self.lists[usize::from(ended)];
         let messages = self.messages.lists[usize::from(ended)].keys();
@@ -132,7 +142,7 @@ impl<'a> TagLookup<'a> {
             let read = env.backend.scan_kept_many(&partitions, list.range(), after.as_ref(), share);
             let records = env.search.read(read).await.map_err(self.engine.store_failed(OP))?;
 
-            let mut pages = BTreeMap::<Partition, Vec<Place>>::new();
+            let mut pages = BTreeMap::<Partition, Vec<SearchCursor>>::new();
             for entry in records.iter().filter_map(Record::named::<TagEntry>) {
                 newest.insert(entry.place, self.filter.namespace.as_ref().is_none_or(|own| *own == entry.namespace));
                 pages.entry(entry.place.1.home()).or_default().push(entry.place);
@@ -148,9 +158,9 @@ impl<'a> TagLookup<'a> {
         Ok(newest)
     }
 
-    async fn load(&self, places: &[Place]) -> StoreResult<Vec<Loaded>> {
+    async fn load(&self, places: &[SearchCursor]) -> StoreResult<Vec<Loaded>> {
         let mut keys = BTreeMap::<_, Vec<_>>::new();
-        for Place(_, id) in places {
+        for SearchCursor(_, id) in places {
             keys.entry(id.home()).or_default().push(RecordKey::Execution(id.uuid()));
         }
         let wanted: Vec<_> = keys.into_iter().map(|(home, keys)| Wanted::new(home, keys, Vec::new())).collect();

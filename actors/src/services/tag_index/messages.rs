@@ -5,7 +5,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_contract::EngineResult;
 use leasehold_core::mailbox::MailboxAddress;
 use leasehold_core::record::Execution;
-use leasehold_core::search::{Filter, Place};
+use leasehold_core::search::{Filter, SearchCursor};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ const READS_MAX: usize = 100_000;
 #[derive(Default)]
 pub(super) struct Messages {
     /// The open and the ended ones.
-    pub lists: [BTreeMap<Place, Arc<Execution>>; 2],
+    pub lists: [BTreeMap<SearchCursor, Arc<Execution>>; 2],
     pub examined: usize,
 }
 
@@ -31,7 +31,7 @@ pub(super) async fn read(
     engine: &EngineHandle,
     filter: &Filter,
     address: &str,
-    cursor: Option<Place>,
+    cursor: Option<SearchCursor>,
 ) -> EngineResult<Option<Messages>> {
     let parts = filter.namespace.clone().zip(address.split_once('/'));
     let Some(Ok(address)) = parts.map(|(namespace, (name, key))| MailboxAddress::new(namespace, name, key)) else {
@@ -39,7 +39,7 @@ pub(super) async fn read(
     };
     let home = address.subject().partition(&engine.env.options.partitions);
     // A cursor at an execution elsewhere comes from a scan, so an earlier page has already given up on the partition.
-    if cursor.is_some_and(|place| place.1.home() != home && place != Place::first_at(place.0)) {
+    if cursor.is_some_and(|place| place.1.home() != home && place != SearchCursor::first_at(place.0)) {
         return Ok(None);
     }
 
@@ -50,9 +50,11 @@ pub(super) async fn read(
         let read = engine.env.backend.list_executions(home, after, PAGE_MAX);
         let page = engine.env.search.read(read).await.map_err(engine.store_failed(OP))?;
         messages.examined += page.len();
-        for execution in page.iter().filter(|one| filter.finds(one) && cursor.is_none_or(|end| Place::of(one) < end)) {
+        for execution in
+            page.iter().filter(|one| filter.finds(one) && cursor.is_none_or(|end| SearchCursor::of(one) < end))
+        {
             let list = &mut messages.lists[usize::from(execution.vector().is_terminal())];
-            list.insert(Place::of(execution), execution.clone());
+            list.insert(SearchCursor::of(execution), execution.clone());
         }
 
         match page.get(PAGE_MAX - 1) {

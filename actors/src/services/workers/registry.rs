@@ -7,7 +7,7 @@ use leasehold_contract::EngineResult;
 use leasehold_core::command::SweepWorkers;
 use leasehold_core::ids::{NodeId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Named, RecordKey, Registration};
+use leasehold_core::record::{Execution, Named, RecordKey, RecordKind, Registration};
 use leasehold_core::state::OwnershipState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Holdings {
 
 pub(crate) async fn page(engine: &EngineHandle, op: &'static str, after: Option<&RecordKey>) -> EngineResult<Page> {
     let workers: Vec<Arc<Registration>> =
-        engine.scan_named(op, Partition::SYSTEM, KeptKind::Registration.into(), after, PAGE_MAX).await?;
+        engine.scan_named(op, Partition::SYSTEM, RecordKind::Registration.into(), after, PAGE_MAX).await?;
     let own = engine.identity();
     let mut dead_nodes: Vec<_> =
         workers.iter().filter_map(|worker| worker.node).filter(|id| Some(*id) != own).collect();

@@ -10,7 +10,7 @@ use leasehold_core::command::AwaitHandler;
 use leasehold_core::format::Format;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Named, RecordKey, Registration};
+use leasehold_core::record::{Execution, Named, RecordKey, RecordKind, Registration};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -100,7 +100,7 @@ async fn scan(
     after: Option<&RecordKey>,
     limit: usize,
 ) -> EngineResult<Vec<Arc<DeclaredTask>>> {
-    engine.scan_named(op, Partition::SYSTEM, KeptKind::DeclaredTask.into(), after, limit).await
+    engine.scan_named(op, Partition::SYSTEM, RecordKind::DeclaredTask.into(), after, limit).await
 }
 
 fn serving(workers: &[Arc<Registration>], lane: &LaneId, kind: &str) -> u32 {

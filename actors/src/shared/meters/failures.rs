@@ -27,7 +27,7 @@ pub(crate) const NAMED_MAX: usize = 5;
 
 /// The consequence of a failure.
 #[derive(Clone, Copy)]
-pub(crate) enum Fate {
+pub(crate) enum FailureOutcome {
     /// The execution has ended.
     Final,
     /// Another attempt follows.
@@ -39,7 +39,7 @@ pub(crate) enum Fate {
 /// One durable failure.
 pub(crate) struct Failure<'a> {
     pub execution: &'a Execution,
-    pub fate: Fate,
+    pub fate: FailureOutcome,
     pub category: Option<&'a str>,
     pub reason: &'a str,
 }
@@ -48,7 +48,7 @@ type Key = (Group, LaneId);
 
 /// The failures of five minutes.
 struct Step {
-    /// By [`Fate`].
+    /// By [`FailureOutcome`].
     counts: [u64; 3],
     first_at: TimestampMs,
 }
@@ -88,7 +88,7 @@ impl Failures {
             format!("step {name:?} failed: {head}{rest}")
         });
         let (category, reason) = (step.category.as_deref(), named.as_deref().unwrap_or(reason));
-        self.count(&Failure { execution, fate: Fate::Try, category, reason }, step.at);
+        self.count(&Failure { execution, fate: FailureOutcome::Try, category, reason }, step.at);
     }
 
     pub fn count(&self, Failure { execution, fate, category, reason }: &Failure<'_>, at: TimestampMs) {

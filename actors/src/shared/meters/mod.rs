@@ -4,7 +4,7 @@
 //!
 //! Each partition has a [`Tally`], which its actor updates once per durable commit. A tally has three parts:
 //!
-//! * The *stock* counts stored executions. A reader sums the stocks of all partitions.
+//! * The *inventory* counts stored executions. A reader sums the inventories of all partitions.
 //! * The *traffic* counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
 //! * The places of the newest flows, for their list.
 //!
@@ -13,20 +13,20 @@
 //!
 //! # Failures
 //!
-//! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown stock, and a *census*
-//! finds it once a reader wants the counts. Only the counts of older ends are stored.
+//! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown inventory, and a
+//! *census* finds it once a reader wants the counts. Only the counts of older ends are stored.
 
 pub(crate) mod failures;
 mod histogram;
+mod inventory;
 pub(crate) mod kinds;
 mod labels;
 #[cfg(test)]
 mod monitoring;
 pub(crate) mod newest;
 pub(crate) mod runs;
-mod sheet;
+mod samples;
 mod spans;
-mod stock;
 mod store_times;
 pub(crate) mod table;
 mod totals;
@@ -34,8 +34,8 @@ mod traffic;
 pub(crate) mod waits;
 
 pub(crate) use histogram::{CALL, Histogram};
-pub(crate) use sheet::Sheet;
-pub(crate) use stock::{CensusPlace, Depth, Stock, is_leased, is_queued};
+pub(crate) use inventory::{CensusCursor, Depth, Inventory, is_leased, is_queued};
+pub(crate) use samples::SampleSet;
 pub(crate) use totals::Totals;
 pub(crate) use traffic::{Note, Traffic};
 
@@ -53,7 +53,7 @@ pub(crate) const MINUTE_MS: u64 = 60_000;
 
 /// The counts of one partition.
 pub(crate) struct Tally {
-    pub stock: Stock,
+    pub inventory: Inventory,
     /// The durable counts of ended executions. They are known once the partition `is_loaded`.
     pub history: Option<Arc<EndedCounts>>,
     pub is_loaded: bool,
@@ -83,9 +83,9 @@ pub(crate) struct Meters {
     pub started: (Duration, TimestampMs),
     /// The namespaces that get a label.
     pub namespaces: OnceLock<Vec<Namespace>>,
-    /// True once a reader has wanted the stocks.
+    /// True once a reader has wanted the inventories.
     wanted: AtomicBool,
-    /// The ends that the stocks have seen. It paces the storing of their counts.
+    /// The ends that the inventories have seen. It paces the storing of their counts.
     pub ends: AtomicU64,
     /// Wakes the census.
     pub census: Notify,
@@ -140,9 +140,9 @@ impl Meters {
 
     /// Gives a new actor its tally. A `fresh` partition has never had an owner.
     pub fn open(&self, partition: Partition, fresh: bool) -> SharedTally {
-        let stock = Stock::new(fresh || !partition.holds_executions());
+        let inventory = Inventory::new(fresh || !partition.holds_executions());
         let tally = Arc::new(Mutex::new(Tally {
-            stock,
+            inventory,
             history: None,
             is_loaded: false,
             is_tried: false,
@@ -158,8 +158,8 @@ impl Meters {
     /// Opens a loaded partition to the census. No earlier owner has written after `written_until`.
     pub fn loaded(&self, tally: &SharedTally, history: Option<Arc<EndedCounts>>, written_until: TimestampMs) {
         let mut tally = lock(tally);
-        if !tally.is_loaded && !tally.stock.is_exact() {
-            tally.stock = Stock::resume(&history.clone().unwrap_or_default(), Some(written_until));
+        if !tally.is_loaded && !tally.inventory.is_exact() {
+            tally.inventory = Inventory::resume(&history.clone().unwrap_or_default(), Some(written_until));
         }
         (tally.history, tally.is_loaded) = (history, true);
         if self.is_wanted() {
@@ -167,7 +167,7 @@ impl Meters {
         }
     }
 
-    /// Keeps the traffic of an actor that has ended, and drops its stock.
+    /// Keeps the traffic of an actor that has ended, and drops its inventory.
     pub fn close(&self, partition: Partition, tally: &SharedTally) {
         self.drain(&mut lock(tally).traffic);
         let mut tallies = lock(&self.tallies);
@@ -213,10 +213,10 @@ impl Meters {
         self.census.notify_one();
     }
 
-    /// Returns the number of flow partitions with an exact stock. Starts the census if one is missing.
+    /// Returns the number of flow partitions with an exact inventory. Starts the census if one is missing.
     pub fn counted_partitions(&self) -> u16 {
         let tallies = self.tallies();
-        let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && lock(tally).stock.is_exact());
+        let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && lock(tally).inventory.is_exact());
         let counted = counted.count() as u16;
         if counted < self.expected() {
             self.want();
@@ -224,7 +224,7 @@ impl Meters {
         counted
     }
 
-    /// Waits until all stocks are exact.
+    /// Waits until all inventories are exact.
     pub async fn counted(&self) {
         loop {
             let progress = self.progress.notified();
@@ -235,13 +235,13 @@ impl Meters {
         }
     }
 
-    /// Sums the stocks by lane, and returns true with them if they are exact. Otherwise starts the census.
+    /// Sums the inventories by lane, and returns true with them if they are exact. Otherwise starts the census.
     pub fn depths(&self, lane: Option<&LaneId>) -> (BTreeMap<LaneId, Depth>, bool) {
         let (mut depths, mut counted) = (BTreeMap::new(), 0);
         for (_, tally) in self.tallies().into_iter().filter(|(partition, _)| partition.holds_executions()) {
             let tally = lock(&tally);
-            tally.stock.add_to(&mut depths, lane);
-            counted += u16::from(tally.stock.is_exact());
+            tally.inventory.add_to(&mut depths, lane);
+            counted += u16::from(tally.inventory.is_exact());
         }
         if counted < self.expected() {
             self.want();

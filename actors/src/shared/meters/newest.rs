@@ -8,20 +8,20 @@ use std::collections::BTreeMap;
 pub(crate) const KEPT_MAX: usize = 128;
 
 /// The creation of a flow, and its id.
-pub(crate) type FlowPlace = (TimestampMs, FlowId);
+pub(crate) type FlowCursor = (TimestampMs, FlowId);
 
 /// The state at the start of a scan.
 #[derive(Clone, Copy)]
 pub(crate) struct Mark {
-    floor: Option<FlowPlace>,
+    floor: Option<FlowCursor>,
     removals: u64,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct NewestFlows {
-    places: BTreeMap<FlowPlace, Namespace>,
+    places: BTreeMap<FlowCursor, Namespace>,
     /// The newest place that was dropped for lack of room.
-    floor: Option<FlowPlace>,
+    floor: Option<FlowCursor>,
     /// False while it lacks the flows of earlier owners.
     is_known: bool,
     removals: u64,
@@ -32,23 +32,23 @@ impl NewestFlows {
         Self { is_known: is_empty, ..Self::default() }
     }
 
-    pub fn insert(&mut self, place: FlowPlace, namespace: Namespace) {
+    pub fn insert(&mut self, place: FlowCursor, namespace: Namespace) {
         if Some(place) > self.floor && self.places.insert(place, namespace).is_none() && self.places.len() > KEPT_MAX {
             self.floor = self.places.pop_first().map(|(place, _)| place);
         }
     }
 
-    pub fn remove(&mut self, place: FlowPlace) {
+    pub fn remove(&mut self, place: FlowCursor) {
         self.places.remove(&place);
         self.removals += 1;
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&FlowPlace, &Namespace)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&FlowCursor, &Namespace)> {
         self.places.iter()
     }
 
     /// Returns true if it has every flow after a place. `None` stands for the beginning.
-    pub fn is_whole_after(&self, place: Option<FlowPlace>) -> bool {
+    pub fn is_whole_after(&self, place: Option<FlowCursor>) -> bool {
         self.is_known && self.floor <= place
     }
 
@@ -57,7 +57,7 @@ impl NewestFlows {
     }
 
     /// Takes in the newest flows of a scan: more than [`KEPT_MAX`], or all. A removal since the `mark` voids them.
-    pub fn learn(&mut self, mark: Mark, scanned: BTreeMap<FlowPlace, Namespace>) {
+    pub fn learn(&mut self, mark: Mark, scanned: BTreeMap<FlowCursor, Namespace>) {
         if mark.removals == self.removals {
             // A flow that was dropped during the scan may be newer than the scan.
             self.floor.take_if(|floor| Some(*floor) == mark.floor);
@@ -73,7 +73,7 @@ impl NewestFlows {
 mod tests {
     use super::*;
 
-    fn flow(number: usize) -> (FlowPlace, Namespace) {
+    fn flow(number: usize) -> (FlowCursor, Namespace) {
         ((TimestampMs(number as i64), uuid::Uuid::nil().into()), Namespace::new("shop"))
     }
 

@@ -4,7 +4,7 @@ use super::histogram::{CALL, Histogram, ROWS};
 use super::kinds::Kinds;
 use super::labels::Labels;
 use super::runs::RunTimes;
-use super::sheet::Sheet;
+use super::samples::SampleSet;
 use super::store_times::StoreTimes;
 use super::table::Metric;
 use super::traffic::{Note, RESULTS, Series, Traffic};
@@ -202,46 +202,50 @@ impl Totals {
     }
 
     /// Writes all counters and histograms. Zeros are written too, because `increase` misses a first sample.
-    pub fn write(&self, sheet: &mut Sheet) {
+    pub fn write(&self, samples: &mut SampleSet) {
         for ((lane, kind, namespace), series) in &self.series {
             let (lane, kind, namespace) = (lane.as_str(), &**kind, namespace.as_ref().map_or("", |name| name.as_str()));
-            sheet.count(Metric::Created, &[lane, kind, namespace], series.created);
+            samples.count(Metric::Created, &[lane, kind, namespace], series.created);
             for outcome in TerminalOutcome::ALL.iter().filter(|outcome| **outcome != TerminalOutcome::None) {
-                sheet.count(Metric::Ended, &[lane, kind, namespace, outcome.as_str()], series.ended[*outcome as usize]);
+                samples.count(
+                    Metric::Ended,
+                    &[lane, kind, namespace, outcome.as_str()],
+                    series.ended[*outcome as usize],
+                );
             }
             for (result, count) in RESULTS.into_iter().zip(series.attempts) {
-                sheet.count(Metric::Attempts, &[lane, kind, namespace, result], count);
+                samples.count(Metric::Attempts, &[lane, kind, namespace, result], count);
             }
-            sheet.count(Metric::LeasesExpired, &[lane], series.leases_expired);
-            sheet.count(Metric::Deadlocks, &[lane], series.deadlocks);
-            sheet.histogram(Metric::Wait, &[lane], &series.wait);
-            sheet.histogram(Metric::Run, &[lane, kind], &series.run);
+            samples.count(Metric::LeasesExpired, &[lane], series.leases_expired);
+            samples.count(Metric::Deadlocks, &[lane], series.deadlocks);
+            samples.histogram(Metric::Wait, &[lane], &series.wait);
+            samples.histogram(Metric::Run, &[lane, kind], &series.run);
         }
         for outcome in ["failed", "expired", "cancelled"] {
-            sheet.count(Metric::UndosFailed, &[outcome], 0);
+            samples.count(Metric::UndosFailed, &[outcome], 0);
         }
-        sheet.count(Metric::RepeatedSkips, &["overlap"], 0);
+        samples.count(Metric::RepeatedSkips, &["overlap"], 0);
         for (&(metric, label), count) in &self.notes {
-            sheet.count(metric, &[label], *count);
+            samples.count(metric, &[label], *count);
         }
         for result in ["ok", "busy", "full", "unknown", "fenced", "failed"] {
-            sheet.count(Metric::Commits, &[result], self.commits.get(result).map_or(0, Histogram::count));
+            samples.count(Metric::Commits, &[result], self.commits.get(result).map_or(0, Histogram::count));
         }
         for (metric, histograms) in [(Metric::CommitTime, &self.commits), (Metric::CommandTime, &self.commands)] {
             for (label, histogram) in histograms {
-                sheet.histogram(metric, &[label], histogram);
+                samples.histogram(metric, &[label], histogram);
             }
         }
         for (route, statuses) in &self.requests {
             for (status, histogram) in statuses {
-                sheet.histogram(Metric::HttpTime, &[route, &status.to_string()], histogram);
+                samples.histogram(Metric::HttpTime, &[route, &status.to_string()], histogram);
             }
         }
-        sheet.histogram(Metric::CommitRows, &[], &self.commit_rows);
-        sheet.count(Metric::Undelivered, &[], self.undelivered);
-        sheet.histogram(Metric::HeartbeatTime, &[], &self.heartbeats);
-        sheet.histogram(Metric::TimerLag, &[], &self.timer_lag);
-        sheet.histogram(Metric::ScheduleLag, &[], &self.schedule_lag);
-        sheet.count(Metric::Takeovers, &[], self.takeovers);
+        samples.histogram(Metric::CommitRows, &[], &self.commit_rows);
+        samples.count(Metric::Undelivered, &[], self.undelivered);
+        samples.histogram(Metric::HeartbeatTime, &[], &self.heartbeats);
+        samples.histogram(Metric::TimerLag, &[], &self.timer_lag);
+        samples.histogram(Metric::ScheduleLag, &[], &self.schedule_lag);
+        samples.count(Metric::Takeovers, &[], self.takeovers);
     }
 }

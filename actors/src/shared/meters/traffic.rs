@@ -1,8 +1,8 @@
 //! Counts the durable changes and the answers of one partition.
 
-use super::failures::{Failure, Fate};
+use super::failures::{Failure, FailureOutcome};
 use super::histogram::{CALL, Histogram, WORK, add};
-use super::stock::{is_leased, is_undo, runnable_since};
+use super::inventory::{is_leased, is_undo, runnable_since};
 use super::table::Metric;
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::command::schedules::ScheduleFired;
@@ -220,7 +220,12 @@ fn failure(new: &Execution, has_ended: bool, ending: Option<Ending>) -> Option<F
         return None;
     }
     let (category, reason) = Group::last_failure(new);
-    Some(Failure { execution: new, fate: if is_final { Fate::Final } else { Fate::Retried }, category, reason })
+    Some(Failure {
+        execution: new,
+        fate: if is_final { FailureOutcome::Final } else { FailureOutcome::Retried },
+        category,
+        reason,
+    })
 }
 
 /// Returns the result of the attempt that a change ends. A lost lease counts at its loss, and a cancel not at all.

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 /// The reports that the sweep has not taken yet.
 #[derive(Default)]
 pub(crate) struct Reports {
-    /// The earliest new reminder of each partition.
+    /// The earliest new cleanup marker of each partition.
     pub reminders: BTreeMap<Partition, TimestampMs>,
     /// True if a partition had an owner before.
     pub inherited: bool,
@@ -78,7 +78,7 @@ impl Retention {
         self.wake.notify_one();
     }
 
-    /// Reports a durable reminder.
+    /// Reports a durable cleanup marker.
     pub fn report_reminder(&self, partition: Partition, at: TimestampMs) {
         lower(&mut self.reports().reminders, partition, at);
         self.wake.notify_one();

@@ -3,7 +3,7 @@
 //! A pass fixes the cuts and moves the cursor of each class up to its cut. Classes whose cursors meet share a page.
 
 use leasehold_core::partition::Partition;
-use leasehold_core::retention::{Cuts, Place, RetentionRules, SweepProgress};
+use leasehold_core::retention::{Cutoffs, RetentionRules, SweepCursor, SweepProgress};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ pub(crate) struct Plan {
     pub progress: SweepProgress,
     /// The entries that a restart would read again.
     pub unsaved: usize,
-    /// The earliest reminder of each partition that may have one.
+    /// The earliest cleanup marker of each partition that may have one.
     pub reminders: BTreeMap<Partition, TimestampMs>,
     /// The cuts of the pass under way.
-    pub pass: Option<Arc<Cuts>>,
+    pub pass: Option<Arc<Cutoffs>>,
     /// True if the pass began before the tally had caught up. Another follows at once.
     pub counting: bool,
     /// The time at which the rules were last read anew.
@@ -95,12 +95,12 @@ impl Plan {
     }
 
     /// Returns true if an entry lies between the cursor and the cut of a class.
-    pub fn wants(&self, cuts: &Cuts, place: Place) -> bool {
+    pub fn wants(&self, cuts: &Cutoffs, place: SweepCursor) -> bool {
         self.open.iter().any(|class| self.progress.judged[*class] < Some(place) && Some(place) <= cuts.places[*class])
     }
 
     /// Moves the cursors over a page that began at the lowest of them.
-    pub fn advance(&mut self, cuts: &Cuts, page: &[Place], last_page: bool) {
+    pub fn advance(&mut self, cuts: &Cutoffs, page: &[SweepCursor], last_page: bool) {
         self.open.retain(|&class| {
             let (cut, judged) = (cuts.places[class], &mut self.progress.judged[class]);
             let beyond = page.iter().find(|place| Some(**place) > cut);

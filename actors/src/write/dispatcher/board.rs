@@ -4,17 +4,17 @@
 
 mod prefetch;
 
-use super::away::{AHEAD_MS, Away, FETCH_MAX, Fetch};
 use super::head::{Demand, Head};
-use super::heads::{Heads, Portion, Turn};
+use super::heads::{Heads, NextQueue, Portion};
 use super::needs::Floors;
 use super::open_lanes::{OpenLanes, Pass};
+use super::remote_work::{AHEAD_MS, FETCH_MAX, Fetch, RemoteWork};
 use super::rounds::FairLanes;
 use super::{WorkerKey, WorkerSpec};
+use crate::write::admission_queue::AdmissionQueue;
 use crate::write::gather::Round;
-use crate::write::line::Line;
 use crate::write::messages::{ClaimRequest, FullKey};
-use crate::write::poll_room::PollRoom;
+use crate::write::poll_budget::PollBudget;
 
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Assignment;
@@ -40,7 +40,7 @@ struct Worker {
     /// The number of its credits that are for prefetching and have no free slot. These are spent last.
     prefetch: u32,
     /// For a poll, the space left in its response.
-    room: Option<PollRoom>,
+    room: Option<PollBudget>,
     /// The most free slots that it has had.
     size: u32,
     /// True if its last claim went to another node.
@@ -72,16 +72,16 @@ pub(super) struct Match {
 /// The destination of a worker's next claim.
 enum Choice {
     /// A head of this node, and the best band that other nodes have.
-    Home(Turn, i64),
+    Home(NextQueue, i64),
     /// A lane at another node, and the most credits to spend there.
-    Away(LaneId, u32),
+    Remote(LaneId, u32),
 }
 
 /// The dispatcher's state, which partitions and workers update under one lock.
 pub(super) struct Board {
     pub(super) heads: Heads,
     /// The work of other nodes, in a cluster.
-    pub(super) away: Option<Away>,
+    pub(super) remote_work: Option<RemoteWork>,
     pub(super) fair: FairLanes,
     /// The claims that each quota key has refused since its work was last set aside everywhere.
     refusals: BTreeMap<LimitId, usize>,
@@ -90,12 +90,12 @@ pub(super) struct Board {
     /// The fair lanes of the workers whose last claim went to another node. A poll does not remember that itself.
     were_away: BTreeSet<LaneId>,
     /// Orders the claims that may compete for a quota.
-    line: Arc<Line>,
+    admission_queue: Arc<AdmissionQueue>,
     workers: BTreeMap<WorkerKey, Worker>,
     open_lanes: OpenLanes,
     /// The bytes that each worker may still prefetch. Once its backlog ends, a worker has no entry until it offers
     /// credits again.
-    prefetching: BTreeMap<WorkerKey, PollRoom>,
+    prefetching: BTreeMap<WorkerKey, PollBudget>,
     /// True if the store's format lets a worker take a timeout off its timer.
     pub(super) has_timeouts_on_call: bool,
     /// First worker of the next round. It rotates so that no worker is always first.
@@ -115,12 +115,12 @@ impl Default for Board {
     fn default() -> Self {
         Self {
             heads: Heads::default(),
-            away: None,
+            remote_work: None,
             fair: FairLanes::default(),
             refusals: BTreeMap::new(),
             fetched: 0,
             were_away: BTreeSet::new(),
-            line: Arc::default(),
+            admission_queue: Arc::default(),
             workers: BTreeMap::new(),
             open_lanes: OpenLanes::default(),
             prefetching: BTreeMap::new(),
@@ -138,7 +138,8 @@ impl Default for Board {
 impl Board {
     /// Returns true if there are both credits and heads.
     pub(super) fn is_open(&self) -> bool {
-        !self.open_lanes.is_empty() && (!self.heads.is_empty() || self.away.as_ref().is_some_and(Away::has_work))
+        !self.open_lanes.is_empty()
+            && (!self.heads.is_empty() || self.remote_work.as_ref().is_some_and(RemoteWork::has_work))
     }
 
     /// Returns true if the store has room for another claim.
@@ -148,10 +149,10 @@ impl Board {
 
     /// Wakes other nodes for work that no worker here has taken.
     pub(super) fn announce(&mut self) {
-        if let Some(away) = &self.away
+        if let Some(remote_work) = &self.remote_work
             && self.heads.announce()
         {
-            away.news.note();
+            remote_work.status_changed.note();
         }
     }
 
@@ -208,7 +209,7 @@ impl Board {
         spec: Box<WorkerSpec>,
         sink: mpsc::Sender<Vec<Assignment>>,
         credits: u32,
-        room: Option<PollRoom>,
+        room: Option<PollBudget>,
     ) {
         if self.is_stopped {
             // Dropping the sink tells the worker that this dispatcher has stopped.
@@ -265,7 +266,7 @@ impl Board {
         {
             let mut fetches = Vec::new();
             while let Some(worker) = self.workers.get(&key).filter(|worker| worker.credits > 0 && self.has_room()) {
-                if worker.sink.is_closed() || worker.room.as_ref().is_some_and(PollRoom::is_closed) {
+                if worker.sink.is_closed() || worker.room.as_ref().is_some_and(PollBudget::is_closed) {
                     self.close(key);
                     break;
                 }
@@ -276,7 +277,7 @@ impl Board {
                     Some(Choice::Home(turn, floor)) => {
                         matches.extend(self.claim(key, &turn, floor, claim_batch).into_iter().flatten());
                     }
-                    Some(Choice::Away(lane, most)) => self.fetch(key, &lane, most, &mut fetches),
+                    Some(Choice::Remote(lane, most)) => self.fetch(key, &lane, most, &mut fetches),
                     None => break,
                 }
                 self.turn = WorkerKey(key.0 + 1);
@@ -289,7 +290,7 @@ impl Board {
     }
 
     fn lanes_away(&self) -> impl Iterator<Item = &LaneId> {
-        self.away.iter().flat_map(Away::lanes)
+        self.remote_work.iter().flat_map(RemoteWork::lanes)
     }
 
     fn has_work(&self, lane: &LaneId) -> bool {
@@ -318,7 +319,7 @@ impl Board {
         let worker = self.workers.get(&key)?;
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
-        let Some((_, need)) = self.away.as_mut().and_then(|away| away.best(lanes, offered)) else {
+        let Some((_, need)) = self.remote_work.as_mut().and_then(|remote_work| remote_work.best(lanes, offered)) else {
             return Some(Choice::Home(self.heads.turn(lanes, offered)?, i64::MAX));
         };
         let best_remote_lane = need.lane_id.clone();
@@ -341,22 +342,22 @@ impl Board {
         // The remote work must wait if a local partition may have a higher priority that it has not read yet.
         if remote_band <= self.heads.read_until(&remote_lane, offered) {
             let Some((local_rank, _)) = self.heads.best(lanes, offered) else {
-                return Some(Choice::Away(remote_lane, worker.free_slots()));
+                return Some(Choice::Remote(remote_lane, worker.free_slots()));
             };
             if remote_band < band(local_rank) {
                 if self.heads.miss_turn(lanes, offered) {
-                    return Some(Choice::Away(remote_lane, worker.free_slots()));
+                    return Some(Choice::Remote(remote_lane, worker.free_slots()));
                 }
             } else if is_remote_overdue(local_rank) && !was_away {
-                return Some(Choice::Away(remote_lane, worker.free_slots().div_ceil(2)));
+                return Some(Choice::Remote(remote_lane, worker.free_slots().div_ceil(2)));
             }
         }
 
         // A local lane gets the turn. Within that lane, a higher priority at another node still goes first.
         let turn = self.heads.turn(lanes, offered)?;
         let lane = &turn.group.lane_id;
-        Some(match self.away.as_ref()?.rank(std::slice::from_ref(lane), offered, None) {
-            Some(rank) if band(rank) < band(turn.rank) => Choice::Away(lane.clone(), worker.free_slots()),
+        Some(match self.remote_work.as_ref()?.rank(std::slice::from_ref(lane), offered, None) {
+            Some(rank) if band(rank) < band(turn.rank) => Choice::Remote(lane.clone(), worker.free_slots()),
             _ => Choice::Home(turn, remote_band),
         })
     }
@@ -365,13 +366,13 @@ impl Board {
     ///
     /// Rounds do not compare with the ranks of other lanes. So each lane is judged alone, and the lanes take turns.
     fn lane_behind<'a>(&self, spec: &'a WorkerSpec, within: i64) -> Option<&'a LaneId> {
-        let away = self.away.as_ref()?;
+        let remote_work = self.remote_work.as_ref()?;
         let offered = &spec.capabilities;
         let is_behind = |lane: &&LaneId| {
             let lanes = std::slice::from_ref(*lane);
             let lead = if self.fair.contains(lane) { 1 } else { AHEAD_MS };
             let home = self.heads.best(lanes, offered).map_or(i64::MAX, |(rank, _)| rank);
-            away.rank(lanes, offered, None).is_some_and(|rank| band(rank) == within && rank < home - lead)
+            remote_work.rank(lanes, offered, None).is_some_and(|rank| band(rank) == within && rank < home - lead)
         };
 
         let behind: Vec<_> = spec.lanes.iter().filter(is_behind).collect();
@@ -379,7 +380,7 @@ impl Board {
     }
 
     /// Spends a worker's credits on a local head, without overtaking work of a higher priority.
-    fn claim(&mut self, key: WorkerKey, turn: &Turn, remote_band: i64, claim_batch: u32) -> Option<Vec<Match>> {
+    fn claim(&mut self, key: WorkerKey, turn: &NextQueue, remote_band: i64, claim_batch: u32) -> Option<Vec<Match>> {
         let prefetch_allows = self.prefetch_allows(self.workers.get(&key)?);
         let worker = self.workers.get_mut(&key)?;
         let spec = &worker.spec;
@@ -412,7 +413,7 @@ impl Board {
                 floor,
                 horizon,
                 allows: if is_prefetch { prefetch_allows } else { Demand::Slot },
-                place: portion.has_limit.then(|| Arc::new(self.line.enter(portion.rank))),
+                position: portion.has_limit.then(|| Arc::new(self.admission_queue.enter(portion.rank))),
                 round: self.round.clone(),
                 room: if is_prefetch { self.prefetching.get(&key) } else { worker.room.as_ref() }.cloned(),
                 ..spec.request(Some(turn.group.clone()), portion.count)
@@ -435,15 +436,17 @@ impl Board {
     ///
     /// The credits are added to an earlier claim for the same node, unless they could then overtake work at a quota.
     fn fetch(&mut self, key: WorkerKey, lane: &LaneId, most: u32, fetches: &mut Vec<Fetch>) {
-        let (Some(away), Some(worker)) = (&mut self.away, self.workers.get_mut(&key)) else { return };
-        let Some((node, need)) = away.best(std::slice::from_ref(lane), &worker.spec.capabilities) else { return };
+        let (Some(remote_work), Some(worker)) = (&mut self.remote_work, self.workers.get_mut(&key)) else { return };
+        let Some((node, need)) = remote_work.best(std::slice::from_ref(lane), &worker.spec.capabilities) else {
+            return;
+        };
         let credits = need.spend(most);
         self.were_away.extend(worker.spec.lanes.iter().filter(|lane| self.fair.contains(lane)).cloned());
 
         let can_merge = |fetch: &&mut Fetch| {
             // A claim does not wait for those of its own priority, so a lower one must not join it behind them.
-            let is_in_order = fetch.place.as_ref().map_or(!need.has_limit, |(place, rank)| {
-                place.is_last() && (band(*rank) == band(need.rank) || place.is_first())
+            let is_in_order = fetch.position.as_ref().map_or(!need.has_limit, |(position, rank)| {
+                position.is_last() && (band(*rank) == band(need.rank) || position.is_first())
             });
             fetch.node == node && fetch.credits + credits <= FETCH_MAX && is_in_order
         };
@@ -451,10 +454,10 @@ impl Board {
             fetch.credits += credits;
         } else {
             // Claims of the same priority do not wait for it.
-            let place = need.has_limit.then(|| (self.line.enter(last_of_band(need.rank)), need.rank));
+            let position = need.has_limit.then(|| (self.admission_queue.enter(last_of_band(need.rank)), need.rank));
             let spec = (*worker.spec).clone();
             let sink = worker.sink.clone();
-            fetches.push(Fetch { node, worker: key, spec, credits, floors: Floors::new(), place, sink });
+            fetches.push(Fetch { node, worker: key, spec, credits, floors: Floors::new(), position, sink });
         }
 
         worker.was_away = true;
@@ -466,7 +469,7 @@ impl Board {
     /// Sends claims to other nodes. Each gets a floor per lane: the best priority that is waiting at any other node.
     fn send(&mut self, fetches: Vec<Fetch>) {
         for mut fetch in fetches {
-            let Some(away) = &self.away else {
+            let Some(remote_work) = &self.remote_work else {
                 self.credit(fetch.worker, fetch.credits);
                 continue;
             };
@@ -474,12 +477,12 @@ impl Board {
             let offered = &fetch.spec.capabilities;
             for lane in fetch.spec.lanes.chunks(1) {
                 let home = self.heads.best(lane, offered).map(|(rank, _)| rank);
-                let best = home.into_iter().chain(away.rank(lane, offered, Some(fetch.node))).min();
+                let best = home.into_iter().chain(remote_work.rank(lane, offered, Some(fetch.node))).min();
                 fetch.floors.extend(best.map(|rank| (lane[0].clone(), band(rank))));
             }
 
-            if let Err(unsent) = away.fetches.send(fetch) {
-                self.away = None;
+            if let Err(unsent) = remote_work.fetches.send(fetch) {
+                self.remote_work = None;
                 self.credit(unsent.0.worker, unsent.0.credits);
             }
         }

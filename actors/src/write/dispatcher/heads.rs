@@ -44,10 +44,10 @@ struct Group {
 
 impl Group {
     /// Gives this group the turn, and resets its count of missed turns.
-    fn serve(&self, rank: i64, partition: Partition, most: usize) -> Turn {
+    fn serve(&self, rank: i64, partition: Partition, most: usize) -> NextQueue {
         self.is_new.set(false);
         self.passed.set(0);
-        Turn { group: self.shared.clone(), partition, rank, most }
+        NextQueue { group: self.shared.clone(), partition, rank, most }
     }
 
     fn put(&mut self, partition: Partition, head: Head) {
@@ -88,11 +88,11 @@ fn read_until<'a>(groups: impl Iterator<Item = &'a Group>) -> i64 {
 }
 
 /// The best head of a lane for one worker: its rank, partition and group.
-type Entrant<'a> = (i64, Partition, &'a Group);
+type Candidate<'a> = (i64, Partition, &'a Group);
 
 /// The head whose turn it is.
 #[derive(Debug)]
-pub struct Turn {
+pub struct NextQueue {
     pub group: Arc<ReadyGroup>,
     pub partition: Partition,
     pub rank: i64,
@@ -184,7 +184,7 @@ impl Heads {
     }
 
     /// Returns the best head of a lane that a worker can do, unless more urgent work may be unread.
-    fn entrant(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<Entrant<'_>> {
+    fn entrant(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<Candidate<'_>> {
         self.fitting(lane, offered)
             .filter_map(|state| state.ranked.first().map(|(rank, partition)| (*rank, *partition, state)))
             .min_by_key(|(rank, partition, _)| (*rank, *partition))
@@ -197,7 +197,7 @@ impl Heads {
     /// So does a less urgent lane, whose tasks would never reach the front of the worker's queue.
     pub(crate) fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet, allows: Demand) -> Option<i64> {
         let best = band(self.best(lanes, offered)?.0);
-        let may_wait = |(rank, partition, state): Entrant<'_>| {
+        let may_wait = |(rank, partition, state): Candidate<'_>| {
             let head = state.by_partition.get(&partition);
             let passes_unread = state.unread.first().is_some_and(|(unread, _)| *unread < rank);
             band(rank) == best
@@ -222,7 +222,7 @@ impl Heads {
     /// Gives one of a worker's lanes its turn.
     ///
     /// Lanes with the highest priority at their heads alternate. Another joins once it has missed [`URGENT_TURNS`].
-    pub fn turn(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<Turn> {
+    pub fn turn(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<NextQueue> {
         if let [lane] = lanes {
             return self
                 .entrant(lane, offered)
@@ -263,7 +263,7 @@ impl Heads {
     }
 
     /// Returns the best band that a worker could get from any other head than the turn's, or from unread work.
-    pub fn rival(&self, turn: &Turn, lanes: &[LaneId], offered: &CapabilitySet) -> i64 {
+    pub fn rival(&self, turn: &NextQueue, lanes: &[LaneId], offered: &CapabilitySet) -> i64 {
         let best = |state: &Group| {
             let is_own = Arc::ptr_eq(&state.shared, &turn.group);
             let other = state.ranked.iter().find(|(_, partition)| !is_own || *partition != turn.partition);
@@ -273,7 +273,7 @@ impl Heads {
     }
 
     /// Returns the head of a turn.
-    pub fn head(&self, turn: &Turn) -> Option<&Head> {
+    pub fn head(&self, turn: &NextQueue) -> Option<&Head> {
         self.group(&turn.group)?.by_partition.get(&turn.partition)
     }
 
@@ -295,7 +295,7 @@ impl Heads {
     }
 
     /// Subtracts up to `most` of the lowest ranks in a turn's group and band, and counts them by partition.
-    pub fn take_lowest(&mut self, turn: &Turn, offered: &CapabilitySet, most: u32) -> Vec<Portion> {
+    pub fn take_lowest(&mut self, turn: &NextQueue, offered: &CapabilitySet, most: u32) -> Vec<Portion> {
         let mut portions: Vec<Portion> = Vec::new();
         for _ in 0..most {
             let Some((rank, partition, state)) = self.entrant(&turn.group.lane_id, offered) else { break };

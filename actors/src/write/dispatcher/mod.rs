@@ -30,7 +30,6 @@
 //! are sent again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is
 //! cleared and the node's incarnation ends.
 
-mod away;
 mod board;
 mod claim;
 mod current;
@@ -38,16 +37,16 @@ mod head;
 mod heads;
 mod needs;
 mod open_lanes;
+mod remote_work;
 mod rounds;
 mod upcoming;
 
 use crate::shared::watched::Changes;
 use crate::write::gather::Gather;
 use crate::write::messages::{ClaimRequest, ClaimSink, FullKey, PartitionMsg};
-use crate::write::poll_room::PollRoom;
+use crate::write::poll_budget::PollBudget;
 use crate::write::router::Router;
 use crate::write::routes::Routes;
-pub(crate) use away::Fetch;
 use board::{Board, Match};
 pub use current::CurrentDispatcher;
 pub(crate) use head::Demand;
@@ -61,6 +60,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
 pub(crate) use needs::{Floors, Needs};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+pub(crate) use remote_work::Fetch;
 pub(crate) use rounds::Rounds;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -104,7 +104,7 @@ impl WorkerSpec {
             floor: i64::MAX,
             horizon: i64::MAX,
             allows: Demand::Slot,
-            place: None,
+            position: None,
             round: None,
             in_flight: None,
             room: None,
@@ -274,7 +274,7 @@ impl DispatcherHandle {
     /// Like [`Self::open`], with a prefetch and a limit on the response. A poll is removed when its `room` is closed.
     pub(crate) fn open_within(
         &self,
-        room: Option<PollRoom>,
+        room: Option<PollBudget>,
         spec: WorkerSpec,
         sink: mpsc::Sender<Vec<Assignment>>,
         credits: u32,
@@ -327,15 +327,24 @@ impl DispatcherHandle {
     pub(crate) fn best(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<(i64, Option<Partition>)> {
         let board = self.board();
         let lanes = std::slice::from_ref(lane);
-        let away = board.away.as_ref().and_then(|away| away.rank(lanes, offered, None)).map(|rank| (rank, None));
+        let remote_work = board
+            .remote_work
+            .as_ref()
+            .and_then(|remote_work| remote_work.rank(lanes, offered, None))
+            .map(|rank| (rank, None));
         let local = board.heads.best(lanes, offered).map(|(rank, partition)| (rank, Some(partition)));
-        local.into_iter().chain(away).min()
+        local.into_iter().chain(remote_work).min()
     }
 
     /// Lets a partition take and count the rounds of fair lanes.
     pub(crate) fn rounds(&self, partition: Partition, work: impl FnOnce(&mut Rounds<'_>)) {
         let board = &mut *self.board();
-        work(&mut Rounds { lanes: &mut board.fair, heads: &board.heads, away: board.away.as_ref(), partition });
+        work(&mut Rounds {
+            lanes: &mut board.fair,
+            heads: &board.heads,
+            remote_work: board.remote_work.as_ref(),
+            partition,
+        });
     }
 
     /// Stops counting the rounds of a partition that is reloading.
@@ -358,35 +367,35 @@ impl DispatcherHandle {
     }
 
     /// Makes the board part of a cluster. Returns the claims that are to go to other nodes.
-    pub(crate) fn join(&self, news: Changes) -> mpsc::UnboundedReceiver<Fetch> {
+    pub(crate) fn join(&self, status_changed: Changes) -> mpsc::UnboundedReceiver<Fetch> {
         let (fetches, receiver) = mpsc::unbounded_channel();
         let mut board = self.board();
-        let serial = board.away.as_ref().map_or(0, |away| away.serial);
-        board.away = Some(away::Away { needs: BTreeMap::new(), serial, fetches, news });
+        let serial = board.remote_work.as_ref().map_or(0, |remote_work| remote_work.serial);
+        board.remote_work = Some(remote_work::RemoteWork { needs: BTreeMap::new(), serial, fetches, status_changed });
         receiver
     }
 
     /// Returns the ready work of this node.
     pub(crate) fn needs(&self) -> Needs {
         let mut board = self.board();
-        let Some(away) = &mut board.away else { return Needs::default() };
-        away.serial += 1;
-        Needs { serial: away.serial, groups: board.heads.needs() }
+        let Some(remote_work) = &mut board.remote_work else { return Needs::default() };
+        remote_work.serial += 1;
+        Needs { serial: remote_work.serial, groups: board.heads.needs() }
     }
 
-    /// Records the ready work of another node. `is_far` is true if that node is in another zone.
-    pub(crate) fn set_needs(&self, node: NodeId, needs: Needs, is_far: bool) {
+    /// Records the ready work of another node. `is_other_zone` is true if that node is in another zone.
+    pub(crate) fn set_needs(&self, node: NodeId, needs: Needs, is_other_zone: bool) {
         self.change(|board| {
-            if let Some(away) = &mut board.away {
-                away.set(node, needs, is_far);
+            if let Some(remote_work) = &mut board.remote_work {
+                remote_work.set(node, needs, is_other_zone);
             }
         });
     }
 
     /// Stops sending claims to a node until it advertises work again.
     pub(crate) fn forget_needs(&self, node: NodeId) {
-        if let Some(away) = &mut self.board().away {
-            away.needs.remove(&node);
+        if let Some(remote_work) = &mut self.board().remote_work {
+            remote_work.needs.remove(&node);
         }
     }
 
@@ -397,7 +406,7 @@ impl DispatcherHandle {
         sink: mpsc::Sender<Vec<Assignment>>,
         credits: u32,
         floors: &Floors,
-        room: PollRoom,
+        room: PollBudget,
     ) {
         let Some(matching) = self.inner.matching.get() else { return };
         let mut board = self.board();

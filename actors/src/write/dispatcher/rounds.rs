@@ -6,8 +6,8 @@
 //!
 //! Only each execution's round is stored. A key stays in memory while it has waiting work that got its round here.
 
-use super::away::Away;
 use super::heads::Heads;
+use super::remote_work::RemoteWork;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -87,7 +87,7 @@ fn lowest(id: &QueueId, near: i64, search: impl FnOnce(&ReadyGroup, i64) -> Opti
 pub(crate) struct Rounds<'a> {
     pub(super) lanes: &'a mut FairLanes,
     pub(super) heads: &'a Heads,
-    pub(super) away: Option<&'a Away>,
+    pub(super) remote_work: Option<&'a RemoteWork>,
     pub(super) partition: Partition,
 }
 
@@ -128,7 +128,7 @@ impl Rounds<'_> {
         let from_lane = self.lanes.queues.range((id.0.clone(), id.1, CapabilitySet::EMPTY)..);
         let siblings = from_lane.take_while(|(other, _)| (&other.0, other.1) == (&id.0, id.1));
         let last_claimed = siblings.map(|(_, queue)| (queue.claim, queue.present)).max().map(|(_, present)| present);
-        lowest(id, now.0, |group, near| self.away?.lowest(group, near)).or(last_claimed).unwrap_or(now.0)
+        lowest(id, now.0, |group, near| self.remote_work?.lowest(group, near)).or(last_claimed).unwrap_or(now.0)
     }
 
     /// Reserves a position in the first round after the present one in which the key has room. Returns that round.

@@ -2,11 +2,11 @@
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
-use crate::write::line::{Place, Request, Rulings, Word};
+use crate::write::admission_queue::{AdmissionResults, QueuePosition, Release, Request};
 use crate::write::router::Router;
 use futures::future::join_all;
 use leasehold_contract::{EngineError, EngineResult};
-use leasehold_core::command::limits::{ApplyEffects, CheckBudget, Refusal, Ruling, TakeKeySlots, TakeSlots};
+use leasehold_core::command::limits::{AdmissionResult, ApplyEffects, CheckBudget, Refusal, TakeKeySlots, TakeSlots};
 use leasehold_core::format::Format;
 use leasehold_core::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use leasehold_core::record::limits::{Budget, Effect, LimitId};
@@ -17,20 +17,20 @@ use tokio::sync::oneshot;
 
 /// Returns an admission result for each execution, with one request to each limit.
 ///
-/// Budgets are checked first, because that check reserves nothing that would have to be released. With a `place` in the
-/// [line](crate::write::line), the quota requests wait for this node's more urgent claims.
-pub(crate) async fn rulings(
+/// Budgets are checked first, because that check reserves nothing that would have to be released. With a `position` in
+/// the [admission queue](crate::write::admission_queue), the quota requests wait for this node's more urgent claims.
+pub(crate) async fn admission_results(
     env: &Env,
     router: &Router,
     executions: &[Arc<Execution>],
-    place: Option<Arc<Place>>,
-) -> Rulings {
+    position: Option<Arc<QueuePosition>>,
+) -> AdmissionResults {
     let ids: BTreeSet<_> = executions.iter().flat_map(|execution| execution.budget_ids()).copied().collect();
     let check = |id| async move { (id, check_budget(env, router, id, executions).await) };
     let budgets = BTreeMap::from_iter(join_all(ids.into_iter().map(check)).await);
 
     // A result is `Err` if the check failed, `Ok(Err)` for a refusal, and `Ok(Ok)` with any ticket for an admission.
-    let mut rulings = Vec::new();
+    let mut admission_results = Vec::new();
     let mut quotas = BTreeMap::<QuotaPolicyId, Vec<_>>::new();
     for execution in executions {
         let refusal = execution.budget_ids().iter().find_map(|id| match &budgets[id] {
@@ -38,24 +38,25 @@ pub(crate) async fn rulings(
             Err(error) => Some(Err(error.clone())),
         });
         match (refusal.or_else(|| execution.quota_key().err().map(Err)), execution.quota_policy_id()) {
-            (Some(refusal), _) => rulings.push((execution.id, refusal.map(Err))),
+            (Some(refusal), _) => admission_results.push((execution.id, refusal.map(Err))),
             (None, Some(id)) => quotas.entry(id).or_default().push(execution.clone()),
-            (None, None) => rulings.push((execution.id, Ok(Ok(None)))),
+            (None, None) => admission_results.push((execution.id, Ok(Ok(None)))),
         }
     }
 
-    // Queue all quota requests before dropping the claim's own place, so that later claims cannot overtake them.
+    // Queue all quota requests before dropping the claim's own position, so that later claims cannot overtake them.
     let enter = |(id, executions): (QuotaPolicyId, Vec<_>)| {
-        let (port, word) = oneshot::channel();
-        let waiting =
-            place.as_ref().map(|place| (place.request(id, Request { executions: executions.clone(), port }), word));
+        let (port, release) = oneshot::channel();
+        let waiting = position
+            .as_ref()
+            .map(|position| (position.request(id, Request { executions: executions.clone(), port }), release));
         take_slots(env, router, id, executions, waiting)
     };
     let takes: Vec<_> = quotas.into_iter().map(enter).collect();
-    drop(place);
+    drop(position);
 
-    rulings.extend(join_all(takes).await.into_iter().flatten());
-    rulings
+    admission_results.extend(join_all(takes).await.into_iter().flatten());
+    admission_results
 }
 
 /// A budget that is spent or stopped.
@@ -93,7 +94,7 @@ async fn check_budget(
     Ok(Some(Closed { refusal, budget: loaded.records.iter().flatten().find_map(Record::named) }))
 }
 
-/// Waits in the line, then requests slots from a quota policy.
+/// Waits in the admission queue, then requests slots from a quota policy.
 ///
 /// When several requests are released together, one of them sends the whole batch and distributes the results.
 async fn take_slots(
@@ -101,14 +102,14 @@ async fn take_slots(
     router: &Router,
     id: QuotaPolicyId,
     own: Vec<Arc<Execution>>,
-    waiting: Option<(Place, oneshot::Receiver<Word>)>,
-) -> Rulings {
-    let (place, word) = waiting.unzip();
+    waiting: Option<(QueuePosition, oneshot::Receiver<Release>)>,
+) -> AdmissionResults {
+    let (position, release) = waiting.unzip();
     let mut others = Vec::new();
-    if let Some((place, word)) = place.as_ref().zip(word) {
-        match place.wait(&*env.clock, word).await {
-            Ok(Word::Send(along)) => others = along,
-            Ok(Word::Ruled(rulings)) => return rulings,
+    if let Some((position, release)) = position.as_ref().zip(release) {
+        match position.wait(&*env.clock, release).await {
+            Ok(Release::Send(along)) => others = along,
+            Ok(Release::Decided(admission_results)) => return admission_results,
             // The partition that was sending the batch has stopped.
             Err(_) => {
                 let unknown =
@@ -122,18 +123,18 @@ async fn take_slots(
     all.sort_by_key(|execution| execution.rank());
     let answers = BTreeMap::from_iter(send(env, router, id, &all).await);
 
-    let results_for = |executions: &[Arc<Execution>]| -> Rulings {
+    let results_for = |executions: &[Arc<Execution>]| -> AdmissionResults {
         executions.iter().filter_map(|execution| Some((execution.id, answers.get(&execution.id)?.clone()))).collect()
     };
     for Request { executions, port } in others {
         // If that claim was cancelled meanwhile, an audit frees its slots.
-        drop(port.send(Word::Ruled(results_for(&executions))));
+        drop(port.send(Release::Decided(results_for(&executions))));
     }
     results_for(&own)
 }
 
 /// Sends one command for all keys of a policy. Before store format 5, each key needs its own command.
-async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&Arc<Execution>]) -> Rulings {
+async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&Arc<Execution>]) -> AdmissionResults {
     let home = LimitId::Quota(policy).home(&env.options.partitions);
     let format = env.format.in_force();
     let mut takes = BTreeMap::new();
@@ -168,7 +169,7 @@ async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&
 }
 
 /// Pairs each execution with its result. If the command failed, they all get the error.
-fn assign(takes: &[TakeSlots], taken: EngineResult<Vec<Ruling>>) -> Rulings {
+fn assign(takes: &[TakeSlots], taken: EngineResult<Vec<AdmissionResult>>) -> AdmissionResults {
     let ids = takes.iter().flat_map(|take| &take.asks).map(|(id, _)| *id);
     match taken {
         Ok(taken) => ids.zip(taken.into_iter().map(Ok)).collect(),
@@ -177,7 +178,7 @@ fn assign(takes: &[TakeSlots], taken: EngineResult<Vec<Ruling>>) -> Rulings {
 }
 
 /// Requests an immediate audit of a slot that its claim did not use, so that it is freed early.
-pub(crate) async fn doubt(env: &Env, router: &Router, quota: QuotaPolicyId, execution_id: ExecutionId) {
+pub(crate) async fn request_audit(env: &Env, router: &Router, quota: QuotaPolicyId, execution_id: ExecutionId) {
     let home = LimitId::Quota(quota).home(&env.options.partitions);
     if let Err(error) = router.submit(ApplyEffects { home, effects: vec![Effect::Doubt(quota, execution_id)] }).await {
         tracing::debug!(%execution_id, %error, "an unused slot stays until its regular audit");

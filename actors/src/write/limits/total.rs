@@ -3,19 +3,19 @@
 //! Executions wait at their key, and keys wait in the total's queue. When the total has capacity, the first keys in
 //! that queue each wake some executions. This file also counts the keys' slots, to initialise or verify the total.
 
-use super::upkeep::Upkeep;
+use super::maintenance::LimitMaintenance;
 use futures::future::join_all;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::limits::{RecountTotal, TendLimit, TendTotal};
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::limits::{KeyRange, LimitId, Quota, Total, WaitingKey};
-use leasehold_core::record::{KeptKind, Named, RecordKey, band};
+use leasehold_core::record::{Named, RecordKey, RecordKind, band};
 use std::sync::Arc;
 
 /// The number of keys that one command counts.
 const PAGE: usize = 256;
 
-impl Upkeep<'_> {
+impl LimitMaintenance<'_> {
     /// Returns an empty command, in which a maintenance pass collects its results.
     const fn total_step(&self, id: QuotaPolicyId) -> TendTotal {
         TendTotal { home: self.home, id, places: Vec::new(), keys: Vec::new(), absent: 0, emptied: None, counted: None }
@@ -38,7 +38,7 @@ impl Upkeep<'_> {
     /// `absent` is the number of executions that were woken earlier but not claimed in time.
     async fn serve_keys(&self, policy: &Quota, max_wakes: u64, absent: u64) -> EngineResult<()> {
         let mut step = TendTotal { absent, ..self.total_step(policy.id) };
-        let queue = KeptKind::WaitingKey.under(policy.id.as_uuid());
+        let queue = RecordKind::WaitingKey.under(policy.id.as_uuid());
         let page = self.scan::<WaitingKey>(queue, None, max_wakes as usize).await?;
         step.emptied = page.is_empty().then_some(policy.head.version);
 
@@ -72,7 +72,7 @@ impl Upkeep<'_> {
         let limit = LimitId::Quota(KeyRange::of(last.policy_id).uuid().into());
         let Some(rank) = self.env.shares.earn(limit, last.rank, max_wakes as usize, now) else { return Ok(None) };
 
-        let range = KeptKind::WaitingKey.under(last.policy_id.as_uuid());
+        let range = RecordKind::WaitingKey.under(last.policy_id.as_uuid());
         let old = self.scan::<WaitingKey>(range, Some(WaitingKey { rank, ..*last }.key()), 1).await?.pop();
         Ok(old.map(|old| *old).filter(|old| self.env.shares.serve(limit, old.rank, now)))
     }
@@ -111,7 +111,7 @@ impl Upkeep<'_> {
     /// Reads a page of the quotas of a policy's keys. Also returns the cursor of the next page, if there may be one.
     async fn keys(&self, id: QuotaPolicyId, after: RecordKey) -> EngineResult<(Vec<Arc<Quota>>, Option<RecordKey>)> {
         let range = KeyRange::of(id);
-        let mut page = self.scan::<Quota>(KeptKind::Quota.into(), Some(after), PAGE).await?;
+        let mut page = self.scan::<Quota>(RecordKind::Quota.into(), Some(after), PAGE).await?;
         page.retain(|key| range.contains(key.id));
         let next = page.get(PAGE - 1).map(|last| last.key());
         Ok((page, next))
@@ -120,7 +120,7 @@ impl Upkeep<'_> {
     /// Adds the keys that are already in use to a new total. A key that changes meanwhile is counted by that change.
     pub async fn count_keys(&self, policy: &Quota) -> EngineResult<()> {
         let counting = Total::of(policy)?.counting;
-        let mut cursor = counting.map(|_| KeyRange::of(policy.id).start(KeptKind::Quota));
+        let mut cursor = counting.map(|_| KeyRange::of(policy.id).start(RecordKind::Quota));
         while let Some(after) = cursor {
             let (page, next) = self.keys(policy.id, after).await?;
             let mut step = self.total_step(policy.id);
@@ -142,7 +142,7 @@ impl Upkeep<'_> {
         let active = policy.total_part()?.active;
         let mut step = RecountTotal { home: self.home, id, version, waiting: 0, active, mends };
 
-        let mut cursor = Some(KeyRange::of(id).start(KeptKind::Quota));
+        let mut cursor = Some(KeyRange::of(id).start(RecordKind::Quota));
         while let Some(after) = cursor {
             let (page, next) = self.keys(id, after).await?;
             for key in page {

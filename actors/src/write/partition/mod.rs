@@ -29,10 +29,10 @@
 mod commit;
 mod leases;
 mod lifecycle;
-mod outlook;
 mod parked;
 mod reconcilers;
 mod scanners;
+mod snapshot;
 mod state;
 
 use crate::env::Env;
@@ -40,7 +40,9 @@ use crate::node::lease::NodeLease;
 use crate::shared::hub::EventHub;
 use crate::write::commit_queue::CommitterHandle;
 use crate::write::dispatcher::DispatcherHandle;
-pub use crate::write::messages::{ClaimRequest, ClaimSink, Outlook, PartitionHandle, PartitionMsg, Submit, Watcher};
+pub use crate::write::messages::{
+    ClaimRequest, ClaimSink, PartitionHandle, PartitionMsg, PartitionSnapshot, Submit, Watcher,
+};
 use leasehold_backend::Taken;
 use leasehold_core::ids::NodeId;
 pub use leases::claims::task;

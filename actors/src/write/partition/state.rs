@@ -11,7 +11,7 @@ use super::{ClaimRequest, ClaimSink, PartitionArgs, PartitionMsg};
 use crate::env::Env;
 use crate::node::lease::NodeLease;
 use crate::shared::logs;
-use crate::supervision::{Presence, Role, Tasks};
+use crate::supervision::{Role, RunningGuard, Tasks};
 use crate::write::dispatcher::DispatcherHandle;
 use crate::write::router::Router;
 use leasehold_core::decision::ChangeSet;
@@ -32,7 +32,7 @@ pub struct State {
     pub(super) myself: ActorRef<PartitionMsg>,
     pub(super) dispatcher: DispatcherHandle,
     _log: logs::Owned,
-    _presence: Presence,
+    _running_guard: RunningGuard,
 
     pub(super) phase: Phase,
     pub(super) reload_asked: bool,
@@ -51,13 +51,13 @@ impl State {
     /// The state of an actor that starts.
     pub(super) fn new(myself: ActorRef<PartitionMsg>, args: PartitionArgs) -> Self {
         let partition = args.taken.partition;
-        args.env.lives.insert(args.node);
+        args.env.incarnations.insert(args.node);
         let tasks = Tasks::of(myself.get_cell(), &args.env.tree, Some(partition));
 
         Self {
             reconcilers: Reconcilers::new(&args.env, &args.taken, &myself),
             _log: args.env.log.own(&args.taken, args.env.time.now()),
-            _presence: args.env.tree.enter(Role::Partition, 1),
+            _running_guard: args.env.tree.enter(Role::Partition, 1),
             commit: Commit::new(&args),
             scanners: Scanners::default(),
             leases: Leases::new(&args.env),
@@ -120,15 +120,15 @@ impl State {
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             PartitionMsg::Routed => self.open_wanted(),
             PartitionMsg::Give(port) => self.handover.port = Some(port),
-            PartitionMsg::Tenure(port) => self.issue_tenure(port),
+            PartitionMsg::OwnershipTerm(port) => self.issue_term(port),
             PartitionMsg::Reload => self.reload_asked = true,
             PartitionMsg::Census { page, edge, port } => {
                 self.commit.metrics.page(page, edge);
                 port.send(()).unwrap_or_default();
             }
             PartitionMsg::Stuck(port) => port.send(self.stuck()).unwrap_or_default(),
-            PartitionMsg::Outlook(port) => drop(port.send(self.outlook())),
-            PartitionMsg::Errand { news, .. } => self.admission_ended(*news),
+            PartitionMsg::Snapshot(port) => drop(port.send(self.snapshot())),
+            PartitionMsg::AdmissionReplied { reply, .. } => self.admission_ended(*reply),
             PartitionMsg::Reconciled { report, child } => self.job_ended(*report, child),
             PartitionMsg::SetAside(full) => self.set_aside(&full),
             PartitionMsg::Upcoming(group, bytes) => self.prepare_for_claims(&group, bytes),
@@ -162,7 +162,7 @@ impl State {
         loop {
             // Phase changes come first, because the steps below only act while the partition serves. The ownership term
             // must end before a handover or a reload lets another epoch begin.
-            self.review_tenure();
+            self.review_term();
             self.hand_over();
             self.reload_if_asked();
 

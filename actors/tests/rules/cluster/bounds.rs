@@ -1,11 +1,11 @@
-//! Callers reach the bounds of forwarding, and of the wishes.
+//! Callers reach the bounds of forwarding, and of the placement overrides.
 
 use super::{CONFIG, Cluster};
 use crate::fixture::{completion, settle, spawn};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
-use leasehold_actors::cluster::Wishes;
+use leasehold_actors::cluster::PlacementOverrides;
 use leasehold_contract::{Budgets, CompleteExecution, CreateExecution, EngineError, Executions, Reads};
 use leasehold_core::command::Operation;
 use leasehold_core::partition::PartitionFamily;
@@ -126,15 +126,16 @@ async fn a_change_of_the_wishes_outlasts_fifteen_rivals_and_names_the_sixteenth(
     for (rivals, is_stored) in [(15, true), (16, false)] {
         let store = Cluster::of(1).await.nodes[0].store_view();
         let tries = std::cell::Cell::new(0);
-        let raced = |wishes: &mut Wishes| {
+        let raced = |wishes: &mut PlacementOverrides| {
             let number = tries.replace(tries.get() + 1);
             if number < rivals {
-                let rival = Wishes::change(&store, |wishes| drop(wishes.pins.insert(number, "rival".to_owned())));
+                let rival =
+                    PlacementOverrides::change(&store, |wishes| drop(wishes.pins.insert(number, "rival".to_owned())));
                 rival.now_or_never().unwrap().unwrap();
             }
             wishes.pins.insert(99, "own".to_owned());
         };
-        match Wishes::change(&store, raced).await {
+        match PlacementOverrides::change(&store, raced).await {
             Ok(wishes) => assert!(is_stored && wishes.pins.len() == 16, "{wishes:?}"),
             Err(error) => assert!(!is_stored && error.to_string().contains("others keep changing"), "{error}"),
         }

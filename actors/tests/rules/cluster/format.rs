@@ -10,7 +10,7 @@ use leasehold_core::command::limits::Admitted;
 use leasehold_core::command::{Defer, Operation};
 use leasehold_core::format::Format;
 use leasehold_core::ids::NodeId;
-use leasehold_core::record::{AT_ONCE, KeptKind, Timer};
+use leasehold_core::record::{AT_ONCE, RecordKind, Timer};
 use leasehold_memory::{HeartbeatFault, MemoryStore};
 use uuid::Uuid;
 
@@ -54,8 +54,8 @@ async fn members_never_switch_and_follow_a_switch_with_their_next_heartbeat() {
             (formats(&cluster), cluster.nodes[0].store_view().format().await.unwrap()),
             (vec![format; 3], format)
         );
-        let lives = || cluster.nodes.iter().map(|node| node.engine.identity()).collect::<Vec<_>>();
-        let before = (lives(), cluster.served());
+        let incarnations = || cluster.nodes.iter().map(|node| node.engine.identity()).collect::<Vec<_>>();
+        let before = (incarnations(), cluster.served());
         cluster.create(0, 1).await;
         let task = cluster.nodes[1].claim().await;
 
@@ -64,7 +64,7 @@ async fn members_never_switch_and_follow_a_switch_with_their_next_heartbeat() {
         cluster.pass(LEASE_MS / 3).await;
         assert_eq!(formats(&cluster), [7; 3]);
         cluster.complete(2, &task).await.unwrap();
-        assert_eq!((lives(), cluster.served()), before);
+        assert_eq!((incarnations(), cluster.served()), before);
     }
 }
 
@@ -119,7 +119,7 @@ async fn timers_and_commands_in_intents_wait_for_the_switch() {
     // The other node would take it, but an older program would not, so it is not sent.
     cluster.engine(1).env().format.raise(7);
     assert_eq!(engine.router().submit(Defer::new(there.home())).await.unwrap_err().code(), "unavailable");
-    assert_eq!(node.count_of(here.home(), KeptKind::Timer), 0);
+    assert_eq!(node.count_of(here.home(), RecordKind::Timer), 0);
 
     switch(&cluster).await;
     cluster.pass(LEASE_MS / 3).await;
@@ -138,9 +138,9 @@ async fn an_intent_waits_for_a_member_that_has_not_seen_the_switch() {
     node.engine.router().submit(Defer::new(here).send(label(there, "a"))).await.unwrap();
     settle().await;
     assert_eq!(formats(&cluster), [7, 3]);
-    assert_eq!((node.label_of(there).await, node.count_of(here, KeptKind::Intent)), (None, 1));
+    assert_eq!((node.label_of(there).await, node.count_of(here, RecordKind::Intent)), (None, 1));
     cluster.pass(LEASE_MS / 3 + 1000).await;
-    assert_eq!((node.label_of(there).await, node.count_of(here, KeptKind::Intent)), (Some("a".into()), 0));
+    assert_eq!((node.label_of(there).await, node.count_of(here, RecordKind::Intent)), (Some("a".into()), 0));
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use super::{ALL, CONFIG, Cluster, LEASE_MS, SETTLE_MS};
 
-use leasehold_actors::cluster::{Card, ClusterOptions, Hold, Wishes};
+use leasehold_actors::cluster::{ClusterOptions, Hold, NodeInfo, PlacementOverrides};
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::Membership;
 use leasehold_contract::Executions;
@@ -92,15 +92,15 @@ async fn a_node_with_a_wrong_secret_or_address_gets_nothing_and_the_others_share
 async fn a_hold_stops_balancing_but_not_a_pin_or_a_drain() {
     let mut cluster = Cluster::of(1).await;
     let store = cluster.nodes[0].store_view();
-    Wishes::change(&store, |wishes| wishes.hold = Some(Hold::default())).await.unwrap();
+    PlacementOverrides::change(&store, |wishes| wishes.hold = Some(Hold::default())).await.unwrap();
     cluster.join(|_| {}).await;
     cluster.pass(2 * SETTLE_MS).await;
     assert_eq!(cluster.served(), [ALL, 0]);
-    Wishes::change(&store, |wishes| drop(wishes.pins.insert(4, "1".to_owned()))).await.unwrap();
+    PlacementOverrides::change(&store, |wishes| drop(wishes.pins.insert(4, "1".to_owned()))).await.unwrap();
     cluster.pass(2200).await;
     assert_eq!(flows(&cluster, 1), [Partition::flow(4)]);
     let first = cluster.report(0).node.unwrap();
-    Wishes::change(&store, |wishes| wishes.drained = [first].into()).await.unwrap();
+    PlacementOverrides::change(&store, |wishes| wishes.drained = [first].into()).await.unwrap();
     cluster.pass(2200).await;
     assert_eq!(cluster.served(), [0, ALL]);
     assert!(cluster.report(0).is_ready, "a drained node still answers");
@@ -110,7 +110,7 @@ async fn a_hold_stops_balancing_but_not_a_pin_or_a_drain() {
 async fn after_an_outage_of_the_store_each_process_takes_what_it_had() {
     let cluster = Cluster::of(3).await;
     let owned = || [0, 1, 2].map(|node| flows(&cluster, node));
-    let (before, life) = (owned(), cluster.report(0).node);
+    let (before, incarnation) = (owned(), cluster.report(0).node);
     cluster.nodes.iter().for_each(|node| node.backend.freeze());
     cluster.pass(2 * LEASE_MS).await;
     for node in &cluster.nodes {
@@ -118,7 +118,7 @@ async fn after_an_outage_of_the_store_each_process_takes_what_it_had() {
         cluster.pass(100).await;
     }
     cluster.pass(1000).await;
-    assert_ne!(cluster.report(0).node, life);
+    assert_ne!(cluster.report(0).node, incarnation);
     assert_eq!(owned(), before);
 }
 
@@ -153,7 +153,7 @@ async fn a_node_that_cannot_read_what_another_writes_gives_its_partitions_up() {
         .into_iter()
         .find(|one| Some(one.row.node) == cluster.report(1).node)
         .unwrap();
-    let mut card = Card::decode(&newer.card.unwrap()).unwrap();
+    let mut card = NodeInfo::decode(&newer.card.unwrap()).unwrap();
     (card.record, card.writes) = (card.record + 1, card.record + 1);
     store.publish_card(newer.row.node, &serde_json::to_vec(&card).unwrap()).await.unwrap();
     cluster.pass(2200).await;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::{pending, ready};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
-use leasehold_actors::cluster::{Card, shared_secret};
+use leasehold_actors::cluster::{NodeInfo, shared_secret};
 use leasehold_actors::keyed::{ActorAddress, ActorMessage, Actors, KeyedActor};
 use leasehold_backend::{Clock, Lifecycle, Membership, Ownership};
 use leasehold_contract::{EngineError, EngineResult, Executions, PollTasks, Reads, Work};
@@ -14,7 +14,7 @@ use leasehold_core::command::Operation;
 use leasehold_core::ids::{ExecutionId, NodeId};
 use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::wire::{self, Commands, Outcome};
-use leasehold_link::{Answer, Endpoint, Handler, Lane, Link};
+use leasehold_link::{Answer, Channel, Endpoint, Handler, Link};
 use leasehold_memory::CommitFault;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -54,7 +54,7 @@ impl Peer {
     async fn join(cluster: &Cluster, groups: Value) -> Self {
         let (store, node) = (cluster.nodes[0].store_view(), NodeId::from_uuid(cluster.entropy.uuid()));
         let roster = store.roster().await.unwrap();
-        let mut card = Card::decode(roster.members[0].card.as_ref().unwrap()).unwrap();
+        let mut card = NodeInfo::decode(roster.members[0].card.as_ref().unwrap()).unwrap();
         ADDRESS.clone_into(&mut card.address);
         card.awaits_actors = false;
         store.register_node(node, LEASE_MS).await.unwrap();
@@ -143,7 +143,7 @@ async fn a_command_that_arrives_a_second_after_its_deadline_is_not_decided() {
         let id = cluster.id_at(0);
         let command = cluster.nodes[0].create_args(id).into_command();
         let body = Commands::encode(cluster.engine(0).router().partition_time().minus(late_ms), &[&command]).unwrap();
-        let outcomes = Outcome::decode_all(&peer.link.call(Lane::Data, "commands", body).await.unwrap()).unwrap();
+        let outcomes = Outcome::decode_all(&peer.link.call(Channel::Data, "commands", body).await.unwrap()).unwrap();
         match &outcomes[..] {
             [Outcome::Failed(error)] => assert!(!is_decided && error.code() == "partition_unavailable", "{error}"),
             other => assert!(is_decided && matches!(other, [Outcome::Decided(_)]), "{other:?}"),
@@ -185,7 +185,7 @@ async fn the_part_of_an_offer_that_a_receiver_has_no_room_for_counts_as_refused(
     // Node 0 awaits fifteen partitions, so it has room for one more.
     let partitions: Vec<_> = cluster.partitions.flows().filter(|at| cluster.serves(0, *at)).take(15).collect();
     let body = wire::encode(&json!({"partitions": partitions, "is_needed": true})).unwrap();
-    assert_eq!(peer.link.call(Lane::Control, "offer", body).await.unwrap(), answer(&partitions));
+    assert_eq!(peer.link.call(Channel::Control, "offer", body).await.unwrap(), answer(&partitions));
     let (engine, owned) = (cluster.engine(1), cluster.served()[1]);
     let _left = spawn(async move { engine.leave_cluster(Duration::from_secs(20)).await });
     settle().await;
@@ -220,7 +220,7 @@ async fn a_stale_consent_leaves_the_move_of_its_partition_alone() {
     cluster.pass(500).await;
     assert_eq!(cluster.report(0).moving_out, 1);
     let stale = wire::encode(&json!({"given": [{"partition": id.home(), "epoch": 0}]})).unwrap();
-    assert_eq!(peer.link.call(Lane::Control, "go", stale).await.unwrap(), answer(json!([])));
+    assert_eq!(peer.link.call(Channel::Control, "go", stale).await.unwrap(), answer(json!([])));
     assert_eq!(cluster.report(0).moving_out, 1);
     cluster.time(staged).await.0.unwrap().unwrap();
 }
@@ -234,7 +234,7 @@ async fn a_node_awaits_at_most_sixteen_partitions_for_a_second() {
     let offer = async |indexes: std::ops::Range<u16>| {
         let partitions: Vec<_> = indexes.map(Partition::flow).collect();
         let body = wire::encode(&json!({"partitions": partitions, "is_needed": true})).unwrap();
-        let answer = peer.link.call(Lane::Control, "offer", body).await.unwrap();
+        let answer = peer.link.call(Channel::Control, "offer", body).await.unwrap();
         wire::decode_answer::<EngineResult<Vec<Partition>>>(&answer).unwrap().unwrap().len()
     };
     assert_eq!([offer(0..8).await, offer(8..17).await, offer(17..20).await], [8, 8, 0]);
@@ -252,14 +252,14 @@ async fn a_receiver_keeps_no_room_for_a_move_that_its_giver_has_given_up() {
         cluster.nodes[0].plan.next_commit(CommitFault::DelayBefore(2000));
         cluster.time(cluster.create(0, 0)).await;
         let body = wire::encode(&json!({"partitions": [partition], "is_needed": true})).unwrap();
-        assert_eq!(peer.link.call(Lane::Control, "offer", body).await.unwrap(), answer(vec![partition]));
+        assert_eq!(peer.link.call(Channel::Control, "offer", body).await.unwrap(), answer(vec![partition]));
         if gives_up {
             let store = cluster.nodes[0].store_view();
             let mut owners = store.owners().await.unwrap();
             owners.retain(|owner| owner.partition == partition);
             assert_eq!(store.take_given(peer.node, 1, &owners, 0).await.unwrap().len(), 1);
         }
-        // A new member makes the steward read the owners.
+        // A new member makes the rebalancer read the owners.
         cluster.join(|member| member.weight = 0.0).await;
         cluster.pass(LEASE_MS / 2).await;
         assert_eq!(cluster.report(0).moving_in, usize::from(!gives_up));
@@ -290,7 +290,7 @@ async fn a_relay_sends_at_most_256_entries_in_one_message() {
     }
     let cluster = Cluster::of(1).await;
     let peer = Peer::join(&cluster, json!([])).await;
-    let mut log = peer.link.open(Lane::Data, "log", wire::encode(&json!({})).unwrap()).await.unwrap();
+    let mut log = peer.link.open(Channel::Data, "log", wire::encode(&json!({})).unwrap()).await.unwrap();
     let mut next = async || {
         let message = log.next().await.unwrap().unwrap();
         wire::decode_answer::<EngineResult<Logged>>(&message).unwrap().unwrap().entries.len()

@@ -4,7 +4,7 @@ use super::{ALL, CONFIG, Cluster, LEASE_MS, SETTLE_MS};
 use crate::deferred::label;
 use crate::fixture::settle;
 use crate::supervision::{Callers, alive_tasks};
-use leasehold_actors::cluster::Wishes;
+use leasehold_actors::cluster::PlacementOverrides;
 use leasehold_core::command::Defer;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
@@ -14,7 +14,9 @@ use std::collections::BTreeSet;
 impl Cluster {
     async fn wish_drained(&self, node: usize) {
         let drained: BTreeSet<_> = self.report(node).node.into_iter().collect();
-        Wishes::change(&self.nodes[0].store_view(), |wishes| wishes.drained.clone_from(&drained)).await.unwrap();
+        PlacementOverrides::change(&self.nodes[0].store_view(), |wishes| wishes.drained.clone_from(&drained))
+            .await
+            .unwrap();
     }
 }
 
@@ -64,7 +66,7 @@ async fn whichever_call_of_a_receiver_panics_the_cluster_serves_again() {
         let labelled = Callers::of(&cluster.nodes[0]).submit().await;
         let plan = cluster.nodes[1].plan.clone();
         plan.panic_after(calls);
-        // A new member makes the steward read the store.
+        // A new member makes the rebalancer read the store.
         cluster.join(|member| member.weight = 0.0).await;
         cluster.wish_drained(0).await;
         cluster.nodes[0].pass(SETTLE_MS / 1000).await;

@@ -158,9 +158,9 @@ async fn a_partition_that_loses_its_index_in_a_failover_is_scanned_and_built_aga
     assert!(uses_index(&node).await);
 
     fail_over();
-    let life = node.engine.identity();
+    let incarnation = node.engine.identity();
     node.plan.next_heartbeat(HeartbeatFault::Lost);
-    while node.engine.identity() == life {
+    while node.engine.identity() == incarnation {
         node.pass(1).await;
     }
     assert_agreement(&node).await;

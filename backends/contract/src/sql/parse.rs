@@ -3,7 +3,7 @@
 //! Those that decode a record are generic, so that the large decoders are compiled with the stores and not here.
 
 use super::column::{Cells, Column};
-use crate::upgrade::Turn;
+use crate::upgrade::UpgradeBatch;
 use crate::{
     DueEntry, Ended, ExpiredLease, InboxEntry, KeyPage, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, kept_name,
     kept_record, key_cursor, log,
@@ -11,7 +11,7 @@ use crate::{
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, KeptKind, Lane, Record, RecordKey};
+use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, Lane, Record, RecordKey, RecordKind};
 use leasehold_core::state::LaneState;
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
@@ -176,18 +176,18 @@ fn stored_lane(row: &dyn Cells, layout: &Layout, partition: Partition, lane: &La
 }
 
 /// Reads a page of the names and bytes of kept records, which are in the order of their names.
-pub fn kept_rows(rows: &[impl Cells], partition: Partition, limit: i64) -> StoreResult<Turn> {
-    let mut turn = Turn::default();
+pub fn kept_rows(rows: &[impl Cells], partition: Partition, limit: i64) -> StoreResult<UpgradeBatch> {
+    let mut batch = UpgradeBatch::default();
     for row in rows {
         let column = Column::of(row, "kept", &partition);
-        turn.rows.push((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()));
+        batch.rows.push((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()));
     }
-    turn.next = turn.rows.last().filter(|_| rows.len() as i64 == limit).map(|(name, _)| name.clone());
-    Ok(turn)
+    batch.next = batch.rows.last().filter(|_| rows.len() as i64 == limit).map(|(name, _)| name.clone());
+    Ok(batch)
 }
 
 /// Parses a kept record from its name, its bytes and its partition.
-pub fn kept_with_partition(row: &dyn Cells, kind: KeptKind) -> StoreResult<Record> {
+pub fn kept_with_partition(row: &dyn Cells, kind: RecordKind) -> StoreResult<Record> {
     let partition = Column::of(row, "kept", &"?").partition(2, "partition")?;
     let column = Column::of(row, "kept", &partition);
     kept_record(partition, kind, column.bytes(0, "name")?, column.bytes(1, "record")?)

@@ -40,16 +40,19 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// The name and the bytes of a stored record.
 pub type Row = (Vec<u8>, Vec<u8>);
 
+/// The released name of [`UpgradeBatch`].
+pub type Turn = UpgradeBatch;
+
 /// One batch of records to convert.
 #[derive(Default)]
-pub struct Turn {
+pub struct UpgradeBatch {
     /// The records. There may be none although more follow.
     pub rows: Vec<Row>,
     /// The cursor of the next batch; `None` after the last.
     pub next: Option<Vec<u8>>,
 }
 
-impl Turn {
+impl UpgradeBatch {
     /// Wraps a page that is in the order of names.
     pub fn ordered(rows: Vec<Row>) -> Self {
         Self { next: rows.get(TURN_RECORDS - 1).map(|(name, _)| name.clone()), rows }
@@ -93,7 +96,7 @@ pub trait Upgrade: Backend {
         partition: Partition,
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
-    ) -> StoreResult<Turn>;
+    ) -> StoreResult<UpgradeBatch>;
 
     /// Applies the moves atomically. A late retry must not overwrite what a node has written since.
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()>;
@@ -144,20 +147,20 @@ pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Cloc
         for kinds in format_1::PASSES {
             let mut cursor = None;
             loop {
-                let turn = store.old_records(partition, kinds.clone(), cursor.as_deref()).await?;
-                let moves = format_1::convert(store, partition, &turn.rows).await?;
+                let batch = store.old_records(partition, kinds.clone(), cursor.as_deref()).await?;
+                let moves = format_1::convert(store, partition, &batch.rows).await?;
                 if !moves.is_empty() {
                     store.apply_moves(partition, &moves).await?;
-                    tracing::debug!(%partition, records = turn.rows.len(), "a turn of the upgrade is stored");
+                    tracing::debug!(%partition, records = batch.rows.len(), "a turn of the upgrade is stored");
                 }
 
-                records += turn.rows.len();
+                records += batch.rows.len();
                 if clock.monotonic() >= reported_at + REPORT_EVERY {
                     tracing::info!(partitions = done, of = partitions.len(), records, "converted so far");
                     reported_at = clock.monotonic();
                 }
 
-                cursor = turn.next;
+                cursor = batch.next;
                 if cursor.is_none() {
                     break;
                 }

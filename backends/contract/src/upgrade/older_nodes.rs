@@ -1,6 +1,6 @@
 //! Waits for nodes of older versions to stop, because they block an upgrade of the store.
 
-use crate::{Backend, Clock, NodeRow, Silence, StoreResult};
+use crate::{Backend, Clock, NodeRow, StoreResult, StretchedLeases};
 use leasehold_core::ids::NodeId;
 use std::time::Duration;
 
@@ -17,14 +17,14 @@ pub(super) struct OlderNodes {
     pub gone: Vec<NodeRow>,
     /// The live nodes for which a warning has been logged.
     named: Vec<NodeId>,
-    silence: Silence,
+    stretched_leases: StretchedLeases,
 }
 
 impl OlderNodes {
     /// Records which nodes are gone, and sleeps for one interval if any is still alive.
     pub async fn wait(&mut self, nodes: Vec<NodeRow>, store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
         let now = store.now().await?;
-        let silent = self.silence.dead(&nodes, now, clock.monotonic(), OLDER_LEASE);
+        let silent = self.stretched_leases.dead(&nodes, now, clock.monotonic(), OLDER_LEASE);
         let is_gone = |row: &NodeRow| store.exclusive() || row.expires_at <= now || silent.contains(&row.node);
         let living: Vec<NodeRow>;
         (self.gone, living) = nodes.into_iter().partition(is_gone);

@@ -3,14 +3,14 @@
 use leasehold_backend::prelude::*;
 use leasehold_backend::{ManualClock, NodeRow};
 use leasehold_backend_suite::membership::assert_one_trip_per_heartbeat;
-use leasehold_backend_suite::{Engine, Older, Place};
+use leasehold_backend_suite::{Engine, Older, TestStore};
 use leasehold_memory::{CommitFault, MemoryBackend, MemoryStore};
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
 struct Shared(MemoryStore);
 
-impl Place for Shared {
+impl TestStore for Shared {
     type Store = MemoryBackend;
 
     fn fresh() -> Self {

@@ -82,8 +82,8 @@ impl JointReads for PostgresBackend {
         empty.kept = vec![Vec::new(); names.len()];
         let mut heads = vec![empty; partitions.len()];
         for row in &rows {
-            let place = index_in(partitions.len(), row, 2)?;
-            let (partition, head) = (partitions[place], &mut heads[place]);
+            let position = index_in(partitions.len(), row, 2)?;
+            let (partition, head) = (partitions[position], &mut heads[position]);
             let column = Column::of(row, "executions", &partition);
             match column.int(3, "list")? {
                 ACTIVE => head.active.push(parse::execution(row, partition)?),
@@ -121,8 +121,8 @@ impl JointReads for PostgresBackend {
             .await?;
         let mut queues = vec![Vec::new(); partitions.len()];
         for row in &rows {
-            let place = index_in(partitions.len(), row, 2)?;
-            queues[place].push(parse::execution(row, partitions[place])?);
+            let position = index_in(partitions.len(), row, 2)?;
+            queues[position].push(parse::execution(row, partitions[position])?);
         }
         Ok(queues)
     }

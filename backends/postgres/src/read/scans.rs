@@ -8,7 +8,7 @@ use leasehold_backend::{
     DueEntry, JointReads, KeyPage, Scans, StoreResult, kept_bounds, kept_record, split_key_cursor,
 };
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ impl Scans for PostgresBackend {
     async fn scan_kept_many(
         &self,
         partitions: &[Partition],
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
@@ -128,7 +128,7 @@ impl Scans for PostgresBackend {
     async fn scan_kept(
         &self,
         partition: Partition,
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {

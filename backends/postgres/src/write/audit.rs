@@ -9,7 +9,7 @@ use crate::binds::Binds;
 use crate::lookup::row_of;
 use crate::row::Row;
 use leasehold_backend::sql::{Column, parse};
-use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_backend::{AUDIT_PAGE, AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
@@ -33,7 +33,7 @@ const OWNED: &str = concat!(
 
 #[async_impl]
 impl Audits for PostgresBackend {
-    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+    async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
         let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };
         let (columns, order, place) = match from.pass {
             0 | 1 => ("id, record".to_owned(), "partition, id", "$1, $2"),

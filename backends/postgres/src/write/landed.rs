@@ -40,7 +40,7 @@ pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Ba
     };
     let (steps, parts) = by_part(row, batch, seq)?;
     if parts.contains(&true) {
-        store.standings().note_applied(committer, batch);
+        store.ownership_cache().note_applied(committer, batch);
     } else if steps == 1 {
         let template = |has_heads| if has_heads { TAKE_BACK } else { TAKE_BACK_NODE }.to_owned();
         let binds = || {

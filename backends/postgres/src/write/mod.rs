@@ -8,7 +8,7 @@
 //! # Authority
 //!
 //! A takeover changes the partition and the `fence` in the previous owner's heads in one transaction. A node
-//! can therefore cache its ownership while its fence is unchanged (`standing`). A commit advances its
+//! can therefore cache its ownership while its fence is unchanged (`ownership_cache`). A commit advances its
 //! head only under the cached fence. The server checks the newest version of that row, waiting for its lock if
 //! necessary. An earlier takeover thus fails the statement, and a later one waits for the commit.
 //!
@@ -29,20 +29,20 @@ mod form;
 mod head;
 mod landed;
 mod lost;
+mod ownership_cache;
 mod packs;
 mod rows;
 mod sections;
 mod shapes;
-mod standing;
 mod statement;
 pub(crate) mod unpack;
 mod values;
 
 pub(crate) use head::COMMITTERS;
+pub(crate) use ownership_cache::OwnershipCache;
 pub(crate) use packs::Packs;
 pub(crate) use rows::number;
 pub(crate) use shapes::Shapes;
-pub(crate) use standing::Standings;
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -103,17 +103,17 @@ impl Commits for PostgresBackend {
         }
         let mut rows = Rows::of(batch)?;
         let mut refused = BTreeSet::new();
-        let mut standing = self.standings().of(self, committer, batch).await?;
+        let mut ownership = self.ownership_cache().of(self, committer, batch).await?;
         let mut planned = Vec::new();
         // A node that still commits through its own row has no packs.
-        if standing.as_ref().is_some_and(|stands| stands.has_heads) {
+        if ownership.as_ref().is_some_and(|stands| stands.has_heads) {
             planned = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
         }
         let causes: Vec<_> = prerequisites.iter().map(|needed| needed.commit).collect();
         let mut alone = None;
         for _ in 0..TRIES_MAX {
-            let Some(stands) = standing.clone() else {
-                self.place().lost_by(batch.node);
+            let Some(stands) = ownership.clone() else {
+                self.restart_detector().lost_by(batch.node);
                 return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
             };
             let lost = stands.lost(batch);
@@ -121,14 +121,14 @@ impl Commits for PostgresBackend {
                 rows.drop_partitions(&lost);
                 refused.extend(lost);
             }
-            let reached = stands.has_heads.then(|| self.standings().reached(batch.node));
+            let reached = stands.has_heads.then(|| self.ownership_cache().reached(batch.node));
             let advance =
                 Advance { committer, batch, refused: &refused, fence: stands.fence, reached, causes: &causes };
             let Err(error) = send(self, &advance, &rows).await else {
                 if refused.len() < batch.parts.len() {
-                    self.standings().note_applied(committer, batch);
+                    self.ownership_cache().note_applied(committer, batch);
                 }
-                planned.retain(|(tenure, _)| !refused.contains(&tenure.partition));
+                planned.retain(|(term, _)| !refused.contains(&term.partition));
                 if self.packs.note(planned) {
                     unpack::start(self);
                 }
@@ -146,8 +146,8 @@ impl Commits for PostgresBackend {
                 return Err(error);
             }
             // What the store holds is no fault of a batch that came too late.
-            standing = self.standings().anew(self, committer, batch).await?;
-            if standing.as_ref().is_some_and(|now| now.fence == stands.fence) {
+            ownership = self.ownership_cache().anew(self, committer, batch).await?;
+            if ownership.as_ref().is_some_and(|now| now.fence == stands.fence) {
                 let is_lost = !causes.is_empty() && lost::find_lost(self, &causes).await?.contains(&true);
                 return Err(if is_lost { Prerequisite::lost() } else { error });
             }

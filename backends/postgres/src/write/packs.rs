@@ -38,7 +38,7 @@ const ENTRY_BYTES: usize = 38;
 
 /// One ownership of a partition. A late answer of an earlier one thus replaces nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Tenure {
+pub(super) struct OwnershipTerm {
     pub(super) node: NodeId,
     pub(super) partition: Partition,
     epoch: u64,
@@ -65,13 +65,13 @@ pub(crate) struct Packs(Mutex<Known>);
 
 #[derive(Default)]
 pub(super) struct Known {
-    pub(super) packs: HashMap<Tenure, Arc<Pack>>,
+    pub(super) packs: HashMap<OwnershipTerm, Arc<Pack>>,
     /// True while a task waits to unpack them.
     pub(super) is_watched: bool,
 }
 
 /// The packs that a batch changes, as they are once it is applied.
-pub(super) type Planned = Vec<(Tenure, Pack)>;
+pub(super) type Planned = Vec<(OwnershipTerm, Pack)>;
 
 fn bytes(row: &EncodedExecution) -> usize {
     ENTRY_BYTES + row.record.len() + row.entries.held_by.as_ref().map_or(0, |worker| worker.as_str().len())
@@ -96,10 +96,10 @@ impl Packs {
         let (mut all_inserted, mut all_deleted) = (&rows.hot.inserted[..], &rows.hot.deleted[..]);
         let (mut all_removed, mut all_ended) = (&rows.done.deleted[..], &rows.done.updated[..]);
         for Expected { partition, epoch, .. } in batch.parts.iter().map(|part| part.expected) {
-            let tenure = Tenure { node: batch.node, partition, epoch };
+            let term = OwnershipTerm { node: batch.node, partition, epoch };
             let mut updated: Vec<_> = std::iter::from_fn(|| all_updated.next_if(|row| row.0 == partition)).collect();
             let (inserted, deleted) = (front(&mut all_inserted, partition), front(&mut all_deleted, partition));
-            let mut pack = self.known().packs.get(&tenure).map(|pack| Pack::clone(pack)).unwrap_or_default();
+            let mut pack = self.known().packs.get(&term).map(|pack| Pack::clone(pack)).unwrap_or_default();
             let were_running = pack.running.len();
             let written: HashSet<_> = updated.iter().chain(inserted).map(|(_, row)| row.execution.id.uuid()).collect();
             // Retention and an erasure must leave no copy of a record behind.
@@ -123,7 +123,7 @@ impl Packs {
             }
             rows.hot.updated.append(&mut updated);
             if is_new || is_outdated || pack.running.len() < were_running {
-                planned.push((tenure, pack));
+                planned.push((term, pack));
             }
         }
         planned
@@ -133,11 +133,11 @@ impl Packs {
     pub(super) fn note(&self, planned: Planned) -> bool {
         let has_claims = planned.iter().any(|(_, pack)| pack.since().is_some());
         let mut known = self.known();
-        for (tenure, pack) in planned {
+        for (term, pack) in planned {
             if pack.listed.is_empty() {
-                known.packs.remove(&tenure);
-            } else if known.packs.insert(tenure, Arc::new(pack)).is_none() {
-                known.packs.retain(|other, _| other.partition != tenure.partition || other.epoch >= tenure.epoch);
+                known.packs.remove(&term);
+            } else if known.packs.insert(term, Arc::new(pack)).is_none() {
+                known.packs.retain(|other, _| other.partition != term.partition || other.epoch >= term.epoch);
             }
         }
         has_claims && !std::mem::replace(&mut known.is_watched, true)

@@ -85,17 +85,17 @@ pub(super) struct Rows {
 
 /// Which table an execution lies in.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Table {
     Nowhere,
     Hot,
     Done,
 }
 
-fn place(record: Option<&Record>) -> Place {
+fn table_of(record: Option<&Record>) -> Table {
     match record.and_then(Record::as_execution) {
-        None => Place::Nowhere,
-        Some(execution) if execution.vector().is_terminal() => Place::Done,
-        Some(_) => Place::Hot,
+        None => Table::Nowhere,
+        Some(execution) if execution.vector().is_terminal() => Table::Done,
+        Some(_) => Table::Hot,
     }
 }
 
@@ -164,14 +164,14 @@ impl Rows {
     /// An execution that ends moves to the other table, one that is replayed
     /// moves back.
     fn add_execution(&mut self, partition: Partition, id: Uuid, change: &Change) -> StoreResult<()> {
-        let (from, to) = (place(change.old.as_ref()), place(change.new.as_ref()));
+        let (from, to) = (table_of(change.old.as_ref()), table_of(change.new.as_ref()));
         // The statement counts its deletes before it inserts, so a row may be replaced within one table.
         let stays = from == to && !replaces_execution(change);
         if !stays {
             match from {
-                Place::Nowhere => {}
-                Place::Hot => self.hot.deleted.push((partition, id)),
-                Place::Done => self.done.deleted.push((partition, id)),
+                Table::Nowhere => {}
+                Table::Hot => self.hot.deleted.push((partition, id)),
+                Table::Done => self.done.deleted.push((partition, id)),
             }
         }
         let Some(execution) = change.new.as_ref().and_then(Record::as_execution) else { return Ok(()) };
@@ -180,10 +180,10 @@ impl Rows {
             execution: Arc::clone(execution),
             is_plain_claim: old.is_some_and(|old| is_plain_claim(old, execution, &entries)),
             entries,
-            is_new: from == Place::Nowhere,
+            is_new: from == Table::Nowhere,
             record: encode(&**execution)?,
         };
-        let table = if to == Place::Done { &mut self.done } else { &mut self.hot };
+        let table = if to == Table::Done { &mut self.done } else { &mut self.hot };
         let rows = if stays { &mut table.updated } else { &mut table.inserted };
         rows.push((partition, row));
         Ok(())

@@ -16,7 +16,7 @@ use crate::layout::laid_out;
 use crate::lookup::row_of;
 use leasehold_backend::StoreResult;
 
-/// The key that determines the statement's text. It has a bit per section, per [`Novelty`] and for a small
+/// The key that determines the statement's text. It has a bit per section, per [`DuplicateCheck`] and for a small
 /// batch. For a small batch, it also holds the row counts of the sections that take several rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape(u32);
@@ -35,7 +35,7 @@ pub(super) const GROUP: &str =
     "CASE WHEN length(x.requirements) <= 500 THEN x.requirements ELSE @group_key(x.requirements) END";
 
 /// A look at whether one table of executions holds what is new to the other.
-struct Novelty {
+struct DuplicateCheck {
     /// Set where a batch has such rows. What only moves here is none.
     bit: u32,
     table: &'static str,
@@ -43,12 +43,12 @@ struct Novelty {
     rows: fn(&Rows) -> &[In<EncodedExecution>],
 }
 
-static NOVELTIES: [Novelty; 2] = [
-    Novelty { bit: 1 << 30, table: "executions", other: "executions_done", rows: |rows| &rows.hot.inserted },
-    Novelty { bit: 1 << 29, table: "executions_done", other: "executions", rows: |rows| &rows.done.inserted },
+static DUPLICATE_CHECKS: [DuplicateCheck; 2] = [
+    DuplicateCheck { bit: 1 << 30, table: "executions", other: "executions_done", rows: |rows| &rows.hot.inserted },
+    DuplicateCheck { bit: 1 << 29, table: "executions_done", other: "executions", rows: |rows| &rows.done.inserted },
 ];
 
-impl Novelty {
+impl DuplicateCheck {
     fn count(&self, rows: &Rows) -> usize {
         (self.rows)(rows).iter().filter(|(_, row)| row.is_new).count()
     }
@@ -58,16 +58,16 @@ impl Shape {
     /// The shape of what is to be written.
     pub(super) fn of(rows: &Rows) -> Self {
         let section = |(at, section): (usize, &Section)| u32::from((section.count)(rows) > 0) << at;
-        let novelty = |novelty: &Novelty| if novelty.count(rows) > 0 { novelty.bit } else { 0 };
+        let check = |check: &DuplicateCheck| if check.count(rows) > 0 { check.bit } else { 0 };
         let used: u32 = SECTIONS.iter().enumerate().map(section).sum();
-        let new: u32 = NOVELTIES.iter().map(novelty).sum();
+        let new: u32 = DUPLICATE_CHECKS.iter().map(check).sum();
         let small = SECTIONS.iter().all(|section| (section.count)(rows) <= section.few)
-            && NOVELTIES.iter().all(|novelty| novelty.count(rows) <= 1);
+            && DUPLICATE_CHECKS.iter().all(|check| check.count(rows) <= 1);
         if !small {
             return Self(used | new);
         }
-        let count = |(place, section): (usize, &Section)| {
-            ((section.count)(rows).saturating_sub(1) as u32) << (COUNTS + place * COUNT_BITS)
+        let count = |(position, section): (usize, &Section)| {
+            ((section.count)(rows).saturating_sub(1) as u32) << (COUNTS + position * COUNT_BITS)
         };
         let counts: u32 = SECTIONS.iter().filter(|section| section.few > 1).enumerate().map(count).sum();
         Self(used | new | counts | SMALL)
@@ -75,8 +75,8 @@ impl Shape {
 
     /// Returns the shape that takes the rows of both, as arrays.
     pub(super) fn with(self, other: Self) -> Self {
-        let novelties: u32 = NOVELTIES.iter().map(|novelty| novelty.bit).sum();
-        Self((self.0 | other.0) & (((1 << COUNTS) - 1) | novelties))
+        let duplicate_checks: u32 = DUPLICATE_CHECKS.iter().map(|check| check.bit).sum();
+        Self((self.0 | other.0) & (((1 << COUNTS) - 1) | duplicate_checks))
     }
 
     /// The number that tells it from the others.
@@ -100,17 +100,17 @@ impl Shape {
     /// batch.
     fn changes(self) -> impl Iterator<Item = (String, &'static Section)> {
         let several = SECTIONS.iter().filter(|section| section.few > 1);
-        let counts: Vec<_> = several.enumerate().map(|(place, section)| (section.name, place)).collect();
+        let counts: Vec<_> = several.enumerate().map(|(position, section)| (section.name, position)).collect();
         self.sections().flat_map(move |section| {
-            let place = counts.iter().find(|(name, _)| *name == section.name).map(|(_, place)| *place);
-            let more = |place| self.0 >> (COUNTS + place * COUNT_BITS) & (FEW as u32 - 1);
-            let more = if self.has(SMALL) { place.map_or(0, more) } else { 0 };
+            let position = counts.iter().find(|(name, _)| *name == section.name).map(|(_, position)| *position);
+            let more = |position| self.0 >> (COUNTS + position * COUNT_BITS) & (FEW as u32 - 1);
+            let more = if self.has(SMALL) { position.map_or(0, more) } else { 0 };
             (0..=more).map(move |row| (format!("{}_{row}", section.name), section))
         })
     }
 
-    fn novelties(self) -> impl Iterator<Item = &'static Novelty> {
-        NOVELTIES.iter().filter(move |novelty| self.has(novelty.bit))
+    fn duplicate_checks(self) -> impl Iterator<Item = &'static DuplicateCheck> {
+        DUPLICATE_CHECKS.iter().filter(move |check| self.has(check.bit))
     }
 
     /// The template of the statement. It answers, or fails where the head does
@@ -141,12 +141,12 @@ impl Shape {
                 ),
             })
         };
-        let new = move |Novelty { table, other, .. }: &Novelty| {
+        let new = move |DuplicateCheck { table, other, .. }: &DuplicateCheck| {
             let rows = self.form().rows(KEYS);
             let exists = row_of!("{table}", "true", "x.partition", "x.id").replace("{table}", other);
             format!("(SELECT count(*) = 0 OR @exists_already('{table}', count(*)) FROM {rows} WHERE {exists})")
         };
-        self.changes().filter_map(found).chain(self.novelties().map(new))
+        self.changes().filter_map(found).chain(self.duplicate_checks().map(new))
     }
 
     /// The values in the order of the template.
@@ -165,8 +165,8 @@ impl Shape {
                 binds.int((section.count)(rows) as i64);
             }
         }
-        for novelty in self.novelties() {
-            form.bind(binds, |binds| bind_new((novelty.rows)(rows), binds));
+        for check in self.duplicate_checks() {
+            form.bind(binds, |binds| bind_new((check.rows)(rows), binds));
         }
         Ok(())
     }

@@ -6,9 +6,9 @@
 //! A node that has forgotten a pack relies on its being empty. So the statement advances a head, and no commit of
 //! the node goes through if a failover has lost it.
 
-use super::Standings;
+use super::OwnershipCache;
 use super::head::COMMITTERS;
-use super::packs::{Pack, Packs, Tenure};
+use super::packs::{OwnershipTerm, Pack, Packs};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::layout::laid_out;
@@ -68,7 +68,7 @@ pub(super) fn start(store: &PostgresBackend) {
             (SELECT count(*) FROM moved) + (SELECT count(*) FROM emptied)";
     let task = ByAge {
         packs: Arc::clone(&store.packs),
-        standings: Arc::clone(&store.standings),
+        ownership_cache: Arc::clone(&store.ownership_cache),
         counters: Arc::clone(&store.counters),
         upkeep: Arc::clone(&store.upkeep),
         // It waits for no row of a commit, so the two cannot deadlock.
@@ -79,7 +79,7 @@ pub(super) fn start(store: &PostgresBackend) {
 
 struct ByAge {
     packs: Arc<Packs>,
-    standings: Arc<Standings>,
+    ownership_cache: Arc<OwnershipCache>,
     counters: Arc<Counters>,
     upkeep: Arc<RwLock<()>>,
     text: Arc<str>,
@@ -94,8 +94,8 @@ impl ByAge {
             next = clock.monotonic() + PAUSE;
             let mut due = BTreeMap::<_, Vec<_>>::new();
             let is_due = |pack: &Pack| pack.since().is_some_and(|since| since + AGE_MAX < next);
-            for (tenure, pack) in self.packs.known().packs.iter().filter(|(_, pack)| is_due(pack)) {
-                due.entry(tenure.node).or_default().push((*tenure, Arc::clone(pack)));
+            for (term, pack) in self.packs.known().packs.iter().filter(|(_, pack)| is_due(pack)) {
+                due.entry(term.node).or_default().push((*term, Arc::clone(pack)));
             }
             for (node, due) in due {
                 if let Err(error) = self.unpack(node, &due, &pool).await {
@@ -113,14 +113,14 @@ impl ByAge {
         oldest
     }
 
-    async fn unpack(&self, node: NodeId, due: &[(Tenure, Arc<Pack>)], pool: &Pool) -> StoreResult<()> {
-        let partitions: BTreeSet<_> = due.iter().map(|(tenure, _)| tenure.partition).collect();
+    async fn unpack(&self, node: NodeId, due: &[(OwnershipTerm, Arc<Pack>)], pool: &Pool) -> StoreResult<()> {
+        let partitions: BTreeSet<_> = due.iter().map(|(term, _)| term.partition).collect();
         let binds = || {
             let mut binds = Binds::default();
             binds.partitions(partitions.iter().copied());
             binds.uuid(node.as_uuid());
             binds.small_int(COMMITTERS as i32);
-            binds.int(self.standings.reached(node)[COMMITTERS]);
+            binds.int(self.ownership_cache.reached(node)[COMMITTERS]);
             binds
         };
         let mut passed_over = BTreeSet::new();
@@ -128,15 +128,15 @@ impl ByAge {
         // Without a row the head is behind, so the node commits no more.
         if let Some(row) = pool.repeatable(&self.text, binds).await?.first() {
             let column = Column::of(row, "heads", &node);
-            self.standings.note_reached(node, COMMITTERS, column.int(0, "seq")?);
+            self.ownership_cache.note_reached(node, COMMITTERS, column.int(0, "seq")?);
             passed_over = row.partitions(&column, 1, "partition")?;
             Counters::add(&self.counters.rows_written, column.count(2, "rows")?);
         }
         let mut known = self.packs.known();
-        for (tenure, pack) in due.iter().filter(|(tenure, _)| !passed_over.contains(&tenure.partition)) {
+        for (term, pack) in due.iter().filter(|(term, _)| !passed_over.contains(&term.partition)) {
             // A commit may have written another pack since.
-            if known.packs.get(tenure).is_some_and(|now| Arc::ptr_eq(now, pack)) {
-                known.packs.remove(tenure);
+            if known.packs.get(term).is_some_and(|now| Arc::ptr_eq(now, pack)) {
+                known.packs.remove(term);
             }
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! Tests commit behaviour specific to PostgreSQL: externally deleted rows, locks, statements and scans.
 
-use crate::support::{Place, engine, engine_impatient};
+use crate::support::{TestSchema, engine, engine_impatient};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, PartOutcome, ReadyGroup, StoreError};
 use leasehold_backend_suite::kept;
@@ -8,12 +8,12 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::ids::{AttemptIndex, LaneId, Namespace};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, IdempotencyKey, KeptKind, Record, RecordKey};
+use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, IdempotencyKey, Record, RecordKey, RecordKind};
 use sqlx::{Connection, Executor};
 
 #[tokio::test]
 async fn a_table_locked_by_another_program_is_busy_until_it_lets_go() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine_impatient(&place).await;
     let id = engine.id(0);
     let changes = vec![engine.create(id)];
@@ -28,7 +28,7 @@ async fn a_table_locked_by_another_program_is_busy_until_it_lets_go() {
 
 #[tokio::test]
 async fn a_batch_of_any_size_is_one_statement_and_one_trip() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     // Lanes are new only once, and a statement is prepared only once.
     engine.created(0..8).await;
@@ -62,7 +62,7 @@ async fn a_batch_of_any_size_is_one_statement_and_one_trip() {
 
 #[tokio::test]
 async fn kept_records_travel_in_the_one_statement_of_their_batch() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     engine.created([1]).await;
     engine.store.record_commits(true);
@@ -84,7 +84,7 @@ async fn kept_records_travel_in_the_one_statement_of_their_batch() {
 /// Up to four rows are handed over one by one.
 #[tokio::test]
 async fn kept_records_come_and_go_in_batches_of_any_size() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     for size in [1, 2, 4, 5, 20] {
         let of = |byte: u8| (0..size).map(move |number| kept::payload(size * 100 + number, vec![byte]));
@@ -102,7 +102,7 @@ async fn kept_records_come_and_go_in_batches_of_any_size() {
 
 #[tokio::test]
 async fn a_change_of_a_kept_record_the_store_lost_is_corruption_and_leaves_nothing() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     for size in [2, 9] {
         let of = |byte: u8| (0..size).map(move |number| kept::payload(size * 100 + number, vec![byte]));
@@ -132,7 +132,7 @@ async fn a_change_of_a_kept_record_the_store_lost_is_corruption_and_leaves_nothi
 /// Seventy events of one commit are two rows.
 #[tokio::test]
 async fn events_that_share_rows_come_page_by_page() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let ids = engine.created([1; 70]).await;
     let claims = ids.iter().map(|id| engine.claim(*id)).collect();
@@ -150,7 +150,7 @@ async fn events_that_share_rows_come_page_by_page() {
 
 #[tokio::test]
 async fn a_refused_part_costs_a_read_and_another_statement() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     // What the node owns is read for its first commit.
     engine.created([1]).await;
@@ -173,7 +173,7 @@ async fn a_refused_part_costs_a_read_and_another_statement() {
 /// whole after a takeover.
 #[tokio::test]
 async fn no_call_visits_a_whole_table() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let ids = engine.created((0..200).map(|n| n % 8)).await;
     let claims = ids.iter().map(|id| engine.claim(*id)).collect();
@@ -201,7 +201,7 @@ async fn no_call_visits_a_whole_table() {
     store.scan_eligible(Partition::flow(1), &lane, 10).await.unwrap();
     store.scan_due(Partition::flow(1), None, 10).await.unwrap();
     store.scan_active(Partition::flow(1), None, 10).await.unwrap();
-    store.scan_kept(Partition::flow(1), KeptKind::Suspended.into(), None, 10).await.unwrap();
+    store.scan_kept(Partition::flow(1), RecordKind::Suspended.into(), None, 10).await.unwrap();
     store.list_expired_leases(engine.clock.now(), None, 10).await.unwrap();
     store.list_executions(Partition::flow(1), None, 10).await.unwrap();
     store.list_attempts(id, None, 10).await.unwrap();

@@ -1,7 +1,7 @@
 //! Counts the pages, rows and log records of the store's statements, each test on a server of its own.
 #![expect(clippy::print_stdout, reason = "`--nocapture` shows the counts")]
 
-use crate::support::{Engine, Place, claim_all, engine, number, unpacked};
+use crate::support::{Engine, TestSchema, claim_all, engine, number, unpacked};
 use leasehold_backend::prelude::*;
 use leasehold_backend_suite::{create_command, kept};
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
@@ -16,11 +16,11 @@ const PAGES: &str =
     r#"SELECT sum(shared_blks_hit + shared_blks_read)::int8 FROM pg_stat_statements WHERE query LIKE '%"counted".%'"#;
 const RECORDS: &str = r#"SELECT sum(wal_records)::int8 FROM pg_stat_statements WHERE query LIKE '%"counted".%'"#;
 
-async fn counted() -> (Postgres, Place, Engine, PgConnection) {
+async fn counted() -> (Postgres, TestSchema, Engine, PgConnection) {
     let settings = [("shared_preload_libraries", "'pg_stat_statements'"), ("autovacuum", "off")];
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
     let server = Postgres::start(&PostgresConfig { settings, ..PostgresConfig::default() }).unwrap();
-    let place = Place { url: server.url(), schema: "counted".to_owned() };
+    let place = TestSchema { url: server.url(), schema: "counted".to_owned() };
     let (engine, mut raw) = (engine(&place).await, place.raw().await);
     raw.execute("CREATE EXTENSION pg_stat_statements").await.unwrap();
     (server, place, engine, raw)

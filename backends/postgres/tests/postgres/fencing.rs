@@ -3,7 +3,7 @@
 //! A second connection holds a row, so that a call of the store gets stuck
 //! behind it at a known place; the server says when it is.
 
-use crate::support::{Place, engine, engine_impatient};
+use crate::support::{TestSchema, engine, engine_impatient};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{PartOutcome, StoreError};
 use leasehold_core::partition::Partition;
@@ -12,7 +12,7 @@ use sqlx::{AssertSqlSafe, Executor};
 use std::sync::Arc;
 
 /// Waits until so many sessions of the store wait for somebody's row.
-pub async fn stuck(place: &Place, sessions: i64) {
+pub async fn stuck(place: &TestSchema, sessions: i64) {
     let mut raw = place.raw().await;
     loop {
         let waiting: i64 = sqlx::query_scalar(
@@ -34,7 +34,7 @@ async fn run(raw: &mut PgConnection, sql: String) {
 
 #[tokio::test]
 async fn a_commit_that_began_before_a_takeover_and_reaches_the_head_after_it_is_refused() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let (kept, lost) = (engine.id(1), engine.id(2));
     let changes = vec![engine.create(kept), engine.create(lost)];
@@ -63,7 +63,7 @@ async fn a_commit_that_began_before_a_takeover_and_reaches_the_head_after_it_is_
 
 #[tokio::test]
 async fn a_commit_that_waited_for_a_takeover_that_failed_goes_through() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let id = engine.id(2);
     let changes = vec![engine.create(id)];
@@ -80,7 +80,7 @@ async fn a_commit_that_waited_for_a_takeover_that_failed_goes_through() {
 
 #[tokio::test]
 async fn a_commit_that_waited_for_its_nodes_burial_is_refused() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let id = engine.id(2);
     let changes = vec![engine.create(id)];
@@ -98,7 +98,7 @@ async fn a_commit_that_waited_for_its_nodes_burial_is_refused() {
 
 #[tokio::test]
 async fn a_takeover_waits_for_a_commit_on_its_way_and_passes_its_time_on() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let ids = engine.created([1]).await;
     engine.clock.advance(500);
@@ -130,7 +130,7 @@ async fn a_takeover_waits_for_a_commit_on_its_way_and_passes_its_time_on() {
 
 #[tokio::test]
 async fn two_takeovers_at_once_give_a_partition_to_one() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let one = engine(&place).await;
     let two = one.neighbour(2, &[]).await;
     let other = Arc::new(place.open(&one.clock).await.unwrap());
@@ -144,7 +144,7 @@ async fn two_takeovers_at_once_give_a_partition_to_one() {
 
 #[tokio::test]
 async fn a_session_ended_by_an_operator_before_it_wrote_anything_is_busy_and_replaced() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let id = engine.id(2);
     let changes = vec![engine.create(id)];
@@ -173,7 +173,7 @@ async fn a_session_ended_by_an_operator_before_it_wrote_anything_is_busy_and_rep
 
 #[tokio::test]
 async fn idle_connections_that_were_cut_cost_no_read_and_no_heartbeat() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     engine.store.ping().await.unwrap();
     engine.store.heartbeat_node(engine.node, 10_000).await.unwrap();
@@ -194,7 +194,7 @@ async fn idle_connections_that_were_cut_cost_no_read_and_no_heartbeat() {
 
 #[tokio::test]
 async fn a_slow_takeover_has_four_times_the_limits_and_fails_no_commit_of_its_node() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine_impatient(&place).await;
     let id = engine.id(2);
     let changes = vec![engine.create(id)];

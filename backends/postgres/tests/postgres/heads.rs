@@ -1,7 +1,7 @@
 //! Tests several committers of one node: beside each other, under takeovers and through the switch.
 
 use crate::fencing::stuck;
-use crate::support::{Engine, Place, claim_all, engine, number, unpacked};
+use crate::support::{Engine, TestSchema, claim_all, engine, number, unpacked};
 use leasehold_backend::PartOutcome::{Applied, Refused};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Batch, Owner, PartOutcome};
@@ -24,7 +24,7 @@ async fn commit(engine: &mut Engine, committer: usize, partition: u16, seq: u64)
 }
 
 /// Sends the first create of partition 7. It stays open past its head until the returned connection is dropped.
-async fn hold(place: &Place, engine: &Engine, committer: usize, batch: &Batch) -> (PgConnection, JoinHandle<()>) {
+async fn hold(place: &TestSchema, engine: &Engine, committer: usize, batch: &Batch) -> (PgConnection, JoinHandle<()>) {
     let mut raw = place.raw().await;
     raw.execute("BEGIN; INSERT INTO lanes VALUES ('default', 7, '', 0)").await.unwrap();
     let (store, batch) = (Arc::clone(&engine.store), batch.clone());
@@ -35,7 +35,7 @@ async fn hold(place: &Place, engine: &Engine, committer: usize, batch: &Batch) -
 
 #[tokio::test]
 async fn while_one_commit_is_held_three_others_end() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     assert_eq!((engine.store.committers_max(), engine.store.committers_of(Partition::flow(0))), (4, 0..4));
     let [held, one, two, three] = [7, 1, 2, 3].map(|partition| create(&mut engine, partition, 0));
@@ -49,7 +49,7 @@ async fn while_one_commit_is_held_three_others_end() {
 #[tokio::test]
 async fn a_taker_that_knows_of_no_switch_waits_for_each_committer_and_fences_all() {
     for committer in [0, 3] {
-        let place = Place::of_format(4).await;
+        let place = TestSchema::of_format(4).await;
         let (mut giver, taker) = (engine(&place).await, Engine::with(&place, 2, &[]).await);
         giver.store.switch_format(&[]).await.unwrap();
         giver.clock.advance(500);
@@ -72,7 +72,7 @@ async fn a_taker_that_knows_of_no_switch_waits_for_each_committer_and_fences_all
 
 #[tokio::test]
 async fn a_burial_fences_each_committer_and_keeps_what_landed_until_the_node_is_forgotten() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let (batch, mut raw) = (create(&mut engine, 1, 0), place.raw().await);
     engine.store.commit_as(2, &batch).await.unwrap();
@@ -87,7 +87,7 @@ async fn a_burial_fences_each_committer_and_keeps_what_landed_until_the_node_is_
 
 #[tokio::test]
 async fn each_committer_learns_its_own_unknown_outcome() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let [arrived, lost, late] = [1, 2, 3].map(|partition| create(&mut engine, partition, 0));
     engine.store.commit_as(1, &arrived).await.unwrap();
@@ -103,7 +103,7 @@ async fn each_committer_learns_its_own_unknown_outcome() {
 #[tokio::test]
 async fn a_node_commits_no_more_once_the_store_has_lost_a_step_of_another_head() {
     for loss in ["UPDATE heads SET seq = 0 WHERE committer = 0", "UPDATE heads SET seq = 0 WHERE committer = 4"] {
-        let place = Place::fresh();
+        let place = TestSchema::fresh();
         let (mut engine, mut raw) = (engine(&place).await, place.raw().await);
         // The second round shows that the node has heard of the first.
         for _ in 0..2 {
@@ -120,7 +120,7 @@ async fn a_node_commits_no_more_once_the_store_has_lost_a_step_of_another_head()
 #[tokio::test]
 async fn a_node_keeps_its_count_and_its_unknown_outcome_through_a_switch_by_another() {
     for asks_first in [true, false] {
-        let place = Place::of_format(4).await;
+        let place = TestSchema::of_format(4).await;
         let mut engine = engine(&place).await;
         let refused = create(&mut engine, 3, 0);
         let changes = [1, 2].map(|partition| engine.create(engine.id(partition))).to_vec();
@@ -142,7 +142,7 @@ async fn a_node_keeps_its_count_and_its_unknown_outcome_through_a_switch_by_anot
 
 #[tokio::test]
 async fn a_node_on_format_5_has_all_committers_before_and_after_the_switch() {
-    let place = Place::of_format(5).await;
+    let place = TestSchema::of_format(5).await;
     let mut engine = engine(&place).await;
     assert_eq!(engine.store.committers_of(Partition::flow(1)), 0..4);
     assert_eq!(engine.store.format().await.unwrap(), 5);
@@ -154,7 +154,7 @@ async fn a_node_on_format_5_has_all_committers_before_and_after_the_switch() {
 
 #[tokio::test]
 async fn before_the_switch_a_commit_is_fenced_by_the_row_of_its_node() {
-    let place = Place::of_format(4).await;
+    let place = TestSchema::of_format(4).await;
     let mut engine = engine(&place).await;
     engine.created([1]).await;
     Engine::with(&place, 1, &[1]).await;
@@ -164,7 +164,7 @@ async fn before_the_switch_a_commit_is_fenced_by_the_row_of_its_node() {
 
 #[tokio::test]
 async fn a_role_that_served_before_the_switch_serves_after_it() {
-    let place = Place::of_format(4).await;
+    let place = TestSchema::of_format(4).await;
     let (name, mut raw) = (&place.schema, place.raw().await);
     let grants = format!(
         "CREATE ROLE {name} LOGIN; GRANT USAGE ON SCHEMA {name} TO {name}; \
@@ -173,7 +173,7 @@ async fn a_role_that_served_before_the_switch_serves_after_it() {
     raw.execute(AssertSqlSafe(grants)).await.unwrap();
     let mut url = url::Url::parse(&place.url).unwrap();
     url.set_username(name).unwrap();
-    let mut engine = engine(&Place { url: url.into(), schema: name.clone() }).await;
+    let mut engine = engine(&TestSchema { url: url.into(), schema: name.clone() }).await;
     place.open(&engine.clock).await.unwrap().switch_format(&[]).await.unwrap();
     let ids = engine.created([1; 4]).await;
     claim_all(&mut engine, &ids).await;

@@ -1,7 +1,7 @@
 //! Tests that heartbeats depend on nothing slow, and their races with burials.
 
 use crate::fencing::stuck;
-use crate::support::{Engine, Place, engine};
+use crate::support::{Engine, TestSchema, engine};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, ManualClock, StoreError};
 use leasehold_backend_suite::membership::assert_one_trip_per_heartbeat;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Returns a node whose statements wait for locks for a minute.
-async fn patient(place: &Place, seed: u64) -> Engine {
+async fn patient(place: &TestSchema, seed: u64) -> Engine {
     let clock = Arc::new(ManualClock::new(START));
     let mut options = place.options(&clock);
     options.timeouts.lock = Duration::from_mins(1);
@@ -24,12 +24,12 @@ async fn patient(place: &Place, seed: u64) -> Engine {
 
 #[tokio::test]
 async fn a_heartbeat_takes_one_round_trip() {
-    assert_one_trip_per_heartbeat(&engine(&Place::fresh()).await, |store| store.stats().round_trips).await;
+    assert_one_trip_per_heartbeat(&engine(&TestSchema::fresh()).await, |store| store.stats().round_trips).await;
 }
 
 #[tokio::test]
 async fn a_heartbeat_passes_a_commit_and_a_takeover_that_are_stuck() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = patient(&place, 1).await;
     let mut commit = place.raw().await;
     commit.execute("BEGIN; UPDATE nodes SET time = 1").await.unwrap();
@@ -51,7 +51,7 @@ async fn only_the_heartbeat_commits_without_the_disk() {
         CREATE CONSTRAINT TRIGGER spy AFTER UPDATE OR DELETE ON leases INITIALLY DEFERRED \
             FOR EACH ROW EXECUTE FUNCTION spy()";
     for pooler in [false, true] {
-        let (place, clock) = (Place::fresh(), Arc::new(ManualClock::new(START)));
+        let (place, clock) = (TestSchema::fresh(), Arc::new(ManualClock::new(START)));
         let mut options = place.options(&clock);
         let separator = if options.url.contains('?') { '&' } else { '?' };
         options.url = format!("{}{separator}options=-c%20synchronous_commit=on", options.url);
@@ -77,14 +77,14 @@ async fn a_heartbeat_without_a_login_borrows_a_connection() {
     let server = Postgres::start(&PostgresConfig::default()).unwrap();
     server.sql("CREATE ROLE crowded LOGIN; ALTER DATABASE postgres OWNER TO crowded").unwrap();
     let url = server.url_of("postgres").replace("//postgres", "//crowded");
-    let engine = patient(&Place { url, schema: "leasehold".to_owned() }, 1).await;
+    let engine = patient(&TestSchema { url, schema: "leasehold".to_owned() }, 1).await;
     server.sql("ALTER ROLE crowded CONNECTION LIMIT 0").unwrap();
     assert!(engine.store.heartbeat_node(engine.node, TTL_MS).await.unwrap().is_some());
 }
 
 #[tokio::test]
 async fn a_silent_heartbeat_gets_a_second_try_and_its_late_answer_counts() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = patient(&place, 1).await;
     let mut raw = place.raw().await;
     raw.execute("BEGIN; SELECT FROM leases FOR UPDATE").await.unwrap();
@@ -98,7 +98,7 @@ async fn a_silent_heartbeat_gets_a_second_try_and_its_late_answer_counts() {
 
 #[tokio::test]
 async fn a_heartbeat_ends_with_the_lease() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = patient(&place, 1).await;
     let mut raw = place.raw().await;
     raw.execute("BEGIN; SELECT FROM leases FOR UPDATE").await.unwrap();
@@ -114,7 +114,7 @@ async fn a_burial_that_waited_spares_a_renewed_node_and_confirms_a_buried_one() 
         ("BEGIN; UPDATE leases SET expires_at = expires_at + 1", false),
         ("BEGIN; DELETE FROM leases; UPDATE nodes SET dead = true", true),
     ] {
-        let place = Place::fresh();
+        let place = TestSchema::fresh();
         let engine = patient(&place, 1).await;
         let mut raw = place.raw().await;
         raw.execute(first).await.unwrap();
@@ -130,7 +130,7 @@ async fn a_burial_that_waited_spares_a_renewed_node_and_confirms_a_buried_one() 
 
 #[tokio::test]
 async fn a_heartbeat_that_waited_for_a_burial_renews_nothing() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = patient(&place, 1).await;
     engine.clock.advance(100);
     engine.store.heartbeat_node(engine.node, TTL_MS).await.unwrap();
@@ -153,7 +153,7 @@ async fn a_heartbeat_that_waited_for_a_burial_renews_nothing() {
 
 #[tokio::test]
 async fn a_node_frozen_inside_a_takeover_blocks_nobody_and_gets_its_partitions() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let (frozen, other) = (patient(&place, 1).await, patient(&place, 2).await);
     let mut raw = place.raw().await;
     raw.execute("BEGIN; SELECT FROM meta FOR UPDATE").await.unwrap();

@@ -1,6 +1,6 @@
 //! Tests that inbox entries are inserted in the application's transaction.
 
-use crate::support::{Place, engine};
+use crate::support::{TestSchema, engine};
 use leasehold_backend::prelude::*;
 use leasehold_backend_suite::create_command;
 use leasehold_core::command::PAYLOAD_BYTES_MAX;
@@ -11,7 +11,7 @@ use sqlx::{Connection, Executor, Row};
 
 #[tokio::test]
 async fn an_entry_is_there_exactly_if_its_transaction_commits() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let mut connection = place.raw().await;
     connection.execute("CREATE TABLE orders (item TEXT)").await.unwrap();
@@ -37,7 +37,7 @@ async fn an_entry_is_there_exactly_if_its_transaction_commits() {
 
 #[tokio::test]
 async fn what_create_refuses_is_refused_in_the_transaction_and_leaves_it_usable() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let mut connection = place.raw().await;
     let mut transaction = connection.begin().await.unwrap();
@@ -59,7 +59,7 @@ async fn what_create_refuses_is_refused_in_the_transaction_and_leaves_it_usable(
 
 #[tokio::test]
 async fn a_schema_that_is_no_store_is_told_so() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut connection = place.raw().await;
     let id = ExecutionId::from_parts(0, uuid::Uuid::from_u128(1));
     let error = inbox::create(&mut connection, &place.schema, &create_command(id)).await.unwrap_err();
@@ -71,7 +71,7 @@ async fn a_schema_that_is_no_store_is_told_so() {
 
 #[tokio::test]
 async fn a_row_the_engine_could_not_even_report_is_not_taken() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let _engine = engine(&place).await;
     let mut connection = place.raw().await;
     for partition in [-1, 70_000] {
@@ -87,7 +87,7 @@ async fn a_row_the_engine_could_not_even_report_is_not_taken() {
 
 #[tokio::test]
 async fn a_store_of_the_first_version_gets_its_inbox() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut before = engine(&place).await;
     before.created([1]).await;
     before.store.close().await;
@@ -111,7 +111,7 @@ async fn a_store_of_the_first_version_gets_its_inbox() {
 
 #[tokio::test]
 async fn an_application_needs_no_more_than_the_documented_rights() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let role = format!("a_{}", &place.schema[2..]);
     let schema = &place.schema;
@@ -129,7 +129,7 @@ async fn an_application_needs_no_more_than_the_documented_rights() {
 
 #[tokio::test]
 async fn a_message_is_refused_before_format_5() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let mut connection = place.raw().await;
     let mut create = create_command(engine.id(0));

@@ -1,12 +1,12 @@
 //! Tests the reads of many partitions against the scans of one.
 
-use crate::support::{Engine, Place};
+use crate::support::{Engine, TestSchema};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{HeadLimits, JointReads};
 use leasehold_backend_suite::{START, create_command, kept};
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 
 /// Gives a partition so many entries in each index, made against their order.
 async fn fill(engine: &mut Engine, partition: u16, count: usize) {
@@ -33,7 +33,7 @@ async fn fill(engine: &mut Engine, partition: u16, count: usize) {
 
 #[tokio::test]
 async fn one_statement_returns_the_first_pages_of_many_partitions() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = Engine::at(&place).await;
     fill(&mut engine, 1, 4).await;
     fill(&mut engine, 5, 2).await;
@@ -43,7 +43,7 @@ async fn one_statement_returns_the_first_pages_of_many_partitions() {
     for [active, groups, due, kept] in [[1, 2, 3, 2], [9; 4]] {
         let mut limits = HeadLimits::default();
         (limits.active, limits.groups, limits.due) = (active, groups, due);
-        limits.kept = vec![(KeptKind::Intent, 9), (KeptKind::Suspended, kept)];
+        limits.kept = vec![(RecordKind::Intent, 9), (RecordKind::Suspended, kept)];
         let before = store.stats().statements;
         let heads = store.read_heads(&partitions, &limits).await.unwrap();
         let queues = store.read_queues(&partitions, &group, due).await.unwrap();
@@ -53,7 +53,7 @@ async fn one_statement_returns_the_first_pages_of_many_partitions() {
             assert_eq!(head.active, store.scan_active(partition, None, active).await.unwrap());
             assert_eq!(head.groups, store.ready_groups(partition, None, groups).await.unwrap());
             assert_eq!(head.due, store.scan_due(partition, None, due).await.unwrap());
-            let suspended = store.scan_kept(partition, KeptKind::Suspended.into(), None, kept).await.unwrap();
+            let suspended = store.scan_kept(partition, RecordKind::Suspended.into(), None, kept).await.unwrap();
             assert_eq!(head.kept, [Vec::new(), suspended]);
             assert_eq!(queue, store.scan_ready(partition, &group, None, due).await.unwrap());
         }

@@ -3,7 +3,7 @@
 mod hosted;
 
 use crate::support;
-use crate::support::{BACK_TO_8, Engine, Place, engine};
+use crate::support::{BACK_TO_8, Engine, TestSchema, engine};
 use leasehold_backend::prelude::*;
 use leasehold_backend::upgrade::Upgrade as _;
 use leasehold_backend::{ManualClock, StoreError};
@@ -11,7 +11,7 @@ use leasehold_backend_suite::START;
 use leasehold_backend_suite::kept;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_postgres::inspect::{Contents, inspect};
 use leasehold_postgres::{PostgresBackend, PostgresOptions};
 use sqlx::{AssertSqlSafe, Executor};
@@ -21,7 +21,7 @@ fn clock() -> Arc<ManualClock> {
     Arc::new(ManualClock::new(START))
 }
 
-async fn by_hand(place: &Place, sql: &str) {
+async fn by_hand(place: &TestSchema, sql: &str) {
     place.raw().await.execute(AssertSqlSafe(sql)).await.unwrap();
 }
 
@@ -35,13 +35,13 @@ fn refusal<T: std::fmt::Debug>(result: Result<T, StoreError>) -> String {
     }
 }
 
-async fn prepare(place: &Place) -> Result<leasehold_backend::StoreIdentity, StoreError> {
+async fn prepare(place: &TestSchema) -> Result<leasehold_backend::StoreIdentity, StoreError> {
     place.open(&clock()).await.unwrap().prepare(&PartitionConfig::default()).await
 }
 
 #[tokio::test]
 async fn a_store_that_was_closed_has_its_data_when_it_is_opened_again() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut first = engine(&place).await;
     let ids = first.created([1, 2]).await;
     let identity = first.store.prepare(&PartitionConfig::default()).await.unwrap();
@@ -57,17 +57,17 @@ async fn a_store_that_was_closed_has_its_data_when_it_is_opened_again() {
 
 #[tokio::test]
 async fn preparing_twice_gives_the_same_identity() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let one = prepare(&place).await.unwrap();
     assert_eq!(prepare(&place).await.unwrap(), one);
     assert_eq!(one.schema_version, 13);
     assert_eq!(one.store_id.get_version_num(), 4);
-    assert_ne!(prepare(&Place::fresh()).await.unwrap().store_id, one.store_id);
+    assert_ne!(prepare(&TestSchema::fresh()).await.unwrap().store_id, one.store_id);
 }
 
 #[tokio::test]
 async fn nodes_that_prepare_at_the_same_time_find_one_store() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let stores = futures::future::join_all((0..4).map(|_| prepare(&place))).await;
     let first = stores[0].clone().unwrap();
     for store in stores {
@@ -77,14 +77,14 @@ async fn nodes_that_prepare_at_the_same_time_find_one_store() {
 
 #[tokio::test]
 async fn a_schema_made_beforehand_is_used() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     by_hand(&place, &format!("CREATE SCHEMA {}", place.schema)).await;
     prepare(&place).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_closed_store_answers_with_an_error() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     engine.store.close().await;
     assert!(engine.store.ping().await.is_err());
@@ -94,7 +94,7 @@ async fn a_closed_store_answers_with_an_error() {
 
 #[tokio::test]
 async fn a_store_of_the_second_version_gets_a_place_for_kept_records() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut before = engine(&place).await;
     let id = before.created([1]).await[0];
     let identity = before.store.prepare(&PartitionConfig::default()).await.unwrap();
@@ -114,13 +114,13 @@ async fn a_store_of_the_second_version_gets_a_place_for_kept_records() {
     );
     assert!(after.exists(id).await);
     kept::write(&mut after, 9, vec![kept::made(kept::suspended(1, 1))]).await;
-    let listed = after.store.scan_kept(Partition::flow(9), KeptKind::Suspended.into(), None, 10).await.unwrap();
+    let listed = after.store.scan_kept(Partition::flow(9), RecordKind::Suspended.into(), None, 10).await.unwrap();
     assert_eq!(listed, [kept::suspended(1, 1)]);
 }
 
 #[tokio::test]
 async fn a_newer_schema_is_refused_and_left_alone() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     prepare(&place).await.unwrap();
     by_hand(&place, "INSERT INTO migrations VALUES (99)").await;
     let message = refusal(prepare(&place).await);
@@ -130,7 +130,7 @@ async fn a_newer_schema_is_refused_and_left_alone() {
 
 #[tokio::test]
 async fn a_newer_schema_is_served_while_every_migration_admits_this_program() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     prepare(&place).await.unwrap();
     by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (14, 13)").await;
     assert_eq!(prepare(&place).await.unwrap().schema_version, 14);
@@ -147,7 +147,7 @@ async fn a_newer_schema_is_served_while_every_migration_admits_this_program() {
 async fn the_upgrade_from_version_8_waits_for_its_nodes_and_admits_none_afterwards() {
     const REGISTER: &str = "INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format) \
         VALUES (gen_random_uuid(), 4000000000000, false, 0, 0, 0, 3)";
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut before = engine(&place).await;
     let (id, store) = (before.created([1]).await[0], &before.store);
     by_hand(&place, BACK_TO_8).await;
@@ -168,7 +168,7 @@ async fn the_upgrade_from_version_8_waits_for_its_nodes_and_admits_none_afterwar
 
 #[tokio::test]
 async fn other_partition_counts_are_refused_and_the_stored_ones_stay() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     prepare(&place).await.unwrap();
     let store = place.open(&clock()).await.unwrap();
     let other = PartitionConfig { num_flow_partitions: 16, ..PartitionConfig::default() };
@@ -181,7 +181,7 @@ async fn other_partition_counts_are_refused_and_the_stored_ones_stay() {
 
 #[tokio::test]
 async fn the_schema_of_another_program_is_refused_and_left_alone() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     by_hand(&place, &format!("CREATE SCHEMA {0}; CREATE TABLE {0}.executions (theirs int)", place.schema)).await;
     assert!(refusal(prepare(&place).await).contains("another program"));
     by_hand(&place, "INSERT INTO executions (theirs) VALUES (1)").await;
@@ -196,7 +196,7 @@ async fn the_schema_of_another_program_is_refused_and_left_alone() {
 
 #[tokio::test]
 async fn a_server_that_takes_no_writes_is_refused() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut options = place.options(&clock());
     let separator = if options.url.contains('?') { '&' } else { '?' };
     options.url = format!("{}{separator}options=-c%20default_transaction_read_only=on", options.url);
@@ -206,7 +206,7 @@ async fn a_server_that_takes_no_writes_is_refused() {
 
 #[tokio::test]
 async fn a_role_that_may_not_create_a_schema_is_told_how_to_mend_it() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let role = format!("r_{}", &place.schema[2..]);
     by_hand(&place, &format!("CREATE ROLE {role} LOGIN PASSWORD 'secret'")).await;
     let mut options = place.options(&clock());
@@ -235,7 +235,7 @@ async fn what_cannot_be_entered_is_refused_without_showing_the_password() {
 
 #[tokio::test]
 async fn without_a_clock_the_server_tells_the_time() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut options = place.options(&clock());
     options.clock = None;
     let store = PostgresBackend::open(options).await.unwrap();
@@ -258,7 +258,7 @@ async fn without_a_clock_the_server_tells_the_time() {
 
 #[tokio::test]
 async fn an_upgrade_outlasts_a_backup_and_lets_readers_pass() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let store = engine(&place).await.store;
     by_hand(&place, BACK_TO_8).await;
     by_hand(&place, "DROP INDEX executions_ended, executions_waiting; ALTER TABLE nodes DROP format").await;
@@ -277,7 +277,7 @@ async fn an_upgrade_outlasts_a_backup_and_lets_readers_pass() {
 
 #[tokio::test]
 async fn an_inspection_does_not_deadlock_with_an_upgrade() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     engine(&place).await.store.close().await;
     by_hand(&place, BACK_TO_8).await;
     let mut upgrade = place.raw().await;

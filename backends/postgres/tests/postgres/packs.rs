@@ -1,9 +1,9 @@
 //! Tests that no read can tell a claim in a pack from one in its row.
 
 use crate::fencing::stuck;
-use crate::support::{Engine, Place, claim_all, engine, number, unpacked};
+use crate::support::{Engine, TestSchema, claim_all, engine, number, unpacked};
 use leasehold_backend::prelude::*;
-use leasehold_backend::{AuditPlace, Entropy, HeadLimits, JointReads, ReadyGroup, SeededEntropy};
+use leasehold_backend::{AuditCursor, Entropy, HeadLimits, JointReads, ReadyGroup, SeededEntropy};
 use leasehold_backend_suite::{Older, START, create_command, kept};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::RenewLease;
@@ -59,7 +59,7 @@ async fn assert_stored(engine: &Engine, ids: &[ExecutionId]) {
 
 #[tokio::test]
 async fn reads_and_the_view_answer_as_a_store_without_packs_does() {
-    let (plain, packed) = (Place::of_format(4).await, Place::of_format(4).await);
+    let (plain, packed) = (TestSchema::of_format(4).await, TestSchema::of_format(4).await);
     let mut engines = [engine(&plain).await, engine(&packed).await];
     engines[1].store.switch_format(&[]).await.unwrap();
     let mut ids = Vec::new();
@@ -89,14 +89,14 @@ async fn reads_and_the_view_answer_as_a_store_without_packs_does() {
     let expected = number(&mut before, table).await;
     assert_eq!(number(&mut raw, IN_ROWS).await, 1);
     assert_eq!(number(&mut raw, "SELECT sum(hashtext(e::text)) FROM executions_now AS e").await, expected);
-    assert!(engines[1].store.audit(&AuditPlace::default()).await.unwrap().flaws.is_empty());
+    assert!(engines[1].store.audit(&AuditCursor::default()).await.unwrap().flaws.is_empty());
     unpacked(&engines[1], &mut raw).await;
     assert_eq!(number(&mut raw, table).await, expected, "after a second the table has caught up");
 }
 
 #[tokio::test]
 async fn any_order_of_claims_renewals_ends_takeovers_and_seconds_reads_back() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let (mut engine, entropy) = (engine(&place).await, SeededEntropy::new(3));
     let ids = engine.created([1; 200]).await;
     let (mut ready, mut running) = (ids.clone(), Vec::new());
@@ -122,7 +122,7 @@ async fn any_order_of_claims_renewals_ends_takeovers_and_seconds_reads_back() {
 
 #[tokio::test]
 async fn an_ended_member_that_comes_back_is_not_overridden() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let ids = engine.created([1; 4]).await;
     let ready = engine.execution(ids[0]);
@@ -138,7 +138,7 @@ async fn an_ended_member_that_comes_back_is_not_overridden() {
 
 #[tokio::test]
 async fn a_taker_that_knows_of_no_switch_moves_the_claims_of_a_killed_node_to_their_rows() {
-    let place = Place::of_format(4).await;
+    let place = TestSchema::of_format(4).await;
     let (mut killed, mut taker) = (engine(&place).await, Engine::with(&place, 2, &[]).await);
     killed.store.switch_format(&[]).await.unwrap();
     let (ids, mut raw) = (killed.created([1; 5]).await, place.raw().await);
@@ -152,7 +152,7 @@ async fn a_taker_that_knows_of_no_switch_moves_the_claims_of_a_killed_node_to_th
 
 #[tokio::test]
 async fn a_pack_stays_while_the_row_of_a_member_is_locked() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let (mut engine, mut raw) = (engine(&place).await, place.raw().await);
     let ids = engine.created([1; 5]).await;
     claim_all(&mut engine, &ids).await;
@@ -174,7 +174,7 @@ async fn a_commit_that_waits_for_an_unpacking_has_the_last_word() {
         CREATE CONSTRAINT TRIGGER hold AFTER UPDATE ON heads INITIALLY DEFERRED \
             FOR EACH ROW WHEN (NEW.committer = 4) EXECUTE FUNCTION hold()";
     for (renewals, claims) in [(2, 0), (0, 8), (0, 0)] {
-        let place = Place::fresh();
+        let place = TestSchema::fresh();
         let (mut engine, mut raw) = (engine(&place).await, place.raw().await);
         let ids = engine.created([1, 2].repeat(9)).await;
         claim_all(&mut engine, &ids[..10]).await;
@@ -196,7 +196,7 @@ async fn a_commit_that_waits_for_an_unpacking_has_the_last_word() {
 
 #[tokio::test]
 async fn a_pack_of_ended_members_stays_until_one_is_removed() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let (mut engine, mut raw) = (engine(&place).await, place.raw().await);
     let ids = engine.created([[1; 4], [2; 4]].concat()).await;
     claim_all(&mut engine, &ids).await;
@@ -213,7 +213,7 @@ async fn a_pack_of_ended_members_stays_until_one_is_removed() {
 
 #[tokio::test]
 async fn a_pack_of_many_pages_reads_back_and_is_not_rewritten_for_a_few_claims() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let (mut engine, mut raw) = (engine(&place).await, place.raw().await);
     let ids = engine.created([1; 270]).await;
     for (claims, in_rows) in [(0..100, 0), (100..104, 4), (104..270, 14)] {

@@ -1,6 +1,6 @@
 //! Tests the store behind a pooler. No session state survives, so each call uses a transaction.
 
-use crate::support::{Engine, Place};
+use crate::support::{Engine, TestSchema};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{ManualClock, PartOutcome, StoreError};
 use leasehold_backend_suite::START;
@@ -11,7 +11,7 @@ use sqlx::{Executor, Row};
 use std::sync::Arc;
 use std::time::Duration;
 
-async fn pooled(place: &Place) -> Engine {
+async fn pooled(place: &TestSchema) -> Engine {
     let clock = Arc::new(ManualClock::new(START));
     let mut options = place.options(&clock);
     options.pooler = true;
@@ -21,7 +21,7 @@ async fn pooled(place: &Place) -> Engine {
 
 #[tokio::test]
 async fn every_call_works_and_prepares_nothing_that_stays() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = pooled(&place).await;
     for _ in 0..3 {
         let ids = engine.created([0, 1]).await;
@@ -40,7 +40,7 @@ async fn every_call_works_and_prepares_nothing_that_stays() {
 
 #[tokio::test]
 async fn a_call_takes_four_trips() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = pooled(&place).await;
     engine.created([0]).await;
     let before = engine.store.stats();
@@ -50,7 +50,7 @@ async fn a_call_takes_four_trips() {
 
 #[tokio::test]
 async fn a_refused_part_and_a_failed_batch_leave_the_connection_usable() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = pooled(&place).await;
     let known = engine.created([1]).await[0];
     engine.forget_records();
@@ -70,7 +70,7 @@ async fn a_pooler_is_detected_whether_it_refuses_or_drops_settings() {
     let server = Postgres::start(&PostgresConfig::default()).unwrap();
     for (settings, schema) in [(StartupSettings::Refused, "refused"), (StartupSettings::Dropped, "dropped")] {
         let pooler = Pooler::start(server.port(), settings).unwrap();
-        let mut engine = Engine::at(&Place { url: pooler.url(), schema: schema.to_owned() }).await;
+        let mut engine = Engine::at(&TestSchema { url: pooler.url(), schema: schema.to_owned() }).await;
         let id = engine.created([0]).await[0];
         let claim = engine.claim(id);
         let before = engine.store.stats();
@@ -95,7 +95,7 @@ async fn a_full_pool_in_session_mode_is_named() {
 }
 
 /// Makes two reads at once. A lock keeps the first from ending before the second has begun.
-async fn read_twice(place: &Place, engine: &Engine) {
+async fn read_twice(place: &TestSchema, engine: &Engine) {
     let mut raw = place.raw().await;
     raw.execute("BEGIN; LOCK TABLE executions").await.unwrap();
     let scan = || engine.store.scan_due(Partition::flow(0), None, 1);
@@ -106,7 +106,7 @@ async fn read_twice(place: &Place, engine: &Engine) {
 #[tokio::test]
 async fn a_spare_reader_is_closed_only_behind_a_pooler() {
     for is_pooled in [true, false] {
-        let place = Place::fresh();
+        let place = TestSchema::fresh();
         let engine = if is_pooled { pooled(&place).await } else { Engine::at(&place).await };
         read_twice(&place, &engine).await;
         for (idle_ms, connects) in [(9999, 0), (10_000, u64::from(is_pooled))] {

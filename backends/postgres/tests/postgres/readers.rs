@@ -1,7 +1,7 @@
 //! Tests the pool of readers while the server stalls.
 
 use crate::fencing::stuck;
-use crate::support::{Engine, Place};
+use crate::support::{Engine, TestSchema};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{ManualClock, urgency};
 use leasehold_backend_suite::START;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Returns a store whose reads of the inbox wait for the returned transaction.
-async fn stalled(place: &Place, readers: u32) -> (Arc<PostgresBackend>, PgConnection) {
+async fn stalled(place: &TestSchema, readers: u32) -> (Arc<PostgresBackend>, PgConnection) {
     let clock = Arc::new(ManualClock::new(START));
     let mut options = place.options(&clock);
     options.readers = readers;
@@ -28,7 +28,7 @@ async fn stalled(place: &Place, readers: u32) -> (Arc<PostgresBackend>, PgConnec
 
 #[tokio::test]
 async fn a_reader_that_leaves_costs_no_connection() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let (store, mut raw) = stalled(&place, 1).await;
     tokio::select! {
         early = store.inbox(None, 1) => panic!("{early:?}"),
@@ -42,7 +42,7 @@ async fn a_reader_that_leaves_costs_no_connection() {
 
 #[tokio::test]
 async fn an_urgent_read_passes_the_waiting_reads_of_callers() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let (store, mut raw) = stalled(&place, 2).await;
     let callers = futures::future::try_join_all((0..20).map(|_| store.inbox(None, 1)));
     let engine = async {

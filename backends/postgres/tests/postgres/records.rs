@@ -1,11 +1,11 @@
 //! Tests the columns that operators read.
 
-use crate::support::{Place, engine};
+use crate::support::{TestSchema, engine};
 use leasehold_backend::Clock;
 
 #[tokio::test]
 async fn operators_find_their_columns_filled() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = engine(&place).await;
     let id = engine.created([1]).await[0];
     let claim = engine.claim(id);

@@ -1,9 +1,9 @@
 //! Runs the shared store suite on PostgreSQL.
 
-use crate::support::{Engine, Place};
+use crate::support::{Engine, TestSchema};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{ManualClock, NodeRow};
-use leasehold_backend_suite::{Older, START, SqlPlace, TTL_MS};
+use leasehold_backend_suite::{Older, START, SqlTestStore, TTL_MS};
 use leasehold_core::command::CreateExecution;
 use leasehold_core::partition::PartitionConfig;
 use sqlx::{AssertSqlSafe, Executor};
@@ -24,7 +24,7 @@ fn registration(format: u32, row: &NodeRow) -> AssertSqlSafe<String> {
     ))
 }
 
-impl Older for Place {
+impl Older for TestSchema {
     async fn of_format(format: u32) -> Self {
         let place = Self::fresh();
         let store = place.open(&ManualClock::new(START).into()).await.unwrap();
@@ -58,7 +58,7 @@ impl Older for Place {
     }
 }
 
-impl SqlPlace for Place {
+impl SqlTestStore for TestSchema {
     const DAMAGE_EXECUTIONS: &'static str = "UPDATE executions SET record = '\\x01ff'";
     const DAMAGE_KEPT: &'static [&'static str] = &[
         "UPDATE kept SET record = '\\x01ff' WHERE right(encode(name, 'hex'), 2) = 'ab'",
@@ -75,15 +75,15 @@ impl SqlPlace for Place {
     }
 }
 
-leasehold_backend_suite::every_store!(Place);
-leasehold_backend_suite::whole_batches!(Place);
-leasehold_backend_suite::with_sql!(Place);
-leasehold_backend_suite::with_membership!(Place);
+leasehold_backend_suite::every_store!(TestSchema);
+leasehold_backend_suite::whole_batches!(TestSchema);
+leasehold_backend_suite::with_sql!(TestSchema);
+leasehold_backend_suite::with_membership!(TestSchema);
 
 #[tokio::test]
 async fn the_switch_does_not_wait_for_a_backup() {
     for format in [3, 4, 5, 6] {
-        let place = Place::of_format(format).await;
+        let place = TestSchema::of_format(format).await;
         let (engine, mut backup) = (Engine::at(&place).await, place.raw().await);
         backup
             .execute("BEGIN; LOCK TABLE nodes, leases, migrations, executions, partitions IN ACCESS SHARE MODE")
@@ -96,7 +96,7 @@ async fn the_switch_does_not_wait_for_a_backup() {
 
 #[tokio::test]
 async fn the_switch_lets_commits_pass_while_it_waits_for_a_registration_and_then_sees_it() {
-    let place = Place::of_format(4).await;
+    let place = TestSchema::of_format(4).await;
     let (mut engine, tool) = (Engine::at(&place).await, Engine::with(&place, 2, &[]).await);
     let row = NodeRow { node: uuid::Uuid::from_u128(1).into(), expires_at: START.plus(TTL_MS), dead: false };
     let mut older = place.raw().await;

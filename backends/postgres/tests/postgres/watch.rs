@@ -1,6 +1,6 @@
 //! Tests notifications from outside writers and other nodes, and the loss of the listening connection.
 
-use crate::support::{Place, engine};
+use crate::support::{TestSchema, engine};
 use futures::FutureExt;
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Hints, ManualClock};
@@ -23,13 +23,13 @@ async fn listening(store: &PostgresBackend) -> Hints {
     hints
 }
 
-async fn another(place: &Place) -> PostgresBackend {
+async fn another(place: &TestSchema) -> PostgresBackend {
     let clock = Arc::new(ManualClock::new(START));
     PostgresBackend::open(place.options(&clock)).await.unwrap()
 }
 
 /// The sessions that listen for this store.
-async fn listeners(place: &Place) -> Vec<i32> {
+async fn listeners(place: &TestSchema) -> Vec<i32> {
     let listen = sqlx::query("SELECT pid FROM pg_stat_activity WHERE query = $1");
     let listen = listen.bind(format!("LISTEN \"{}\"", place.schema));
     let rows = listen.fetch_all(&mut place.raw().await).await.unwrap();
@@ -38,7 +38,7 @@ async fn listeners(place: &Place) -> Vec<i32> {
 
 #[tokio::test]
 async fn word_in_a_transaction_comes_exactly_with_its_commit() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let mut hints = listening(&engine.store).await;
     let mut connection = place.raw().await;
@@ -61,7 +61,7 @@ async fn word_in_a_transaction_comes_exactly_with_its_commit() {
 
 #[tokio::test]
 async fn word_after_a_commit_comes_at_once_and_needs_no_rights() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let mut hints = listening(&engine.store).await;
     let mut connection = place.raw().await;
@@ -77,7 +77,7 @@ async fn word_after_a_commit_comes_at_once_and_needs_no_rights() {
 
 #[tokio::test]
 async fn an_announcement_reaches_the_other_nodes_of_the_store_and_nobody_else() {
-    let (place, elsewhere) = (Place::fresh(), Place::fresh());
+    let (place, elsewhere) = (TestSchema::fresh(), TestSchema::fresh());
     let (engine, stranger) = (engine(&place).await, engine(&elsewhere).await);
     let other = another(&place).await;
     let mut hints = listening(&engine.store).await;
@@ -96,7 +96,7 @@ async fn an_announcement_reaches_the_other_nodes_of_the_store_and_nobody_else() 
 
 #[tokio::test]
 async fn many_announcements_go_out_as_few() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let other = another(&place).await;
     let mut hints = listening(&engine.store).await;
@@ -115,7 +115,7 @@ async fn many_announcements_go_out_as_few() {
 
 #[tokio::test]
 async fn a_listener_that_is_cut_off_comes_back_and_says_that_it_may_have_missed_something() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     let mut hints = listening(&engine.store).await;
     let mut raw = place.raw().await;
@@ -135,7 +135,7 @@ async fn a_listener_that_is_cut_off_comes_back_and_says_that_it_may_have_missed_
 
 #[tokio::test]
 async fn nobody_listens_before_it_is_asked_for_behind_a_pooler_and_where_it_is_switched_off() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let engine = engine(&place).await;
     assert!(listeners(&place).await.is_empty());
     let clock = Arc::new(ManualClock::new(START));

@@ -2,7 +2,7 @@
 
 use crate::RedisBackend;
 use crate::keys::{Kind, tag_of};
-use crate::values::Place;
+use crate::values::Origin;
 use crate::wire::{Call, How};
 use leasehold_backend::{Acknowledged, Batch, Expected, StoreResult};
 use leasehold_core::partition::Partition;
@@ -46,9 +46,9 @@ async fn read_heads(
 
     let mut heads = BTreeMap::new();
     for (partition, answer) in partitions.into_iter().zip(answers) {
-        let place = Place::new("head", &partition);
-        let values = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
-        let numbers = MARKS.iter().zip(&values).map(|(name, value)| place.maybe_number(name, value));
+        let origin = Origin::new("head", &partition);
+        let values = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        let numbers = MARKS.iter().zip(&values).map(|(name, value)| origin.maybe_number(name, value));
         let numbers: Vec<Option<u64>> = numbers.collect::<StoreResult<_>>()?;
         let head = |first: usize| match *numbers.get(first..first + 3)? {
             [Some(epoch), Some(nonce), Some(seq)] => Some(Expected { partition, epoch, nonce, seq }),

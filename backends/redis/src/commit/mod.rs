@@ -30,7 +30,7 @@ use crate::errors;
 use crate::keys::tag_of;
 use crate::options::Durability;
 use crate::stats::Counters;
-use crate::wire::{Answer, Call, How, Lane, slot_of};
+use crate::wire::{Answer, Call, Channel, How, slot_of};
 use groups::Groups;
 use leasehold_backend::{
     Acknowledged, Batch, Capacity, Commits, Part, PartOutcome, Prerequisite, Replication, StoreError, StoreResult,
@@ -101,7 +101,7 @@ impl Commits for RedisBackend {
             calls.push(Call::new(&tag_of(part.expected.partition), vec![call]));
             operations.push(one);
         }
-        let how = How { lane: Lane::Writes, repeatable: false, wait: self.wait() };
+        let how = How { channel: Channel::Writes, repeatable: false, wait: self.wait() };
         let answers = self.wire.calls(&how, calls).await;
         let outcomes: Vec<StoreResult<PartOutcome>> = answers
             .into_iter()

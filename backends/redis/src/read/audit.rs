@@ -8,12 +8,12 @@ use super::{guarded, of_partition, scan_call};
 use crate::RedisBackend;
 use crate::keys::{self, Kind, Window, tag_of};
 use crate::library::Function;
-use crate::values::{self, Place};
-use crate::wire::{Call, How, Lane};
-use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use crate::values::{self, Origin};
+use crate::wire::{Call, Channel, How};
+use leasehold_backend::{AUDIT_PAGE, AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_macros::async_impl;
 use redis::{Cmd, Value};
 use uuid::Uuid;
@@ -41,13 +41,13 @@ type Suspects = (Vec<Flaw>, usize, Option<Vec<u8>>);
 
 #[async_impl]
 impl Audits for RedisBackend {
-    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+    async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
         let mut left = self.config()?.all().skip_while(|partition| partition.number() != from.partition);
         let Some((partition, &(key, hash))) = left.next().zip(PASSES.get(usize::from(from.pass))) else {
             return Ok(AuditPage::default());
         };
         let after = Some(&from.after[..]).filter(|after| !after.is_empty());
-        let beyond = left.next().map(|next| AuditPlace { partition: next.number(), ..AuditPlace::default() });
+        let beyond = left.next().map(|next| AuditCursor { partition: next.number(), ..AuditCursor::default() });
         if from.pass == 0 && after.is_none() {
             let mut exists = redis::cmd("EXISTS");
             for (kind, _) in PASSES {
@@ -64,13 +64,13 @@ impl Audits for RedisBackend {
         let (mut flaws, suspects): (Vec<_>, Vec<_>) = suspects.into_iter().partition(|flaw| flaw.evidence.is_empty());
         if !suspects.is_empty() {
             let needed = guarded(self, partition, self.repairs(partition, false, &suspects)).await?;
-            let needed = Place::new("audit", &partition).list(needed)?;
+            let needed = Origin::new("audit", &partition).list(needed)?;
             flaws.extend((0..).zip(suspects).filter(|(at, _)| needed.contains(&Value::Int(*at))).map(|(_, flaw)| flaw));
         }
         let next = match after {
-            Some(after) => Some(AuditPlace { after, ..*from }),
+            Some(after) => Some(AuditCursor { after, ..*from }),
             None if usize::from(from.pass) + 1 < PASSES.len() => {
-                Some(AuditPlace { pass: from.pass + 1, after: Vec::new(), ..*from })
+                Some(AuditCursor { pass: from.pass + 1, after: Vec::new(), ..*from })
             }
             None => beyond,
         };
@@ -83,9 +83,9 @@ impl Audits for RedisBackend {
 
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
         let command = self.repairs(flaw.partition, true, std::slice::from_ref(flaw));
-        let how = How { lane: Lane::Writes, repeatable: true, wait: self.wait() };
+        let how = How { channel: Channel::Writes, repeatable: true, wait: self.wait() };
         let answer = self.wire.call(&how, Call::new(&tag_of(flaw.partition), vec![command])).await;
-        Ok(!Place::new("audit", &flaw.partition).list(answer.write()?.pop().unwrap_or(Value::Nil))?.is_empty())
+        Ok(!Origin::new("audit", &flaw.partition).list(answer.write()?.pop().unwrap_or(Value::Nil))?.is_empty())
     }
 }
 
@@ -104,9 +104,9 @@ impl RedisBackend {
     async fn of_hash(&self, partition: Partition, hash: Kind, cursor: Option<&[u8]>) -> StoreResult<Suspects> {
         // A scan returns the values too, and a blob may be large.
         let count = if hash == Kind::Blob { AUDIT_PAGE / 8 } else { AUDIT_PAGE };
-        let turn = self.scan_hash(partition, hash, b"*", cursor, count).await?;
+        let batch = self.scan_hash(partition, hash, b"*", cursor, count).await?;
         let mut suspects = Vec::new();
-        for (field, bytes) in &turn.rows {
+        for (field, bytes) in &batch.rows {
             let seen = (hash, &field[..], &bytes[..]);
             match members(partition, seen) {
                 Some(members) => {
@@ -118,7 +118,7 @@ impl RedisBackend {
                 suspects.push(repair(partition, (Kind::Execution, id, &[]), "HDEL", hash, field));
             }
         }
-        Ok((suspects, turn.rows.len(), turn.next))
+        Ok((suspects, batch.rows.len(), batch.next))
     }
 
     /// Suspects the members that their record does not have.
@@ -131,11 +131,11 @@ impl RedisBackend {
         let tail = if hash == Kind::Execution { ID_BYTES } else { 0 };
         let call = scan_call(self, partition, (set, hash), &Window::all_after(after), AUDIT_PAGE, tail);
         let answer = of_partition(partition, self.wire.call(&How::READ, call).await)?.pop();
-        let place = Place::new(set.as_str(), &partition);
-        let mut values = place.list(answer.unwrap_or(Value::Nil))?.into_iter();
+        let origin = Origin::new(set.as_str(), &partition);
+        let mut values = origin.list(answer.unwrap_or(Value::Nil))?.into_iter();
         let (mut suspects, count, mut last) = (Vec::new(), values.len() / 2, None);
         while let Some((member, record)) = values.next().zip(values.next()) {
-            let (member, record) = (place.bytes(member)?, place.maybe_bytes(record)?);
+            let (member, record) = (origin.bytes(member)?, origin.maybe_bytes(record)?);
             let field = if tail == 0 { &member[..] } else { &member[member.len().saturating_sub(tail)..] };
             let seen = (hash, field, record.as_deref().unwrap_or_default());
             let stale = tail > 0 && members(partition, seen).is_some_and(|due| !due.contains(&(set, member.clone())));
@@ -162,7 +162,7 @@ fn members(partition: Partition, (hash, field, bytes): Seen<'_>) -> Option<Vec<(
         }
         Kind::Attempt => named(Kind::Attempts),
         Kind::Lane => named(Kind::Lanes),
-        Kind::Kept if KeptKind::listed().any(|kind| field.first() == Some(&kind.byte())) => named(Kind::Listed),
+        Kind::Kept if RecordKind::listed().any(|kind| field.first() == Some(&kind.byte())) => named(Kind::Listed),
         _ => Vec::new(),
     })
 }

@@ -5,7 +5,7 @@
 use super::{guarded_answer, guarded_call};
 use crate::RedisBackend;
 use crate::keys::{self, Kind};
-use crate::values::Place;
+use crate::values::Origin;
 use crate::wire::How;
 use leasehold_backend::{Ended, StoreResult};
 use leasehold_core::ids::ExecutionId;
@@ -27,10 +27,10 @@ pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usiz
         });
         let answers = store.wire.calls(&How::READ, calls.collect()).await;
         for ((partition, _), answer) in std::mem::take(&mut open).into_iter().zip(answers) {
-            let place = Place::new("ended", &partition);
-            let members = place.bytes_list(guarded_answer(partition, answer)?)?;
+            let origin = Origin::new("ended", &partition);
+            let members = origin.bytes_list(guarded_answer(partition, answer)?)?;
             for member in &members {
-                found.push(entry(partition, member).ok_or_else(|| place.corrupt("entry", "no time and id"))?);
+                found.push(entry(partition, member).ok_or_else(|| origin.corrupt("entry", "no time and id"))?);
             }
             if members.len() == share {
                 open.push((partition, found.last().copied()));

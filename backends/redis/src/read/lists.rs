@@ -5,7 +5,7 @@ use super::{guarded, guarded_answer, guarded_call, log, page, scan_call, scanned
 use crate::RedisBackend;
 use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
-use crate::values::{self, Place};
+use crate::values::{self, Origin};
 use crate::wire::How;
 use leasehold_backend::{
     Ended, ExpiredLease, ExpiredLeaseCursor, Lists, Loads, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex,
@@ -71,14 +71,14 @@ impl Lists for RedisBackend {
             let answers = self.wire.calls(&How::READ, calls).await;
             let mut next = Vec::new();
             for ((partition, _), answer) in open.into_iter().zip(answers) {
-                let place = Place::new("index", &partition);
+                let origin = Origin::new("index", &partition);
                 let page = scanned(partition, Kind::Index, answer)?;
                 for (member, record) in &page {
-                    let execution = values::execution(partition, id_of(&place, member)?, record)?;
+                    let execution = values::execution(partition, id_of(&origin, member)?, record)?;
                     found.extend(expired(&execution, as_of, after));
                 }
                 if let Some((member, _)) = page.last().filter(|_| page.len() == PAGE_MAX) {
-                    next.push((partition, Some(id_of(&place, member)?)));
+                    next.push((partition, Some(id_of(&origin, member)?)));
                 }
             }
             open = next;
@@ -107,10 +107,10 @@ impl Lists for RedisBackend {
         to.extend(field(AttemptIndex(u32::MAX)));
         let sets = (Kind::Attempts, Kind::Attempt);
         let call = scan_call(self, partition, sets, &Window { from, to }, page(limit), ATTEMPT_BYTES);
-        let place = Place::new("attempt", &execution);
+        let origin = Origin::new("attempt", &execution);
         scanned(partition, Kind::Attempts, self.wire.call(&How::READ, call).await)?
             .iter()
-            .map(|(_, record)| place.decode(record).map(Arc::new))
+            .map(|(_, record)| origin.decode(record).map(Arc::new))
             .collect()
     }
 
@@ -129,10 +129,10 @@ impl Lists for RedisBackend {
             .collect();
         let mut lanes = BTreeSet::new();
         for (partition, answer) in partitions.zip(self.wire.calls(&How::READ, calls).await) {
-            let place = Place::new("lanes", &partition);
-            for name in place.bytes_list(guarded_answer(partition, answer)?)? {
-                let name = String::from_utf8(name).map_err(|error| place.corrupt("lane", error))?;
-                lanes.insert(LaneId::try_new(name).map_err(|error| place.corrupt("lane", error))?);
+            let origin = Origin::new("lanes", &partition);
+            for name in origin.bytes_list(guarded_answer(partition, answer)?)? {
+                let name = String::from_utf8(name).map_err(|error| origin.corrupt("lane", error))?;
+                lanes.insert(LaneId::try_new(name).map_err(|error| origin.corrupt("lane", error))?);
             }
         }
         Ok(lanes.into_iter().take(limit).collect())
@@ -161,17 +161,17 @@ impl Lists for RedisBackend {
     /// share one kind of entry; their name comes from the record.
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
         let (partition, id) = (execution.home(), execution.uuid());
-        let place = Place::new("index", &execution);
+        let origin = Origin::new("index", &execution);
         let mut command = Function::Find.call(&[&self.keys.of(partition, Kind::Index)]);
         command.arg(id.as_bytes());
-        let members = place.bytes_list(guarded(self, partition, command).await?)?;
+        let members = origin.bytes_list(guarded(self, partition, command).await?)?;
         let loaded = self.load(partition, &[RecordKey::Execution(id)], &[]).await?;
         let record = loaded.records.into_iter().flatten().next();
         let derived = record.as_ref().and_then(|record| record.as_execution()).map(|found| index::index_entries(found));
         let mut found: Option<StoredIndex> = None;
         let mut due_at = None;
         for member in &members {
-            let entry = keys::entry(member).ok_or_else(|| place.corrupt("entry", "a member that cannot be read"))?;
+            let entry = keys::entry(member).ok_or_else(|| origin.corrupt("entry", "a member that cannot be read"))?;
             let queued = match entry {
                 // The latest of several; the scan of timers shows the others.
                 Entry::Due { at, .. } => {
@@ -188,7 +188,7 @@ impl Lists for RedisBackend {
                     let lane_id = known.map(|entries| entries.lane_id.clone());
                     StoredIndex {
                         queue: "active".to_owned(),
-                        lane_id: lane_id.ok_or_else(|| place.corrupt("entry", "active without a record"))?,
+                        lane_id: lane_id.ok_or_else(|| origin.corrupt("entry", "active without a record"))?,
                         score: known.map_or(0, |entries| entries.queue.score()),
                         due_at: None,
                     }
@@ -218,8 +218,8 @@ impl Lists for RedisBackend {
 
 fn expired(execution: &Execution, as_of: TimestampMs, after: Option<&ExpiredLeaseCursor>) -> Option<ExpiredLease> {
     let Queue::Active { lease_expires_at: Some(expires_at) } = index::queue(execution) else { return None };
-    let place = ExpiredLeaseCursor { expires_at, execution_id: execution.id };
-    if expires_at > as_of || after.is_some_and(|after| place <= *after) {
+    let cursor = ExpiredLeaseCursor { expires_at, execution_id: execution.id };
+    if expires_at > as_of || after.is_some_and(|after| cursor <= *after) {
         return None;
     }
     let lease = execution.lease.as_ref()?;

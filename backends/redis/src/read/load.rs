@@ -3,7 +3,7 @@
 use crate::RedisBackend;
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
-use crate::values::{self, Place};
+use crate::values::{self, Origin};
 use crate::wire::{Call, How};
 use leasehold_backend::{Loaded, Loads, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
@@ -43,11 +43,11 @@ impl Loads for RedisBackend {
             command.arg(hash.fields.len()).arg(&hash.fields);
         }
         let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
-        let place = Place::new("load", &partition);
-        let results = place.list(super::of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
+        let origin = Origin::new("load", &partition);
+        let results = origin.list(super::of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
         for (hash, values) in wanted.into_iter().zip(results) {
-            for (at, value) in hash.places.into_iter().zip(place.list(values)?) {
-                let Some(bytes) = place.maybe_bytes(value)? else { continue };
+            for (at, value) in hash.places.into_iter().zip(origin.list(values)?) {
+                let Some(bytes) = origin.maybe_bytes(value)? else { continue };
                 if hash.kind == Kind::Blob {
                     loaded.blobs[at] = Some(bytes.into());
                 } else {
@@ -62,12 +62,12 @@ impl Loads for RedisBackend {
 fn wanted(record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Vec<Wanted>> {
     let mut wanted: Vec<Wanted> = Vec::new();
     let mut want = |kind, at, field| {
-        let place = wanted.iter().position(|hash| hash.kind == kind).unwrap_or_else(|| {
+        let position = wanted.iter().position(|hash| hash.kind == kind).unwrap_or_else(|| {
             wanted.push(Wanted { kind, places: Vec::new(), fields: Vec::new() });
             wanted.len() - 1
         });
-        wanted[place].places.push(at);
-        wanted[place].fields.push(field);
+        wanted[position].places.push(at);
+        wanted[position].fields.push(field);
     };
     for (at, key) in record_keys.iter().enumerate() {
         match key {
@@ -86,19 +86,19 @@ fn wanted(record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Vec<Wante
 
 fn record(partition: Partition, key: &RecordKey, bytes: &[u8]) -> StoreResult<Record> {
     let name = format!("{partition}/{key:?}");
-    let place = Place::new(key.kind(), &name);
+    let origin = Origin::new(key.kind(), &name);
     let record = match key {
         RecordKey::Execution(id) => Record::Execution(values::execution(partition, *id, bytes)?),
-        RecordKey::Attempt(_) => Record::Attempt(Arc::new(place.decode(bytes)?)),
-        RecordKey::Idempotency(_) => Record::Idempotency(Arc::new(place.decode::<Idempotency>(bytes)?)),
-        RecordKey::Lane(_) => Record::Lane(Arc::new(place.decode::<Lane>(bytes)?)),
+        RecordKey::Attempt(_) => Record::Attempt(Arc::new(origin.decode(bytes)?)),
+        RecordKey::Idempotency(_) => Record::Idempotency(Arc::new(origin.decode::<Idempotency>(bytes)?)),
+        RecordKey::Lane(_) => Record::Lane(Arc::new(origin.decode::<Lane>(bytes)?)),
         RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
             let (kind, name) = keys::kept(key)?;
             values::kept(partition, kind, &name, bytes)?
         }
     };
     if record.key() != *key {
-        return Err(place.corrupt("record", format!("it is about {:?}", record.key())));
+        return Err(origin.corrupt("record", format!("it is about {:?}", record.key())));
     }
     Ok(record)
 }

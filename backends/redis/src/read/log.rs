@@ -7,8 +7,8 @@ use super::{guarded, of_partition};
 use crate::RedisBackend;
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
-use crate::values::Place;
-use crate::wire::{Call, How, Lane};
+use crate::values::Origin;
+use crate::wire::{Call, Channel, How};
 use leasehold_backend::{LoggedEvent, StoreResult, log};
 use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
@@ -43,14 +43,14 @@ pub(super) async fn entries(
         None => command.arg("-").arg(limit).arg("-"),
     };
     let answer = store.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
-    let place = Place::new("event", &partition);
-    let mut lists = place.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
+    let origin = Origin::new("event", &partition);
+    let mut lists = origin.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
     let mut found = Vec::new();
-    for member in place.bytes_list(lists.pop().unwrap_or(Value::Nil))? {
-        found.push(of_set(&place, member)?);
+    for member in origin.bytes_list(lists.pop().unwrap_or(Value::Nil))? {
+        found.push(of_set(&origin, member)?);
     }
-    for entry in place.list(lists.pop().unwrap_or(Value::Nil))? {
-        found.push(of_stream(&place, entry)?);
+    for entry in origin.list(lists.pop().unwrap_or(Value::Nil))? {
+        found.push(of_stream(&origin, entry)?);
     }
     found.sort_by_key(|entry| entry.last);
     Ok(found)
@@ -70,9 +70,9 @@ pub(super) async fn last_before(
     of_blanked.arg(store.keys.of(partition, Kind::Blanked)).arg(bound).arg("-").arg("LIMIT").arg(0).arg(1);
     let entry = guarded(store, partition, of_events).await?;
     let member = guarded(store, partition, of_blanked).await?;
-    let place = Place::new("event", &partition);
-    let entry = place.list(entry)?.pop().map(|entry| of_stream(&place, entry)).transpose()?;
-    let member = place.bytes_list(member)?.pop().map(|member| of_set(&place, member)).transpose()?;
+    let origin = Origin::new("event", &partition);
+    let entry = origin.list(entry)?.pop().map(|entry| of_stream(&origin, entry)).transpose()?;
+    let member = origin.bytes_list(member)?.pop().map(|member| of_set(&origin, member)).transpose()?;
     Ok(entry.into_iter().chain(member).map(|entry| entry.last).max())
 }
 
@@ -85,7 +85,7 @@ pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: 
         let mut command = Function::Blank.call(&[&names[0], &names[1]]);
         command.arg(format!("{}-{}", entry.last.epoch, entry.last.number)).arg(entry.member);
         command.arg([keys::blanked_name(entry.last).as_bytes(), b":", &bytes].concat());
-        let how = How { lane: Lane::Writes, repeatable: true, wait: store.wait() };
+        let how = How { channel: Channel::Writes, repeatable: true, wait: store.wait() };
         let answer = store.wire.call(&how, Call::new(&tag_of(partition), vec![command])).await;
         if answer.write()?.pop() == Some(Value::Int(1)) {
             return Ok(());
@@ -94,37 +94,37 @@ pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: 
     Err(log::contended())
 }
 
-fn id_of(place: &Place<'_>, name: &[u8]) -> StoreResult<EventId> {
+fn id_of(origin: &Origin<'_>, name: &[u8]) -> StoreResult<EventId> {
     let numbers = str::from_utf8(name).ok().and_then(|name| name.split_once('-'));
     let id =
         numbers.and_then(|(epoch, number)| Some(EventId { epoch: epoch.parse().ok()?, number: number.parse().ok()? }));
-    id.ok_or_else(|| place.corrupt("id", name.escape_ascii()))
+    id.ok_or_else(|| origin.corrupt("id", name.escape_ascii()))
 }
 
 /// Reads a member: the id of its last event, a colon, and its events as the SQL stores pack them.
-fn of_set(place: &Place<'_>, member: Vec<u8>) -> StoreResult<Entry> {
+fn of_set(origin: &Origin<'_>, member: Vec<u8>) -> StoreResult<Entry> {
     let mut parts = member.splitn(2, |byte| *byte == b':');
-    let last = id_of(place, parts.next().unwrap_or_default())?;
+    let last = id_of(origin, parts.next().unwrap_or_default())?;
     let events = log::numbered(last, parts.next().unwrap_or_default());
-    let events = events.map_err(|error| place.corrupt("record", error))?.collect();
+    let events = events.map_err(|error| origin.corrupt("record", error))?.collect();
     Ok(Entry { last, events, member })
 }
 
 /// Reads an entry of the stream: the id of its last event, and a list of a letter and an event, repeated.
-fn of_stream(place: &Place<'_>, entry: Value) -> StoreResult<Entry> {
-    let mut parts = place.list(entry)?.into_iter();
+fn of_stream(origin: &Origin<'_>, entry: Value) -> StoreResult<Entry> {
+    let mut parts = origin.list(entry)?.into_iter();
     let (Some(id), Some(fields)) = (parts.next(), parts.next()) else {
-        return Err(place.corrupt("entry", "without id or content"));
+        return Err(origin.corrupt("entry", "without id or content"));
     };
-    let last = id_of(place, &place.bytes(id)?)?;
-    let fields = place.list(fields)?;
+    let last = id_of(origin, &origin.bytes(id)?)?;
+    let fields = origin.list(fields)?;
     let count = fields.len() as u64 / 2;
     let first = count.checked_sub(1).and_then(|others| last.number.checked_sub(others));
     let name = || format!("{}-{}", last.epoch, last.number);
-    let first = first.ok_or_else(|| place.corrupt(&name(), format!("{count} events")))?;
+    let first = first.ok_or_else(|| origin.corrupt(&name(), format!("{count} events")))?;
     let mut events = Vec::new();
     for (number, bytes) in (first..).zip(fields.into_iter().skip(1).step_by(2)) {
-        events.push(LoggedEvent { id: EventId { number, ..last }, event: place.decode(&place.bytes(bytes)?)? });
+        events.push(LoggedEvent { id: EventId { number, ..last }, event: origin.decode(&origin.bytes(bytes)?)? });
     }
     Ok(Entry { last, events, member: Vec::new() })
 }

@@ -17,9 +17,9 @@ use crate::RedisBackend;
 use crate::errors;
 use crate::keys::{Kind, Window, tag_of};
 use crate::library::Function;
-use crate::values::Place;
+use crate::values::Origin;
 use crate::wire::{Answer, Call, How};
-use leasehold_backend::upgrade::Turn;
+use leasehold_backend::upgrade::UpgradeBatch;
 use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use redis::{Cmd, Value};
@@ -47,15 +47,15 @@ fn scan_call(
 
 /// Members with their records, from the answer to a scan.
 fn scanned(partition: Partition, set: Kind, answer: Answer) -> StoreResult<Vec<(Vec<u8>, Vec<u8>)>> {
-    let place = Place::new(set.as_str(), &partition);
-    let mut values = place.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?.into_iter();
+    let origin = Origin::new(set.as_str(), &partition);
+    let mut values = origin.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?.into_iter();
     let mut found = Vec::with_capacity(values.len() / 2);
     while let (Some(member), Some(record)) = (values.next(), values.next()) {
-        let member = place.bytes(member)?;
+        let member = origin.bytes(member)?;
         // An entry without a record is damage; saying nothing would hide it.
-        let record = place
+        let record = origin
             .maybe_bytes(record)?
-            .ok_or_else(|| place.corrupt("entry", format!("member {} has no record", member.escape_ascii())))?;
+            .ok_or_else(|| origin.corrupt("entry", format!("member {} has no record", member.escape_ascii())))?;
         found.push((member, record));
     }
     Ok(found)
@@ -107,16 +107,16 @@ impl RedisBackend {
         pattern: &[u8],
         cursor: Option<&[u8]>,
         count: usize,
-    ) -> StoreResult<Turn> {
+    ) -> StoreResult<UpgradeBatch> {
         let mut scan = redis::cmd("HSCAN");
         scan.arg(self.keys.of(partition, hash)).arg(cursor.unwrap_or(b"0"));
         scan.arg("MATCH").arg(pattern).arg("COUNT").arg(count);
         let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![scan])).await;
-        let place = Place::new(hash.as_str(), &partition);
-        let mut page = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
-        let mut fields = place.bytes_list(page.pop().unwrap_or(Value::Nil))?.into_iter();
-        let next = place.bytes(page.pop().unwrap_or(Value::Nil))?;
+        let origin = Origin::new(hash.as_str(), &partition);
+        let mut page = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        let mut fields = origin.bytes_list(page.pop().unwrap_or(Value::Nil))?.into_iter();
+        let next = origin.bytes(page.pop().unwrap_or(Value::Nil))?;
         let rows = std::iter::from_fn(|| fields.next().zip(fields.next())).collect();
-        Ok(Turn { rows, next: (next != b"0").then_some(next) })
+        Ok(UpgradeBatch { rows, next: (next != b"0").then_some(next) })
     }
 }

@@ -7,7 +7,7 @@ use super::{guarded_answer, guarded_call};
 use crate::RedisBackend;
 use crate::keys::{self, Kind};
 use crate::library::Function;
-use crate::values::{self, Place};
+use crate::values::{self, Origin};
 use crate::wire::{Call, How};
 use leasehold_backend::{StoreResult, newest_place};
 use leasehold_core::ids::ExecutionId;
@@ -47,7 +47,7 @@ pub(super) async fn list(
         for (&(time, id), answer) in places.iter().zip(answers) {
             before = (time, id);
             // It may have ended, been replayed or been removed since its place was read.
-            let bytes = Place::new("execution", &id).maybe_bytes(answer.read()?.pop().unwrap_or(Value::Nil))?;
+            let bytes = Origin::new("execution", &id).maybe_bytes(answer.read()?.pop().unwrap_or(Value::Nil))?;
             let record = bytes.map(|bytes| values::execution(id.home(), id.uuid(), &bytes)).transpose()?;
             found.extend(
                 record.filter(|record| record.vector().is_terminal() == ended && newest_place(record) == before),
@@ -102,16 +102,16 @@ fn call(store: &RedisBackend, ended: bool, partition: Partition, (time, id): At,
 }
 
 fn places(ended: bool, partition: Partition, mut answer: Value) -> StoreResult<BTreeSet<At>> {
-    let (place, mut found) = (Place::new(if ended { "ended" } else { "index" }, &partition), BTreeSet::new());
+    let (origin, mut found) = (Origin::new(if ended { "ended" } else { "index" }, &partition), BTreeSet::new());
     if !ended {
-        let mut lists = place.list(answer)?;
-        for record in place.bytes_list(lists.pop().unwrap_or(Value::Nil))? {
-            found.insert(newest_place(&place.decode::<Execution>(&record)?));
+        let mut lists = origin.list(answer)?;
+        for record in origin.bytes_list(lists.pop().unwrap_or(Value::Nil))? {
+            found.insert(newest_place(&origin.decode::<Execution>(&record)?));
         }
         answer = lists.pop().unwrap_or(Value::Nil);
     }
-    for member in place.bytes_list(answer)? {
-        let entry = entry(partition, &member).ok_or_else(|| place.corrupt("entry", "no time and id"))?;
+    for member in origin.bytes_list(answer)? {
+        let entry = entry(partition, &member).ok_or_else(|| origin.corrupt("entry", "no time and id"))?;
         found.insert((entry.completed_at, entry.execution_id));
     }
     Ok(found)

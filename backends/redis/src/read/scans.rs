@@ -4,12 +4,12 @@ use super::{guarded, page, scan_call, scanned};
 use crate::RedisBackend;
 use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
-use crate::values::{self, Place};
+use crate::values::{self, Origin};
 use crate::wire::How;
 use leasehold_backend::{DueEntry, KeyPage, PAGE_MAX, Queues, ReadyGroup, Scans, StoreResult, kept_bounds};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
@@ -19,12 +19,12 @@ use uuid::Uuid;
 pub(super) const ID_BYTES: usize = 16;
 
 /// Reads the name of an execution at the end of a member.
-pub(super) fn id_of(place: &Place<'_>, member: &[u8]) -> StoreResult<Uuid> {
+pub(super) fn id_of(origin: &Origin<'_>, member: &[u8]) -> StoreResult<Uuid> {
     member
         .len()
         .checked_sub(ID_BYTES)
         .and_then(|start| Uuid::from_slice(&member[start..]).ok())
-        .ok_or_else(|| place.corrupt("entry", "a member without an id"))
+        .ok_or_else(|| origin.corrupt("entry", "a member without an id"))
 }
 
 /// Executions of a window.
@@ -36,10 +36,10 @@ pub(super) async fn executions(
     limit: usize,
 ) -> StoreResult<Vec<Arc<Execution>>> {
     let call = scan_call(store, partition, (set, Kind::Execution), window, page(limit), ID_BYTES);
-    let place = Place::new(set.as_str(), &partition);
+    let origin = Origin::new(set.as_str(), &partition);
     scanned(partition, set, store.wire.call(&How::READ, call).await)?
         .iter()
-        .map(|(member, record)| values::execution(partition, id_of(&place, member)?, record))
+        .map(|(member, record)| values::execution(partition, id_of(&origin, member)?, record))
         .collect()
 }
 
@@ -55,13 +55,13 @@ impl Scans for RedisBackend {
         let mut command = redis::cmd("ZRANGEBYLEX");
         command.arg(self.keys.of(partition, Kind::Index)).arg(window.from).arg(window.to);
         command.arg("LIMIT").arg(0).arg(page(limit));
-        let place = Place::new("index", &partition);
-        let members = place.bytes_list(guarded(self, partition, command).await?)?;
+        let origin = Origin::new("index", &partition);
+        let members = origin.bytes_list(guarded(self, partition, command).await?)?;
         members
             .iter()
             .map(|member| match keys::entry(member) {
                 Some(Entry::Due { at, id }) => Ok(DueEntry { due_at: at, execution: id }),
-                _ => Err(place.corrupt("entry", "a member that is no timer")),
+                _ => Err(origin.corrupt("entry", "a member that is no timer")),
             })
             .collect()
     }
@@ -81,16 +81,17 @@ impl Scans for RedisBackend {
         cursor: Option<&[u8]>,
         limit: usize,
     ) -> StoreResult<KeyPage> {
-        let turn = self.scan_hash(partition, Kind::Idempotency, b"*", cursor, page(limit.max(1))).await?;
-        let place = Place::new("idempotency", &partition);
-        let keys = turn.rows.iter().map(|(_, bytes)| place.decode(bytes).map(Arc::new)).collect::<StoreResult<_>>()?;
-        Ok((keys, turn.next))
+        let batch = self.scan_hash(partition, Kind::Idempotency, b"*", cursor, page(limit.max(1))).await?;
+        let origin = Origin::new("idempotency", &partition);
+        let keys =
+            batch.rows.iter().map(|(_, bytes)| origin.decode(bytes).map(Arc::new)).collect::<StoreResult<_>>()?;
+        Ok((keys, batch.next))
     }
 
     async fn scan_kept_many(
         &self,
         partitions: &[Partition],
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
@@ -111,7 +112,7 @@ impl Scans for RedisBackend {
     async fn scan_kept(
         &self,
         partition: Partition,
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
@@ -135,11 +136,11 @@ impl Queues for RedisBackend {
         after: Option<&ReadyGroup>,
         limit: usize,
     ) -> StoreResult<Vec<ReadyGroup>> {
-        let place = Place::new("index", &partition);
+        let origin = Origin::new("index", &partition);
         groups(self, partition, &Window::groups(after), page(limit), 0)
             .await?
             .iter()
-            .map(|name| keys::group_of(name).ok_or_else(|| place.corrupt("group", "a name that is no group's")))
+            .map(|name| keys::group_of(name).ok_or_else(|| origin.corrupt("group", "a name that is no group's")))
             .collect()
     }
 
@@ -160,13 +161,13 @@ impl Queues for RedisBackend {
         if limit == 0 {
             return Ok(Vec::new());
         }
-        let place = Place::new("index", &partition);
+        let origin = Origin::new("index", &partition);
         let members = groups(self, partition, &Window::lane(lane), PAGE_MAX, limit).await?;
         let mut found = members
             .iter()
             .map(|member| match keys::entry(member) {
                 Some(Entry::Ready { rank, id, .. }) => Ok((rank, id)),
-                _ => Err(place.corrupt("entry", "a member that is not ready")),
+                _ => Err(origin.corrupt("entry", "a member that is not ready")),
             })
             .collect::<StoreResult<Vec<_>>>()?;
         found.sort_unstable();
@@ -184,5 +185,5 @@ async fn groups(
 ) -> StoreResult<Vec<Vec<u8>>> {
     let mut command = Function::Groups.call(&[&store.keys.of(partition, Kind::Index)]);
     command.arg(window.from.as_slice()).arg(window.to.as_slice()).arg(limit).arg(members);
-    Place::new("index", &partition).bytes_list(guarded(store, partition, command).await?)
+    Origin::new("index", &partition).bytes_list(guarded(store, partition, command).await?)
 }

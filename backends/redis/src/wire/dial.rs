@@ -3,7 +3,7 @@
 //! The `redis` crate can open sockets itself. But it then fails on any unreadable authority of the system, even if
 //! the address names its own. It also drops the error with which a server closes a new connection.
 
-use super::cut::Cut;
+use super::pipeline_error::PipelineError;
 use crate::address::Endpoint;
 use futures::future::select_ok;
 use leasehold_backend::Obstacle;
@@ -42,8 +42,12 @@ impl Drop for Driver {
 }
 
 /// Connects and logs in within `connect`. Each later answer may take `response`.
-pub(super) async fn dial(endpoint: &Endpoint, connect: Duration, response: Duration) -> Result<Connection, Cut> {
-    let (address, denied) = (endpoint.address(), |obstacle: Obstacle| Cut::Denied(obstacle.to_string()));
+pub(super) async fn dial(
+    endpoint: &Endpoint,
+    connect: Duration,
+    response: Duration,
+) -> Result<Connection, PipelineError> {
+    let (address, denied) = (endpoint.address(), |obstacle: Obstacle| PipelineError::Denied(obstacle.to_string()));
     let login = endpoint.login().await.map_err(denied)?;
     let tls = match endpoint.socket() {
         ConnectionAddr::TcpTls { insecure: true, .. } => {
@@ -54,13 +58,14 @@ pub(super) async fn dial(endpoint: &Endpoint, connect: Duration, response: Durat
         }
         ConnectionAddr::TcpTls { host, .. } => {
             let name = ServerName::try_from(host.clone());
-            let name = name.map_err(|error| Cut::Denied(format!("TLS to {address} is impossible: {error}.")))?;
+            let name =
+                name.map_err(|error| PipelineError::Denied(format!("TLS to {address} is impossible: {error}.")))?;
             Some((TlsConnector::from(Arc::new(endpoint.certificates.config().await.map_err(denied)?)), name))
         }
         _ => None,
     };
     let opened = async {
-        let unreached = |error: io::Error| Cut::of_connect(&address, &error.into());
+        let unreached = |error: io::Error| PipelineError::of_connect(&address, &error.into());
         let mut socket = open(endpoint.socket()).await.map_err(unreached)?;
         let is_plain = tls.is_none();
         if let Some((connector, name)) = tls {
@@ -75,9 +80,12 @@ pub(super) async fn dial(endpoint: &Endpoint, connect: Duration, response: Durat
         };
         // Over TLS a server closes the connection before the handshake, and gives no reason.
         let said = if is_plain && error.is_connection_dropped() { greeting(endpoint.socket()).await } else { None };
-        Err(said.map_or_else(|| Cut::of_connect(&address, &error), |said| Cut::of_greeting(&address, &said)))
+        Err(said.map_or_else(
+            || PipelineError::of_connect(&address, &error),
+            |said| PipelineError::of_greeting(&address, &said),
+        ))
     };
-    timeout(connect, opened).await.unwrap_or_else(|_| Err(Cut::Unreached(format!("{address}: timed out"))))
+    timeout(connect, opened).await.unwrap_or_else(|_| Err(PipelineError::Unreached(format!("{address}: timed out"))))
 }
 
 /// Opens a socket. Of several addresses of a host, the first that answers counts.

@@ -1,7 +1,7 @@
 //! Groups calls into pipelines and maps the replies back to the calls.
 
-use super::cut::Cut;
-use super::topology::{Lane, Primary, Topology};
+use super::pipeline_error::PipelineError;
+use super::topology::{Channel, Primary, Topology};
 use super::{Answer, COMMANDS_MAX, Call, How, error_of};
 use crate::errors::{self, Remedy};
 use leasehold_backend::{StoreError, StoreResult};
@@ -51,11 +51,11 @@ pub(super) fn group(
             continue;
         };
         let commands = std::mem::take(&mut call.commands);
-        let place = groups
+        let position = groups
             .iter()
             .rposition(|group| Arc::ptr_eq(&group.primary, primary))
-            .filter(|place| groups[*place].pipeline.len() + commands.len() <= COMMANDS_MAX);
-        let place = place.unwrap_or_else(|| {
+            .filter(|position| groups[*position].pipeline.len() + commands.len() <= COMMANDS_MAX);
+        let position = position.unwrap_or_else(|| {
             let primary = Arc::clone(primary);
             groups.push(Group {
                 primary,
@@ -64,7 +64,7 @@ pub(super) fn group(
             });
             groups.len() - 1
         });
-        let group = &mut groups[place];
+        let group = &mut groups[position];
         group.members.push((at, commands.len()));
         for command in commands {
             Arc::make_mut(&mut group.pipeline).add_command(command);
@@ -80,12 +80,12 @@ pub(super) fn group(
 
 impl Group {
     /// Sends the pipeline. The outer error is the refusal of the gate for reads.
-    pub(super) async fn send(&self, how: &How) -> StoreResult<Result<Sent, Cut>> {
+    pub(super) async fn send(&self, how: &How) -> StoreResult<Result<Sent, PipelineError>> {
         let primary = Arc::clone(&self.primary);
         let pipeline = Arc::clone(&self.pipeline);
-        let lane = how.lane;
-        let send = Box::pin(async move { primary.send_pipeline(lane, &pipeline).await });
-        let answers = if lane == Lane::Reads { self.primary.gate.pass(send).await? } else { send.await };
+        let channel = how.channel;
+        let send = Box::pin(async move { primary.send_pipeline(channel, &pipeline).await });
+        let answers = if channel == Channel::Reads { self.primary.gate.pass(send).await? } else { send.await };
         Ok(answers.map(|answers| self.split(answers, how)))
     }
 
@@ -99,7 +99,7 @@ impl Group {
     /// Sorts the answers of one pipeline.
     pub(super) fn settle(
         &self,
-        result: StoreResult<Result<Sent, Cut>>,
+        result: StoreResult<Result<Sent, PipelineError>>,
         repeat: bool,
         answers: &mut [Option<Answer>],
     ) -> Again {
@@ -115,7 +115,7 @@ impl Group {
             }
             Ok(Err(cut)) => {
                 again.refresh = true;
-                let lost = matches!(cut, Cut::Lost(_));
+                let lost = matches!(cut, PipelineError::Lost(_));
                 for &(at, _) in &self.members {
                     let text = cut.text().to_owned();
                     answers[at] = Some(if lost { Answer::Unknown(text) } else { Answer::Unreached(text) });

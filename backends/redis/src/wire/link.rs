@@ -1,8 +1,8 @@
 //! One connection that is made when it is needed and made again when it was
 //! lost.
 
-use super::cut::Cut;
 use super::dial::{Connection, dial};
+use super::pipeline_error::PipelineError;
 use super::runs::{Run, Runs};
 use crate::address::Endpoint;
 use crate::stats::Counters;
@@ -77,7 +77,7 @@ impl Link {
 
     /// Sends commands in one piece and returns an answer for each, errors of
     /// the server among them.
-    pub(crate) async fn send(&self, pipeline: &Pipeline) -> Result<Vec<Value>, Cut> {
+    pub(crate) async fn send(&self, pipeline: &Pipeline) -> Result<Vec<Value>, PipelineError> {
         let count = pipeline.len();
         if count == 0 {
             return Ok(Vec::new());
@@ -90,11 +90,11 @@ impl Link {
             Ok(values) if values.len() == count => Ok(values),
             Ok(values) => {
                 self.drop_connection(made).await;
-                Err(Cut::Lost(format!("{} answers to {count} commands", values.len())))
+                Err(PipelineError::Lost(format!("{} answers to {count} commands", values.len())))
             }
             Err(error) => {
                 self.drop_connection(made).await;
-                Err(Cut::Lost(error.to_string()))
+                Err(PipelineError::Lost(error.to_string()))
             }
         }
     }
@@ -106,10 +106,10 @@ impl Link {
             .is_ok_and(|state| state.connection.is_some() && state.generation == self.runs.generation())
     }
 
-    async fn connection(&self) -> Result<(Connection, u64), Cut> {
+    async fn connection(&self) -> Result<(Connection, u64), PipelineError> {
         let mut state = self.state.lock().await;
         if self.closed.load(Relaxed) {
-            return Err(Cut::Unreached("the store is closed".to_owned()));
+            return Err(PipelineError::Unreached("the store is closed".to_owned()));
         }
         if let Some(connection) = &state.connection
             && state.generation == self.runs.generation()
@@ -129,9 +129,9 @@ impl Link {
         Ok((connection, state.made))
     }
 
-    async fn connect(&self) -> Result<Connection, Cut> {
+    async fn connect(&self) -> Result<Connection, PipelineError> {
         let address = self.endpoint.address();
-        let failed = |error| Cut::of_connect(&address, &error);
+        let failed = |error| PipelineError::of_connect(&address, &error);
         let login_time = self.heartbeats.login_time(self.timeouts.connect);
         let mut connection = dial(&self.endpoint, login_time, self.timeouts.response).await?;
         Counters::add(&self.counters.connections, 1);
@@ -140,7 +140,7 @@ impl Link {
         let server = info("server").await.map_err(failed)?;
         let mode = field(&server, "redis_mode").or_else(|| field(&server, "server_mode"));
         if (mode == Some("sentinel")) != (self.role == Role::Sentinel) {
-            return Err(Cut::Denied(match self.role {
+            return Err(PipelineError::Denied(match self.role {
                 Role::Sentinel => format!(
                     "{address} is not a Sentinel. List the Sentinels, or remove `sentinel` from the store's address."
                 ),
@@ -154,7 +154,7 @@ impl Link {
         }
         let replication = info("replication").await.map_err(failed)?;
         if self.role == Role::Primary && mode != Some("cluster") && field(&replication, "role") == Some("slave") {
-            return Err(Cut::Replica(format!("{address} is a replica and takes no writes")));
+            return Err(PipelineError::Replica(format!("{address} is a replica and takes no writes")));
         }
         if let Some(run) = Run::read(&server, &replication) {
             self.runs.meet(&address, run);
@@ -163,11 +163,11 @@ impl Link {
     }
 
     /// Logs the first refused login of an open store, and the next accepted one.
-    fn note_login(&self, failure: Option<&Cut>) {
+    fn note_login(&self, failure: Option<&PipelineError>) {
         let credentials = &self.endpoint.credentials;
         match failure {
             None if credentials.set_refused(false) => tracing::info!("the store accepts new connections again"),
-            Some(Cut::Denied(cause)) if self.runs.any_met() && credentials.set_refused(true) => {
+            Some(PipelineError::Denied(cause)) if self.runs.any_met() && credentials.set_refused(true) => {
                 tracing::error!(cause, "the store cannot make new connections");
             }
             _ => {}

@@ -7,22 +7,22 @@
 //! pipeline without an answer is sent again only where the caller says that
 //! repeating does no harm.
 
-mod cut;
 mod dial;
+mod discovery;
 mod group;
 mod link;
+mod pipeline_error;
 mod replicas;
 mod replication;
 mod runs;
 mod sentinels;
 mod shard;
-mod survey;
 mod topology;
 
-pub(crate) use cut::Cut;
 pub(crate) use link::{Role, Timeouts};
+pub(crate) use pipeline_error::PipelineError;
 pub(crate) use runs::Runs;
-pub(crate) use topology::{Lane, Primary, Surveyor, Topology, WireTimeouts, slot_of};
+pub(crate) use topology::{Channel, Primary, Topology, TopologyBuilder, WireTimeouts, slot_of};
 
 use crate::address::Endpoint;
 use crate::errors;
@@ -61,7 +61,7 @@ impl Call {
 /// Options for sending calls.
 #[derive(Clone, Debug)]
 pub(crate) struct How {
-    pub(crate) lane: Lane,
+    pub(crate) channel: Channel,
     /// True if an unanswered pipeline may be sent again.
     pub(crate) repeatable: bool,
     /// A command that ends each pipeline and waits for the disk or for
@@ -71,7 +71,7 @@ pub(crate) struct How {
 
 impl How {
     /// A read: may be sent again.
-    pub(crate) const READ: Self = Self { lane: Lane::Reads, repeatable: true, wait: None };
+    pub(crate) const READ: Self = Self { channel: Channel::Reads, repeatable: true, wait: None };
 }
 
 /// A wait for the disk or for replicas.
@@ -144,13 +144,13 @@ pub(crate) const fn error_of(value: &Value) -> Option<&redis::ServerError> {
 
 /// The way to the servers.
 pub(crate) struct Wire {
-    surveyor: Surveyor,
+    topology_builder: TopologyBuilder,
     topology: RwLock<Arc<Topology>>,
     sentinels: Option<Sentinels>,
     /// The key of the store's description and the identity in it, once the store is prepared.
     identity: OnceLock<(Vec<u8>, String)>,
     /// The outcome of the last survey. The lock admits one survey at a time.
-    survey: Mutex<Result<(), Cut>>,
+    survey: Mutex<Result<(), PipelineError>>,
     /// Counts finished surveys.
     surveys: AtomicU64,
     /// True from a logged failure until the next successful survey.
@@ -162,11 +162,11 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    pub(crate) fn new(surveyor: Surveyor) -> Self {
-        let counters = Arc::clone(&surveyor.counters);
+    pub(crate) fn new(topology_builder: TopologyBuilder) -> Self {
+        let counters = Arc::clone(&topology_builder.counters);
         Self {
-            sentinels: Sentinels::of(&surveyor),
-            surveyor,
+            sentinels: Sentinels::of(&topology_builder),
+            topology_builder,
             topology: RwLock::default(),
             identity: OnceLock::new(),
             survey: Mutex::new(Ok(())),
@@ -180,7 +180,7 @@ impl Wire {
 
     /// Returns host and port of each configured server.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        self.surveyor.address.seeds.iter().map(Endpoint::address).collect()
+        self.topology_builder.address.seeds.iter().map(Endpoint::address).collect()
     }
 
     /// The last known topology.
@@ -190,7 +190,7 @@ impl Wire {
 
     /// Returns the tracker that detects restarted or replaced servers.
     pub(crate) fn runs(&self) -> &Runs {
-        &self.surveyor.runs
+        &self.topology_builder.runs
     }
 
     /// Returns the runtime for work that a heartbeat starts on other connections.
@@ -205,9 +205,13 @@ impl Wire {
 
     /// Loads the library where it is missing. Somebody else may do the same
     /// at the same time; what is loaded under the name is the same.
-    pub(crate) async fn load_library(&self, primary: &Primary, lane: Lane) -> Result<Option<redis::ServerError>, Cut> {
+    pub(crate) async fn load_library(
+        &self,
+        primary: &Primary,
+        channel: Channel,
+    ) -> Result<Option<redis::ServerError>, PipelineError> {
         let load = redis::cmd("FUNCTION").arg("LOAD").arg(library::code()).clone();
-        let values = primary.send(lane, [&load]).await?;
+        let values = primary.send(channel, [&load]).await?;
         match values.first().and_then(error_of) {
             Some(error) if error.details().is_some_and(|text| text.contains("already exists")) => Ok(None),
             Some(error) => Ok(Some(error.clone())),
@@ -219,15 +223,15 @@ impl Wire {
     }
 
     pub(crate) fn heartbeats(&self) -> &Heartbeats {
-        &self.surveyor.heartbeats
+        &self.topology_builder.heartbeats
     }
 
     /// Sends a command once, over a connection that is made for it.
     pub(crate) async fn call_apart(&self, slot: u16, command: &Cmd) -> StoreResult<Vec<Value>> {
-        let Surveyor { role, timeouts, .. } = self.surveyor;
+        let TopologyBuilder { role, timeouts, .. } = self.topology_builder;
         let endpoint = self.topology().of(slot).map(|primary| primary.endpoint.clone());
         let endpoint = endpoint.ok_or_else(|| StoreError::busy("no server has the slot"))?;
-        let link = self.surveyor.link(endpoint, role, timeouts.writes);
+        let link = self.topology_builder.link(endpoint, role, timeouts.writes);
         let values = link.send(redis::pipe().add_command(command.clone())).await;
         Answer::Values(values.map_err(|cut| StoreError::unknown(cut.text()))?).write()
     }
@@ -255,7 +259,7 @@ impl Wire {
                     self.runs().retire_connections();
                 }
                 if again.load
-                    && let Err(text) = Box::pin(self.mend_library(&group.primary, how.lane)).await
+                    && let Err(text) = Box::pin(self.mend_library(&group.primary, how.channel)).await
                 {
                     tracing::warn!(text, server = group.primary.address, "the function library cannot be loaded");
                 }
@@ -264,7 +268,7 @@ impl Wire {
                 }
                 open.extend(again.calls);
             }
-            if refresh && how.lane == Lane::Heartbeats {
+            if refresh && how.channel == Channel::Heartbeats {
                 let wire = Arc::clone(self);
                 // A heartbeat waits neither for other servers nor for a busy runtime. A later one finds the result.
                 self.home().spawn(async move { wire.follow().await });
@@ -278,9 +282,9 @@ impl Wire {
         answers.into_iter().map(|answer| answer.unwrap_or_else(|| Answer::Unreached("not sent".to_owned()))).collect()
     }
 
-    async fn mend_library(&self, primary: &Primary, lane: Lane) -> Result<(), String> {
-        let lane = if lane == Lane::Heartbeats { lane } else { Lane::Ownership };
-        match self.load_library(primary, lane).await {
+    async fn mend_library(&self, primary: &Primary, channel: Channel) -> Result<(), String> {
+        let channel = if channel == Channel::Heartbeats { channel } else { Channel::Ownership };
+        match self.load_library(primary, channel).await {
             Ok(None) => Ok(()),
             Ok(Some(error)) => Err(errors::text(&error)),
             Err(cut) => Err(cut.text().to_owned()),

@@ -117,9 +117,15 @@ impl Wire {
         let endpoint = primary.endpoint.at(host.to_owned(), port);
         // The restart of a replica loses nothing, so it must not count as a changed server.
         let runs = Arc::default();
-        let heartbeats = Arc::clone(&self.surveyor.heartbeats);
-        let link =
-            Link::new(endpoint, Role::Any, self.surveyor.timeouts.reads, Arc::clone(&self.counters), runs, heartbeats);
+        let heartbeats = Arc::clone(&self.topology_builder.heartbeats);
+        let link = Link::new(
+            endpoint,
+            Role::Any,
+            self.topology_builder.timeouts.reads,
+            Arc::clone(&self.counters),
+            runs,
+            heartbeats,
+        );
         Replica::new(link)
     }
 }

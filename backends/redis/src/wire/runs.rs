@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
-/// One life of a server.
+/// One incarnation of a server.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     id: String,

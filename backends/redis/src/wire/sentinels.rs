@@ -4,8 +4,8 @@
 //! counts only if it calls itself one.
 
 use super::link::{Link, Role};
-use super::topology::{Lane, Primary, Surveyor, Topology};
-use super::{Cut, error_of};
+use super::topology::{Channel, Primary, Topology, TopologyBuilder};
+use super::{PipelineError, error_of};
 use crate::{errors, values};
 use redis::Value;
 use std::sync::Arc;
@@ -23,23 +23,28 @@ pub(super) struct Sentinels {
 }
 
 impl Sentinels {
-    pub(super) fn of(surveyor: &Surveyor) -> Option<Self> {
-        let sentinel = surveyor.address.sentinel.as_ref()?;
-        let link = |endpoint| surveyor.link(endpoint, Role::Sentinel, surveyor.timeouts.reads);
-        let links = surveyor.address.seeds.iter().map(|seed| sentinel.logins(seed).into_iter().map(link).collect());
+    pub(super) fn of(topology_builder: &TopologyBuilder) -> Option<Self> {
+        let sentinel = topology_builder.address.sentinel.as_ref()?;
+        let link = |endpoint| topology_builder.link(endpoint, Role::Sentinel, topology_builder.timeouts.reads);
+        let links =
+            topology_builder.address.seeds.iter().map(|seed| sentinel.logins(seed).into_iter().map(link).collect());
         Some(Self { name: sentinel.name.clone(), links: links.collect(), next: 0.into(), login: 0.into() })
     }
 
     /// Returns the primary, with its connections if it is known.
-    pub(super) async fn primary(&self, surveyor: &Surveyor, before: &Topology) -> Result<Arc<Primary>, Cut> {
-        let mut failure = Cut::Unreached("no Sentinel answers".to_owned());
+    pub(super) async fn primary(
+        &self,
+        topology_builder: &TopologyBuilder,
+        before: &Topology,
+    ) -> Result<Arc<Primary>, PipelineError> {
+        let mut failure = PipelineError::Unreached("no Sentinel answers".to_owned());
         for _ in &self.links {
             // Advances first, so that a caller that gives up does not begin with a silent Sentinel again.
             let at = self.next.fetch_add(1, Relaxed) % self.links.len();
             let found = async {
                 let (host, port) = self.query(&self.links[at]).await?;
-                let primary = surveyor.primary(&surveyor.address.seeds[0].at(host, port), before);
-                primary.send(Lane::Reads, [&redis::cmd("PING")]).await.map(|_| primary)
+                let primary = topology_builder.primary(&topology_builder.address.seeds[0].at(host, port), before);
+                primary.send(Channel::Reads, [&redis::cmd("PING")]).await.map(|_| primary)
             };
             match found.await {
                 Ok(primary) => {
@@ -52,22 +57,24 @@ impl Sentinels {
         Err(failure)
     }
 
-    async fn query(&self, logins: &[Link]) -> Result<(String, u16), Cut> {
+    async fn query(&self, logins: &[Link]) -> Result<(String, u16), PipelineError> {
         let name = &self.name;
         let query = redis::pipe().cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(name).clone();
         let mut answers = logins[self.login.load(Relaxed) % logins.len()].send(&query).await;
-        if logins.len() > 1 && matches!(answers, Err(Cut::Denied(_))) {
+        if logins.len() > 1 && matches!(answers, Err(PipelineError::Denied(_))) {
             answers = logins[(self.login.fetch_add(1, Relaxed) + 1) % logins.len()].send(&query).await;
         }
         let answer = match answers {
-            Err(Cut::Denied(text)) => {
-                return Err(Cut::Denied(format!("{text} A Sentinel's own password goes into sentinel_password.")));
+            Err(PipelineError::Denied(text)) => {
+                return Err(PipelineError::Denied(format!(
+                    "{text} A Sentinel's own password goes into sentinel_password."
+                )));
             }
             other => other?.pop().unwrap_or(Value::Nil),
         };
         host_and_port(&answer).ok_or_else(|| {
             let why = error_of(&answer).map_or_else(|| "it monitors none of that name".to_owned(), errors::text);
-            Cut::Denied(format!(
+            PipelineError::Denied(format!(
                 "A Sentinel names no primary {name:?}: {why}. Set `sentinel` to a name that `SENTINEL MASTERS` lists."
             ))
         })

@@ -1,7 +1,7 @@
 //! Maps hash slots to a single server or to the primaries of a Cluster.
 
-use super::cut::Cut;
 use super::link::{Link, Role, Timeouts};
+use super::pipeline_error::PipelineError;
 use super::replicas::ReplicaWatch;
 use super::runs::Runs;
 use crate::address::{Address, Endpoint};
@@ -46,19 +46,19 @@ pub(crate) struct Primary {
 
 /// Which connection a call travels on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lane {
+pub(crate) enum Channel {
     /// Reads, several connections.
     Reads,
     /// Commits and takeovers.
     Writes,
-    /// Registrations, burials, cards and settings.
+    /// Registrations, burials, node info and settings.
     Ownership,
     /// Heartbeats only.
     Heartbeats,
 }
 
 impl Primary {
-    fn new(endpoint: &Endpoint, of: &Surveyor) -> Self {
+    fn new(endpoint: &Endpoint, of: &TopologyBuilder) -> Self {
         let link = |timeouts| of.link(endpoint.clone(), of.role, timeouts);
         let (readers, timeouts) = (of.readers, of.timeouts);
         Self {
@@ -74,34 +74,43 @@ impl Primary {
         }
     }
 
-    fn link(&self, lane: Lane) -> &Link {
-        match lane {
-            Lane::Reads if urgency::is_urgent() || self.reads.len() == 1 => &self.reads[0],
-            Lane::Reads => &self.reads[1 + self.next_read.fetch_add(1, Relaxed) % (self.reads.len() - 1)],
-            Lane::Writes => &self.writes,
-            Lane::Ownership => &self.ownership,
-            Lane::Heartbeats => &self.heartbeats,
+    fn link(&self, channel: Channel) -> &Link {
+        match channel {
+            Channel::Reads if urgency::is_urgent() || self.reads.len() == 1 => &self.reads[0],
+            Channel::Reads => &self.reads[1 + self.next_read.fetch_add(1, Relaxed) % (self.reads.len() - 1)],
+            Channel::Writes => &self.writes,
+            Channel::Ownership => &self.ownership,
+            Channel::Heartbeats => &self.heartbeats,
         }
     }
 
     /// Sends commands in one piece on one connection.
-    pub(crate) async fn send(&self, lane: Lane, commands: impl IntoIterator<Item = &Cmd>) -> Result<Vec<Value>, Cut> {
+    pub(crate) async fn send(
+        &self,
+        channel: Channel,
+        commands: impl IntoIterator<Item = &Cmd>,
+    ) -> Result<Vec<Value>, PipelineError> {
         let mut pipeline = Pipeline::new();
         for command in commands {
             pipeline.add_command(command.clone());
         }
-        self.send_pipeline(lane, &pipeline).await
+        self.send_pipeline(channel, &pipeline).await
     }
 
     /// Sends a pipeline in one piece on one connection.
-    pub(crate) async fn send_pipeline(&self, lane: Lane, pipeline: &Pipeline) -> Result<Vec<Value>, Cut> {
-        let answers = self.link(lane).send(pipeline).await;
-        let lacks_login = matches!(answers, Err(Cut::Unreached(_) | Cut::Crowded(_) | Cut::Denied(_)));
-        if lane == Lane::Heartbeats && lacks_login && self.ownership.is_open() {
+    pub(crate) async fn send_pipeline(
+        &self,
+        channel: Channel,
+        pipeline: &Pipeline,
+    ) -> Result<Vec<Value>, PipelineError> {
+        let answers = self.link(channel).send(pipeline).await;
+        let lacks_login =
+            matches!(answers, Err(PipelineError::Unreached(_) | PipelineError::Crowded(_) | PipelineError::Denied(_)));
+        if channel == Channel::Heartbeats && lacks_login && self.ownership.is_open() {
             // The node has registered over that connection. If it fails too, the login's failure names the cause.
             return Box::pin(self.ownership.send(pipeline)).await.or(answers);
         }
-        if lane == Lane::Reads && matches!(answers, Err(Cut::Lost(_))) {
+        if channel == Channel::Reads && matches!(answers, Err(PipelineError::Lost(_))) {
             // What cut one has likely cut the others, and a read that is sent
             // once more must not meet the next dead connection.
             for link in &self.reads {
@@ -172,7 +181,7 @@ impl Topology {
 }
 
 /// Makes topologies, keeping the connections to servers that stay.
-pub(crate) struct Surveyor {
+pub(crate) struct TopologyBuilder {
     pub(crate) address: Address,
     pub(crate) role: Role,
     pub(crate) readers: usize,
@@ -182,7 +191,7 @@ pub(crate) struct Surveyor {
     pub(crate) heartbeats: Arc<Heartbeats>,
 }
 
-impl Surveyor {
+impl TopologyBuilder {
     /// The single server, or a Cluster's seeds before anybody was asked.
     pub(crate) fn seeds(&self) -> Vec<Arc<Primary>> {
         self.address.seeds.iter().map(|seed| Arc::new(Primary::new(seed, self))).collect()

@@ -11,19 +11,20 @@ use leasehold_core::decision::Change;
 use leasehold_core::ids::FlowId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::flow::FlowKey;
-use leasehold_core::record::{BlobKey, BlobKind, KeptKind, Record, RecordKey, WaitKey};
+use leasehold_core::record::{BlobKey, BlobKind, Record, RecordKey, RecordKind, WaitKey};
 use leasehold_core::time::TimestampMs;
 use leasehold_redis::inspect::inspect;
 use uuid::Uuid;
 
 /// Every listed kind.
-const LISTED: [KeptKind; 4] = [KeptKind::Suspended, KeptKind::Flow, KeptKind::Continuation, KeptKind::PendingCancels];
+const LISTED: [RecordKind; 4] =
+    [RecordKind::Suspended, RecordKind::Flow, RecordKind::Continuation, RecordKind::PendingCancels];
 
 async fn load(engine: &Engine, partition: u16, keys: &[RecordKey]) -> Vec<Option<Record>> {
     engine.store.load(Partition::flow(partition), keys, &[]).await.unwrap().records
 }
 
-async fn list(engine: &Engine, kind: KeptKind) -> Vec<Record> {
+async fn list(engine: &Engine, kind: RecordKind) -> Vec<Record> {
     engine.store.scan_kept(Partition::flow(1), kind.into(), None, usize::MAX).await.unwrap()
 }
 
@@ -87,17 +88,17 @@ async fn a_record_is_overwritten_deleted_and_made_again_under_its_name(server: S
     write(&mut engine, 1, [put(&first), put(&few)]).await;
     write(&mut engine, 1, [replace(&first, &second), replace(&few, &more)]).await;
     assert_eq!(load(&engine, 1, &keys).await, [Some(second.clone()), Some(more.clone())]);
-    assert_eq!(list(&engine, KeptKind::Flow).await, std::slice::from_ref(&second));
+    assert_eq!(list(&engine, RecordKind::Flow).await, std::slice::from_ref(&second));
 
     write(&mut engine, 1, [delete(&second), delete(&more)]).await;
     assert_eq!(load(&engine, 1, &keys).await, [None, None]);
-    assert_eq!(list(&engine, KeptKind::Flow).await, []);
+    assert_eq!(list(&engine, RecordKind::Flow).await, []);
     let mut raw = Raw::of(&engine, 1).await;
     let left: u64 = raw.run(redis::cmd("EXISTS").arg(raw.key(1, "kept")).arg(raw.key(1, "listed"))).await;
     assert_eq!(left, 0);
 
     write(&mut engine, 1, [put(&first)]).await;
-    assert_eq!(list(&engine, KeptKind::Flow).await, [first]);
+    assert_eq!(list(&engine, RecordKind::Flow).await, [first]);
 }
 
 async fn what_comes_and_what_goes_fits_into_one_part(server: Server) {
@@ -105,7 +106,7 @@ async fn what_comes_and_what_goes_fits_into_one_part(server: Server) {
     let (old, new) = (the::suspended(1, 1), the::suspended(2, 1));
     write(&mut engine, 1, [put(&old)]).await;
     write(&mut engine, 1, [delete(&old), put(&new), put(&the::signal_dedup("a"))]).await;
-    assert_eq!(list(&engine, KeptKind::Suspended).await, [new]);
+    assert_eq!(list(&engine, RecordKind::Suspended).await, [new]);
     // Made and deleted within one batch: the store never sees it.
     let gone = the::suspended(3, 1).key();
     let nothing = Change { key: gone.clone(), old: None, new: None };
@@ -122,16 +123,16 @@ async fn a_listed_kind_comes_by_name_page_by_page(server: Server) {
     let mut found: Vec<Record> = Vec::new();
     for length in [4, 2, 0] {
         let after = found.last().map(Record::key);
-        let page = store.scan_kept(Partition::flow(1), KeptKind::Suspended.into(), after.as_ref(), 4).await.unwrap();
+        let page = store.scan_kept(Partition::flow(1), RecordKind::Suspended.into(), after.as_ref(), 4).await.unwrap();
         assert_eq!(page.len(), length);
         found.extend(page);
     }
     assert_eq!(found, expected);
     // A place need not exist.
     let beside = RecordKey::Wait(WaitKey::Suspended(TimestampMs(0), Uuid::from_u128(2)));
-    let rest = store.scan_kept(Partition::flow(1), KeptKind::Suspended.into(), Some(&beside), 1).await.unwrap();
+    let rest = store.scan_kept(Partition::flow(1), RecordKind::Suspended.into(), Some(&beside), 1).await.unwrap();
     assert_eq!(rest, expected[3..4]);
-    assert_eq!(store.scan_kept(Partition::flow(1), KeptKind::Suspended.into(), None, 0).await.unwrap(), []);
+    assert_eq!(store.scan_kept(Partition::flow(1), RecordKind::Suspended.into(), None, 0).await.unwrap(), []);
 }
 
 async fn no_page_is_longer_than_the_longest_and_a_part_may_write_several(server: Server) {
@@ -144,7 +145,7 @@ async fn no_page_is_longer_than_the_longest_and_a_part_may_write_several(server:
         let after = found.last().map(Record::key);
         let page = engine
             .store
-            .scan_kept(Partition::flow(1), KeptKind::Flow.into(), after.as_ref(), usize::MAX)
+            .scan_kept(Partition::flow(1), RecordKind::Flow.into(), after.as_ref(), usize::MAX)
             .await
             .unwrap();
         assert_eq!(page.len(), length);
@@ -152,7 +153,7 @@ async fn no_page_is_longer_than_the_longest_and_a_part_may_write_several(server:
     }
     assert!(found == expected);
     write(&mut engine, 1, expected.iter().map(delete)).await;
-    assert_eq!(list(&engine, KeptKind::Flow).await, []);
+    assert_eq!(list(&engine, RecordKind::Flow).await, []);
 }
 
 async fn kinds_and_partitions_do_not_mix(server: Server) {
@@ -160,18 +161,18 @@ async fn kinds_and_partitions_do_not_mix(server: Server) {
     write(&mut engine, 1, many_kinds().iter().map(put)).await;
     let elsewhere = [the::flow(2, 1), the::suspended(9, 9)];
     write(&mut engine, 2, elsewhere.iter().map(put)).await;
-    assert_eq!(list(&engine, KeptKind::Suspended).await, [the::suspended(-5, 1)]);
-    assert_eq!(list(&engine, KeptKind::Flow).await, [the::flow(1, 1)]);
-    assert_eq!(list(&engine, KeptKind::Continuation).await, []);
-    assert_eq!(list(&engine, KeptKind::PendingCancels).await, [the::pending_cancels(1)]);
-    let two = engine.store.scan_kept(Partition::flow(2), KeptKind::Flow.into(), None, 10).await.unwrap();
+    assert_eq!(list(&engine, RecordKind::Suspended).await, [the::suspended(-5, 1)]);
+    assert_eq!(list(&engine, RecordKind::Flow).await, [the::flow(1, 1)]);
+    assert_eq!(list(&engine, RecordKind::Continuation).await, []);
+    assert_eq!(list(&engine, RecordKind::PendingCancels).await, [the::pending_cancels(1)]);
+    let two = engine.store.scan_kept(Partition::flow(2), RecordKind::Flow.into(), None, 10).await.unwrap();
     assert_eq!(two, elsewhere[..1]);
-    assert_eq!(engine.store.scan_kept(Partition::flow(3), KeptKind::Flow.into(), None, 10).await.unwrap(), []);
+    assert_eq!(engine.store.scan_kept(Partition::flow(3), RecordKind::Flow.into(), None, 10).await.unwrap(), []);
 }
 
 async fn a_kind_that_is_not_listed_and_a_place_of_another_kind_are_refused(server: Server) {
     let engine = engine(server).await;
-    for kind in [KeptKind::Waits, KeptKind::WaitpointOwner, KeptKind::Member] {
+    for kind in [RecordKind::Waits, RecordKind::WaitpointOwner, RecordKind::Member] {
         let refused = engine.store.scan_kept(Partition::flow(1), kind.into(), None, 10).await;
         assert!(matches!(refused, Err(StoreError::Permanent { .. })), "{refused:?}");
     }
@@ -179,7 +180,7 @@ async fn a_kind_that_is_not_listed_and_a_place_of_another_kind_are_refused(serve
     for kind in LISTED {
         let answer = engine.store.scan_kept(Partition::flow(1), kind.into(), Some(&place), 10).await;
         match kind {
-            KeptKind::Suspended => assert_eq!(answer.unwrap(), []),
+            RecordKind::Suspended => assert_eq!(answer.unwrap(), []),
             _ => assert!(matches!(answer, Err(StoreError::Permanent { .. })), "{answer:?}"),
         }
     }
@@ -218,7 +219,7 @@ async fn a_commit_of_kept_records_alone_is_found_to_have_landed(server: Server) 
     engine.send(&batch).await.unwrap();
     engine.take(&[1, 2]).await;
     assert_eq!(engine.store.landed(&batch).await.unwrap(), [true, false]);
-    assert_eq!(engine.store.scan_kept(Partition::flow(2), KeptKind::Flow.into(), None, 10).await.unwrap(), []);
+    assert_eq!(engine.store.scan_kept(Partition::flow(2), RecordKind::Flow.into(), None, 10).await.unwrap(), []);
 }
 
 /// Puts bytes under the name of a record, past the engine.
@@ -239,14 +240,14 @@ async fn damaged_and_misplaced_records_are_corruption_and_show_no_bytes(server: 
         damage(&mut raw, &listed, &bytes).await;
         for message in [
             corruption(engine.store.load(Partition::flow(1), &[other.key(), listed.key()], &[]).await),
-            corruption(engine.store.scan_kept(Partition::flow(1), KeptKind::Flow.into(), None, 10).await),
+            corruption(engine.store.scan_kept(Partition::flow(1), RecordKind::Flow.into(), None, 10).await),
         ] {
             assert!(message.contains("kept[{fp:1}/Flow/"), "{message}");
         }
         // The others can be read.
         assert_eq!(load(&engine, 1, &[other.key()]).await, [Some(other.clone())]);
         let rest =
-            engine.store.scan_kept(Partition::flow(1), KeptKind::Flow.into(), Some(&listed.key()), 10).await.unwrap();
+            engine.store.scan_kept(Partition::flow(1), RecordKind::Flow.into(), Some(&listed.key()), 10).await.unwrap();
         assert_eq!(rest, std::slice::from_ref(&other));
     }
     // A secret under a name that is not its own stays unspoken.
@@ -267,21 +268,21 @@ async fn a_listed_name_without_its_record_is_corruption(server: Server) {
     let mut raw = Raw::of(&engine, 1).await;
     let (kept, listed) = (raw.key(1, "kept"), raw.key(1, "listed"));
     raw.run::<()>(redis::cmd("HDEL").arg(&kept).arg(name(&second))).await;
-    corruption(engine.store.scan_kept(Partition::flow(1), KeptKind::Suspended.into(), None, 10).await);
-    let page = engine.store.scan_kept(Partition::flow(1), KeptKind::Suspended.into(), None, 1).await.unwrap();
+    corruption(engine.store.scan_kept(Partition::flow(1), RecordKind::Suspended.into(), None, 10).await);
+    let page = engine.store.scan_kept(Partition::flow(1), RecordKind::Suspended.into(), None, 1).await.unwrap();
     assert_eq!(page, std::slice::from_ref(&first));
 
     // Names that are no name of the kind, one of them with a true one at its
     // end.
     raw.run::<()>(redis::cmd("ZREM").arg(&listed).arg(name(&second))).await;
-    let mut longer = vec![KeptKind::Suspended.byte(); 4];
+    let mut longer = vec![RecordKind::Suspended.byte(); 4];
     longer.extend(name(&first));
     for stray in [&name(&first)[..20], longer.as_slice()] {
         raw.run::<()>(redis::cmd("ZADD").arg(&listed).arg(0).arg(stray)).await;
-        corruption(engine.store.scan_kept(Partition::flow(1), KeptKind::Suspended.into(), None, 10).await);
+        corruption(engine.store.scan_kept(Partition::flow(1), RecordKind::Suspended.into(), None, 10).await);
         raw.run::<()>(redis::cmd("ZREM").arg(&listed).arg(stray)).await;
     }
-    assert_eq!(list(&engine, KeptKind::Suspended).await, [first]);
+    assert_eq!(list(&engine, RecordKind::Suspended).await, [first]);
 }
 
 async fn a_partition_left_half_written_lists_nothing(server: Server) {
@@ -294,7 +295,7 @@ async fn a_partition_left_half_written_lists_nothing(server: Server) {
     let batch = engine.batch(vec![(1, the::set([put(&the::flow(1, 1))]))]);
     assert!(corruption(engine.send(&batch).await).contains("half written"));
     raw.run::<()>(redis::cmd("DEL").arg(&listed)).await;
-    let message = corruption(engine.store.scan_kept(Partition::flow(1), KeptKind::Flow.into(), None, 10).await);
+    let message = corruption(engine.store.scan_kept(Partition::flow(1), RecordKind::Flow.into(), None, 10).await);
     assert!(message.contains("half written"), "{message}");
     assert!(
         corruption(engine.store.load(Partition::flow(1), &[the::waits(1, 1).key()], &[]).await)

@@ -6,14 +6,14 @@ macro_rules! suite_on {
         mod $module {
             use crate::support::{self, Raw, Server};
             use leasehold_backend::{Lifecycle as _, ManualClock, NodeRow};
-            use leasehold_backend_suite::{Older, Place, START};
+            use leasehold_backend_suite::{Older, START, TestStore};
             use leasehold_core::partition::PartitionConfig;
             use leasehold_redis::{RedisBackend, RedisOptions};
             use std::sync::Arc;
 
             struct Prefix(RedisOptions);
 
-            impl Place for Prefix {
+            impl TestStore for Prefix {
                 type Store = RedisBackend;
 
                 fn fresh() -> Self {

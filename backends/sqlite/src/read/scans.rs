@@ -5,7 +5,7 @@ use crate::binds::Binds;
 use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{DueEntry, KeyPage, Scans, StoreResult, kept_bounds, kept_record, split_key_cursor};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
@@ -89,7 +89,7 @@ impl Scans for SqliteBackend {
     async fn scan_kept_many(
         &self,
         partitions: &[Partition],
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
@@ -107,7 +107,7 @@ impl Scans for SqliteBackend {
     async fn scan_kept(
         &self,
         partition: Partition,
-        range: KeptRange,
+        range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {

@@ -8,7 +8,7 @@ use crate::row::Row;
 use crate::texts::Shape;
 use crate::writer::Step;
 use leasehold_backend::sql::{Column, parse};
-use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_backend::{AUDIT_PAGE, AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;
@@ -56,7 +56,7 @@ static MEND: Shape = Shape {
 
 #[async_impl]
 impl Audits for SqliteBackend {
-    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+    async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
         let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };
         let mut binds = Binds::default();
         binds.int(from.partition.into());

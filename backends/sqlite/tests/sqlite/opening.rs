@@ -9,7 +9,7 @@ use leasehold_backend_suite::START;
 use leasehold_backend_suite::kept;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use sqlx::{ConnectOptions, Connection, Executor};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -149,7 +149,7 @@ async fn a_store_of_the_second_version_gets_a_place_for_kept_records() {
     );
     assert!(after.exists(id).await);
     kept::write(&mut after, 9, vec![kept::made(kept::suspended(1, 1))]).await;
-    let listed = after.store.scan_kept(Partition::flow(9), KeptKind::Suspended.into(), None, 10).await.unwrap();
+    let listed = after.store.scan_kept(Partition::flow(9), RecordKind::Suspended.into(), None, 10).await.unwrap();
     assert_eq!(listed, [kept::suspended(1, 1)]);
     after.store.close().await;
     assert_eq!(schema().await, whole);

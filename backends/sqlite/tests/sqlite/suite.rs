@@ -2,7 +2,7 @@
 
 use crate::support;
 use leasehold_backend::ManualClock;
-use leasehold_backend_suite::{Place, SqlPlace};
+use leasehold_backend_suite::{SqlTestStore, TestStore};
 use leasehold_core::command::CreateExecution;
 use leasehold_sqlite::SqliteBackend;
 use sqlx::{ConnectOptions, Executor, SqliteConnection};
@@ -12,7 +12,7 @@ use tempfile::{TempDir, tempdir};
 /// A folder that goes with its store.
 struct Folder(TempDir);
 
-impl Place for Folder {
+impl TestStore for Folder {
     type Store = SqliteBackend;
 
     fn fresh() -> Self {
@@ -30,7 +30,7 @@ impl Folder {
     }
 }
 
-impl SqlPlace for Folder {
+impl SqlTestStore for Folder {
     const DAMAGE_EXECUTIONS: &'static str = "UPDATE executions SET record = x'01ff'";
     const DAMAGE_KEPT: &'static [&'static str] = &[
         "UPDATE kept SET record = x'01ff' WHERE substr(name, -1) = x'ab'",

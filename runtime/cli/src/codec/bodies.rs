@@ -1,6 +1,6 @@
 //! Encodes the values in the body of a request, and decodes those of an answer. All other text stays as it is.
 
-use super::places::{self, ANSWERS, Change, Form, Place, REQUESTS};
+use super::places::{self, ANSWERS, Change, Form, PayloadPath, REQUESTS};
 use crate::error::CliError;
 use crate::flow::object::{Object, items, written};
 use base64::Engine as _;
@@ -90,7 +90,7 @@ fn write(fields: &mut Fields, index: usize, form: Form, data: &Bytes) {
 }
 
 impl Bodies {
-    async fn body(&self, places: Vec<Place>, mut body: Bytes) -> EngineResult<Bytes> {
+    async fn body(&self, places: Vec<PayloadPath>, mut body: Bytes) -> EngineResult<Bytes> {
         for place in places {
             let json = text(&body);
             let Some(top) = Object::parse(&json) else { break };
@@ -100,7 +100,12 @@ impl Bodies {
     }
 
     /// Follows the path of a place, from a part of the body `top`.
-    fn changed<'a>(&'a self, top: &'a Object<'a>, json: &'a str, place: Place) -> BoxFuture<'a, EngineResult<String>> {
+    fn changed<'a>(
+        &'a self,
+        top: &'a Object<'a>,
+        json: &'a str,
+        place: PayloadPath,
+    ) -> BoxFuture<'a, EngineResult<String>> {
         Box::pin(async move {
             if let Some(items) = items(json) {
                 let mut all = Vec::new();
@@ -115,7 +120,7 @@ impl Bodies {
             for (index, (name, json)) in holder.0.iter().enumerate() {
                 if let Some((first, path)) = place.path.split_first() {
                     if first == name {
-                        fields[index].1 = self.changed(top, json, Place { path, ..place }).await?;
+                        fields[index].1 = self.changed(top, json, PayloadPath { path, ..place }).await?;
                     }
                 } else if let Some(&(_, form)) = place.members.iter().find(|(member, _)| member == name)
                     && let Some(data) = read(json, form)

@@ -34,15 +34,15 @@ type Members = &'static [(&'static str, Form)];
 
 /// Members of the objects at a path. A list on the path stands for its items.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct PayloadPath {
     pub operation: &'static Operation,
     pub path: &'static [&'static str],
     pub members: Members,
     pub change: Change,
 }
 
-const fn at(operation: &str, path: &'static [&'static str], members: Members, change: Change) -> Place {
-    Place { operation: named(operation), path, members, change }
+const fn at(operation: &str, path: &'static [&'static str], members: Members, change: Change) -> PayloadPath {
+    PayloadPath { operation: named(operation), path, members, change }
 }
 
 const CREATE: Members = &[("payload", Json), ("payload_json", Json), ("input_payload", Base64)];
@@ -52,7 +52,7 @@ const STATE: Members = &[("state", State)];
 const FRAME: Members = &[("payload", Spelled)];
 const REASONS: Members = &[("reason", Reason), ("failure_reason", Reason)];
 
-pub(super) const REQUESTS: &[Place] = &[
+pub(super) const REQUESTS: &[PayloadPath] = &[
     at("create_execution", &[], CREATE, Change::Payload),
     at("create_executions", &["executions"], CREATE, Change::Payload),
     at("compare_execution", &[], CREATE, Change::Payload),
@@ -68,7 +68,7 @@ pub(super) const REQUESTS: &[Place] = &[
     at("import_actors", &["items"], STATE, Change::Import),
 ];
 
-pub(super) const ANSWERS: &[Place] = &[
+pub(super) const ANSWERS: &[PayloadPath] = &[
     at("read_execution_context", &[], CREATE, Change::Decode),
     at("read_execution_status", &[], REASONS, Change::Decode),
     at("list_attempts", &["attempts"], REASONS, Change::Decode),
@@ -94,7 +94,7 @@ pub(super) const ANSWERS: &[Place] = &[
 ];
 
 /// Returns the places of an operation, and of all others that share its route.
-pub(super) fn of(table: &[Place], operation: &str) -> Vec<Place> {
+pub(super) fn of(table: &[PayloadPath], operation: &str) -> Vec<PayloadPath> {
     let route = |row: &Operation| (row.method, row.path);
     let own = leasehold_operations::all().find(|row| row.name == operation).map(route);
     table.iter().filter(|place| Some(route(place.operation)) == own).copied().collect()

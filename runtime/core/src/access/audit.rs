@@ -1,7 +1,7 @@
 //! Defines the audit: who called which operation on what, and how the call ended.
 
 use super::{ApiKeyId, ApiKeySecret};
-use crate::record::{Extension, Extensions, KeptKind, Kinded, Named, Record, RecordKey, Tag};
+use crate::record::{Extension, Extensions, Kinded, Named, Record, RecordKey, RecordKind, Tag};
 use crate::text::{KIND_BYTES_MAX, fitted};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -113,7 +113,7 @@ pub struct AuditEntry {
 impl AuditEntry {
     /// Returns the key of an entry. Newer entries sort first.
     pub fn key_of(id: AuditId) -> RecordKey {
-        KeptKind::AuditEntry.key(&[&(!id.0).to_be_bytes()])
+        RecordKind::AuditEntry.key(&[&(!id.0).to_be_bytes()])
     }
 
     /// Returns a record that has only the key of an entry, for its deletion.
@@ -151,7 +151,7 @@ pub struct AuditRange {
 impl AuditRange {
     /// Returns the key of the record.
     pub fn only_key() -> RecordKey {
-        KeptKind::AuditRange.key(&[])
+        RecordKind::AuditRange.key(&[])
     }
 }
 

@@ -4,7 +4,7 @@ use super::secret::PREFIX;
 use super::{ApiKeyId, Role, Scopes, SecretDigest};
 use crate::error::EngineError;
 use crate::ids::{BudgetId, LaneId, Namespace, QuotaPolicyId};
-use crate::record::{Extensions, KeptKind, Named, RecordKey};
+use crate::record::{Extensions, Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 
@@ -65,7 +65,7 @@ pub struct FormerSecret {
 impl ApiKey {
     /// Returns the key of its record.
     pub fn key_of(id: ApiKeyId) -> RecordKey {
-        KeptKind::ApiKey.key(&[&id.0.to_be_bytes()])
+        RecordKind::ApiKey.key(&[&id.0.to_be_bytes()])
     }
 
     /// Returns the generation of the secret with this digest, if that secret works now.
@@ -131,7 +131,7 @@ pub struct ApiKeyName {
 impl ApiKeyName {
     /// Returns the key of its record. Letter case makes no difference.
     pub fn key_of(name: &str) -> RecordKey {
-        KeptKind::ApiKeyName.key(&[name.to_ascii_lowercase().as_bytes()])
+        RecordKind::ApiKeyName.key(&[name.to_ascii_lowercase().as_bytes()])
     }
 
     /// Refuses a text that no key can have as its name. The message never repeats it, since it may be a secret.

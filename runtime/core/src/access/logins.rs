@@ -1,7 +1,7 @@
 //! Defines the record of logouts. A login itself is only a signed cookie, known by its key and its expiry.
 
 use super::ApiKeyId;
-use crate::record::{KeptKind, Named, RecordKey};
+use crate::record::{Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use std::collections::BTreeSet;
 
@@ -40,8 +40,8 @@ impl EndedLogins {
 impl Named for EndedLogins {
     fn key(&self) -> RecordKey {
         match self.issuer {
-            Some(id) => KeptKind::EndedLogins.key(&[&id.0.to_be_bytes()]),
-            None => KeptKind::EndedLogins.key(&[b"root"]),
+            Some(id) => RecordKind::EndedLogins.key(&[&id.0.to_be_bytes()]),
+            None => RecordKind::EndedLogins.key(&[b"root"]),
         }
     }
 }

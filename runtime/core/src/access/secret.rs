@@ -2,7 +2,7 @@
 
 use crate::error::EngineError;
 use crate::ids::text::serde_as_text;
-use crate::record::{KeptKind, Named, RecordKey};
+use crate::record::{Named, RecordKey, RecordKind};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt::{self, Write};
@@ -140,7 +140,7 @@ impl SigningSecret {
 
     /// Returns the key of the record.
     pub fn only_key() -> RecordKey {
-        KeptKind::SigningSecret.key(&[])
+        RecordKind::SigningSecret.key(&[])
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{DeclaredActor, TaskDeclaration};
 use crate::ids::{LaneId, Namespace};
-use crate::record::{Extensions, KeptKind, Named, RecordKey};
+use crate::record::{Extensions, Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
@@ -28,7 +28,7 @@ impl DeclaredTask {
 
     /// Returns the key of a declaration. An empty kind or lane sorts before all others.
     pub fn key_of(namespace: &str, kind: &str, lane: &str) -> RecordKey {
-        KeptKind::DeclaredTask.key(&[namespace.as_bytes(), &[0], kind.as_bytes(), &[0], lane.as_bytes()])
+        RecordKind::DeclaredTask.key(&[namespace.as_bytes(), &[0], kind.as_bytes(), &[0], lane.as_bytes()])
     }
 }
 
@@ -53,7 +53,7 @@ pub struct DeclaredKind {
 impl DeclaredKind {
     /// Returns the key of a kind in a lane.
     pub fn key_of(lane_id: &LaneId, kind: &str) -> RecordKey {
-        KeptKind::DeclaredKind.key(&[lane_id.as_str().as_bytes(), &[0], kind.as_bytes()])
+        RecordKind::DeclaredKind.key(&[lane_id.as_str().as_bytes(), &[0], kind.as_bytes()])
     }
 }
 
@@ -73,7 +73,7 @@ pub struct DeclaredCount {
 impl DeclaredCount {
     /// Returns the key of a namespace.
     pub fn key_of(namespace: &Namespace) -> RecordKey {
-        KeptKind::DeclaredCount.key(&[namespace.as_str().as_bytes()])
+        RecordKind::DeclaredCount.key(&[namespace.as_str().as_bytes()])
     }
 }
 

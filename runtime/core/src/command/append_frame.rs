@@ -1,6 +1,6 @@
 //! `append_frame`: a worker adds frames to the stream of its attempt.
 
-use super::fencing::{self, OnLapse, Override, Source};
+use super::fencing::{self, OnExpiry, Override, Source};
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
@@ -8,7 +8,7 @@ use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseFence};
 use crate::partition::fnv1a64;
 use crate::policy::StreamPolicy;
-use crate::record::{Execution, Extension, KeptKind, Kinded, Tag};
+use crate::record::{Execution, Extension, Kinded, RecordKind, Tag};
 use crate::stream::{
     FRAME_BYTES_MAX, Frame, FrameId, PATCH_KIND, StoredFrame, StreamHead, StreamId, StreamMode, StreamSummary,
 };
@@ -130,7 +130,7 @@ impl AppendFrame {
         let id = self.execution_id;
         let fence = self.fence.into();
         let held =
-            fencing::validate(view, context, id, &fence, &Source::LeaseHolder, Override::Nobody, OnLapse::Report);
+            fencing::validate(view, context, id, &fence, &Source::LeaseHolder, Override::Nobody, OnExpiry::Report);
         held.map(|held| held.execution).map_err(|rejection| match rejection.error {
             EngineError::Contention { .. } => StateKind::StreamClosed.into(),
             EngineError::State { .. } => StateKind::StaleOwnerCannotAppend.into(),
@@ -158,7 +158,7 @@ impl AppendFrame {
             return Ok(None);
         }
 
-        let before = view.named::<StreamSummary>(&stream.key(KeptKind::StreamSummary));
+        let before = view.named::<StreamSummary>(&stream.key(RecordKind::StreamSummary));
         let summary = before.unwrap_or_else(|| Arc::new(StreamSummary::new(stream, now))).patched(&patches, now)?;
         let version = summary.version;
         view.put_named(summary);
@@ -177,7 +177,7 @@ impl Decide for AppendFrame {
 
         let stream = StreamId { execution_id: execution.id, attempt_index: execution.current_attempt_index() };
         let head = if execution.has_stream() {
-            view.named::<StreamHead>(&stream.key(KeptKind::StreamHead))
+            view.named::<StreamHead>(&stream.key(RecordKind::StreamHead))
         } else {
             let mut next = (*execution).clone();
             next.extras.change(|extras| extras.has_stream = true);

@@ -6,7 +6,7 @@ use crate::access::{AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditDetail, Au
 use crate::error::EngineError;
 use crate::log::Notice;
 use crate::partition::Partition;
-use crate::record::{Extensions, KeptKind, Kinded, StoredCommand, Timer};
+use crate::record::{Extensions, Kinded, RecordKind, StoredCommand, Timer};
 use crate::time::TimestampMs;
 use crate::view::View;
 use serde::{Deserialize, Serialize};
@@ -130,6 +130,6 @@ fn range(view: &mut View<'_>) -> AuditRange {
 }
 
 fn trim_at(view: &mut View<'_>, at: TimestampMs) -> Result<(), EngineError> {
-    view.set_timer(Timer::new(at, &[KeptKind::AuditRange as u8], StoredCommand::of(&TrimAudit {})?));
+    view.set_timer(Timer::new(at, &[RecordKind::AuditRange as u8], StoredCommand::of(&TrimAudit {})?));
     Ok(())
 }

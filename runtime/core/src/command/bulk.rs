@@ -18,7 +18,7 @@ use crate::record::bulk::{
     BulkAction, BulkJob, BulkRefusal, BulkRoll, BulkState, IncompleteFlows, ReplayProgress, Target,
 };
 use crate::record::{Named, RecordKey};
-use crate::search::Place;
+use crate::search::SearchCursor;
 use crate::steps::ChildRole;
 use crate::view::View;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ pub struct BulkTurn {
     /// The outcome of `act_in_bulk` for each stored target.
     pub acted: Vec<Result<bool, EngineError>>,
     /// The next targets and the cursor after them, or the error with which the search failed permanently.
-    pub found: Result<(Vec<Target>, Option<Place>), EngineError>,
+    pub found: Result<(Vec<Target>, Option<SearchCursor>), EngineError>,
     /// The flows of those targets that their replay leaves incomplete. It needs format 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<Vec<FlowId>>,

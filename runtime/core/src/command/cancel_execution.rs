@@ -4,7 +4,7 @@
 //! reclaimed the execution.
 
 use super::fencing::{self, FenceTriple, Source};
-use super::{Decide, leasing, standing, text};
+use super::{Decide, leasing, saved_hold, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
 use crate::ids::ExecutionId;
@@ -92,7 +92,7 @@ impl Decide for CancelExecution {
         let now = context.now;
         let mut next = (*execution).clone();
         // Save any hold or start date for a replay, before `terminate` clears them.
-        standing::keep(view, &mut next, now)?;
+        saved_hold::save(view, &mut next, now)?;
         let why = format!("cancelled: {}", self.reason);
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedCancelled, Some(&why), None, now);
         next.cancellation_reason = Some(self.reason.clone());

@@ -1,7 +1,7 @@
 //! `complete_execution`: end the execution with success.
 
 use super::create_execution::PAYLOAD_BYTES_MAX;
-use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::{Decide, leasing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
@@ -69,7 +69,7 @@ impl Decide for CompleteExecution {
             &self.fence,
             &self.source,
             Override::Operator,
-            OnLapse::Mark,
+            OnExpiry::Mark,
         )?;
         check_index(&held.execution, self.attempt_index)?;
         super::posts::check_result(&held.execution, self.result_payload.as_ref().map_or(0, Bytes::len))?;

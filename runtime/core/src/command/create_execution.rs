@@ -3,7 +3,7 @@
 //! The execution that currently owns an idempotency key is its *holder*. By default the holder is returned unchanged.
 //! `duplicates.rs` implements the other two modes, `replace` and `debounce`.
 
-use super::duplicates::{holder_of, remember};
+use super::duplicates::{holder_of, store_submit_token};
 use super::earlier_holders::note_earlier_holders;
 use super::{Decide, groups, mailbox, steps, text};
 use crate::capability::CapabilitySet;
@@ -17,8 +17,8 @@ use crate::mailbox::{MailboxPolicy, digest};
 use crate::policy::{ExecutionPolicy, Members};
 use crate::record::group::{GroupCancel, Membership};
 use crate::record::{
-    BlobKey, BlobKind, Execution, ExecutionSpec, Extras, Idempotency, IdempotencyKey, KeptKind, Lane, PRIORITY_MAX,
-    Progress, Record, RecordKey,
+    BlobKey, BlobKind, Execution, ExecutionSpec, Extras, Idempotency, IdempotencyKey, Lane, PRIORITY_MAX, Progress,
+    Record, RecordKey, RecordKind,
 };
 use crate::state::{DelayReason, LaneState, Park, PublicState, StateVector};
 use crate::steps::NEVER;
@@ -212,7 +212,7 @@ impl Decide for CreateExecution {
         if let Some(to) = mailbox
             && let Ok(address) = to.address(&self.namespace)
         {
-            keys.push(address.record_key(KeptKind::Mailbox));
+            keys.push(address.record_key(RecordKind::Mailbox));
         }
         if let Ok(Some(group)) = members.get::<String>("group")
             && text::name("group", &group).is_ok()
@@ -260,7 +260,7 @@ impl CreateExecution {
             return Ok(CreateOutcome::Duplicate { execution_id: first.execution_id });
         }
         let outcome = self.create_once(view, context, writer, fields, duplicates)?;
-        remember(view, token, outcome.execution_id(), context.now);
+        store_submit_token(view, token, outcome.execution_id(), context.now);
         Ok(outcome)
     }
 
@@ -364,12 +364,19 @@ impl CreateExecution {
         execution.date_start_deadline(view.format())?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
         self.apply_mailbox(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
-        groups::spare_root(view, &mut execution)?;
+        groups::exempt_root(view, &mut execution)?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
 
         // A live key at this point means `replace` or `debounce`.
         if let Some(holder) = live_key.and_then(|record| holder_of(view, &record))
-            && duplicates.meet(view, context, &holder, &execution, &self.input_payload, policy.confined.as_deref())?
+            && duplicates.replace_or_debounce(
+                view,
+                context,
+                &holder,
+                &execution,
+                &self.input_payload,
+                policy.confined.as_deref(),
+            )?
         {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });
         }

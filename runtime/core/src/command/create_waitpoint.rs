@@ -1,7 +1,7 @@
 //! `create_waitpoint`: creates a waitpoint before the execution suspends, so that its token can be handed out first.
 //! Signals that arrive before the suspension are buffered.
 
-use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::waiting::OPEN_WAITPOINTS_MAX;
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
@@ -73,7 +73,7 @@ impl Decide for CreateWaitpoint {
             self.attempt_index,
             &Source::LeaseHolder,
             Override::Nobody,
-            OnLapse::Mark,
+            OnExpiry::Mark,
         )?;
 
         if view.waitpoint_owner(self.waitpoint_id).is_some() {

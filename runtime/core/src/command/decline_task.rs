@@ -106,7 +106,7 @@ impl AwaitHandler {
     fn is_skipped(&self, view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
         let Some(message) = execution.message()? else { return Ok(false) };
         let is_futile = !self.handlers.is_served && !execution.has_journal() && message.on_failure == OnFailure::Skip;
-        Ok(is_futile && mailbox::open(view, &message.address).is_period(execution.id))
+        Ok(is_futile && mailbox::open(view, &message.address).is_periodic_reminder(execution.id))
     }
 
     fn pause_ms(&self, count: u32) -> u64 {

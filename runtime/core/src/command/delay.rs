@@ -1,6 +1,6 @@
 //! `delay`: releases the worker's lease, and continues the same attempt at a later time.
 
-use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::{Decide, leasing};
 use crate::decision::{Context, Rejection};
 use crate::format::Format;
@@ -49,7 +49,7 @@ impl Decide for Delay {
             &self.fence,
             &self.source,
             Override::Operator,
-            OnLapse::Mark,
+            OnExpiry::Mark,
         )?;
 
         let mut next = (*held.execution).clone();

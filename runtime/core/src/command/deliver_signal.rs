@@ -3,7 +3,7 @@
 //! The token is checked first, so a sender without one learns nothing about the waitpoint, its suspension or earlier
 //! signals. A signal to a pending waitpoint is buffered until the execution suspends.
 
-use super::waiting::{BUFFERED_SIGNALS_MAX, close_suspension, let_go_on};
+use super::waiting::{BUFFERED_SIGNALS_MAX, close_suspension, resume};
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError, StateKind, ValidationKind};
@@ -244,7 +244,7 @@ impl DeliverSignal {
             return Err(limit("the suspension", COUNTED_IDS_MAX as u64));
         }
 
-        let heard = crate::suspension::Heard {
+        let heard = crate::suspension::SignalFields {
             signal_id: self.signal_id,
             waitpoint_key: &waitpoint.waitpoint_key,
             signal_name: &self.signal_name,
@@ -282,7 +282,7 @@ impl DeliverSignal {
                 resume_trigger: None,
             };
             close_suspension(view, &mut waits, closed);
-            let_go_on(view, execution, delay_ms, &format!(" after signal {}", self.signal_name), now);
+            resume(view, execution, delay_ms, &format!(" after signal {}", self.signal_name), now);
         }
         view.put_waits(waits);
 

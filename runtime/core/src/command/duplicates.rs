@@ -19,7 +19,7 @@ use crate::full_policy::duplicates::Duplicates;
 use crate::ids::{ExecutionId, LaneId};
 use crate::log::Notice;
 use crate::record::{BlobKey, BlobKind, Execution, Idempotency, IdempotencyKey, Kinded, Record};
-use crate::retention::{Reminded, Reminder};
+use crate::retention::{CleanupMarker, Reminded};
 use crate::state::{EligibilityState, PublicState};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -36,7 +36,7 @@ impl Duplicates {
     /// Replaces or debounces the holder. `requested` is the execution that the create would store.
     ///
     /// Returns true if the holder has taken over the payload, in which case `requested` must not be stored.
-    pub(super) fn meet(
+    pub(super) fn replace_or_debounce(
         self,
         view: &mut View<'_>,
         context: &Context,
@@ -110,9 +110,14 @@ pub(super) fn holder_of(view: &mut View<'_>, record: &Idempotency) -> Option<Arc
 }
 
 /// Stores which execution a submit token resulted in, and a cleanup marker that lets retention delete the token.
-pub(super) fn remember(view: &mut View<'_>, key: IdempotencyKey, execution_id: ExecutionId, now: TimestampMs) {
+pub(super) fn store_submit_token(
+    view: &mut View<'_>,
+    key: IdempotencyKey,
+    execution_id: ExecutionId,
+    now: TimestampMs,
+) {
     let expires_at = now.plus(TOKEN_MS);
-    view.put_new(Arc::new(Reminder { due_at: expires_at, of: Reminded::Key(key.clone()) }).into_record());
+    view.put_new(Arc::new(CleanupMarker { due_at: expires_at, of: Reminded::Key(key.clone()) }).into_record());
     view.put(Record::Idempotency(Arc::new(Idempotency { key, execution_id, expires_at })));
 }
 

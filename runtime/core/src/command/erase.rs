@@ -4,7 +4,7 @@
 //! value. So a scan of the store finds all its other records, and the service sends them in pages.
 
 use super::flow::{FlowView, Halt, On};
-use super::{Step, Subject, mailbox, standing, steps};
+use super::{Step, Subject, mailbox, saved_hold, steps};
 use crate::erasure::{ERASED_TAG, Erasure};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -88,7 +88,7 @@ fn begin(view: &mut View<'_>, mut next: Execution) -> Result<(), EngineError> {
     }
 
     // A hold that is kept for a replay includes a reason, which must be erased too.
-    standing::write(view, &mut next, None)?;
+    saved_hold::write(view, &mut next, None)?;
     next.blank();
     Arc::make_mut(&mut next.tags).insert(ERASED_TAG.0.to_owned(), ERASED_TAG.1.to_owned());
     next.set_extension(&Erasure { is_complete: false })?;

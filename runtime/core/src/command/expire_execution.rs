@@ -131,7 +131,7 @@ pub(super) fn expire(
         .filter(|_| execution.deadline_at.is_none_or(|at| at > now))
         .and_then(|category| schedule_retry(view, &mut next, None, class, category, context));
     if retry.is_none() {
-        super::standing::keep(view, &mut next, now)?;
+        super::saved_hold::save(view, &mut next, now)?;
         leasing::release(view, &mut next, &format!("expired:{}", phase.as_str()), now);
         leasing::terminate(view, &mut next, TerminalOutcome::Expired, false, now);
     }

@@ -2,7 +2,7 @@
 //! once, on a suspended execution only.
 
 use super::fencing::Source;
-use super::waiting::{close_suspension, close_waitpoints, let_go_on};
+use super::waiting::{close_suspension, close_waitpoints, resume};
 use super::{Decide, leasing};
 use crate::decision::{Context, Rejection};
 use crate::ids::{ExecutionId, SignalId};
@@ -173,6 +173,6 @@ impl ExpireSuspension {
 
         close_suspension(view, &mut waits, closed(CloseReason::TimedOutAutoResume, Some(key.signal_id), now));
         view.put_waits(waits);
-        let_go_on(view, execution, 0, "", now);
+        resume(view, execution, 0, "", now);
     }
 }

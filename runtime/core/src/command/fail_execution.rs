@@ -2,7 +2,7 @@
 //! execution.
 
 use super::complete_execution::check_index;
-use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::{Decide, leasing, text};
 use crate::backoff::{self, FailureClass};
 use crate::decision::{Context, Rejection};
@@ -82,7 +82,7 @@ impl Decide for FailExecution {
         {
             // This may be a late report from a handler that timed out. It has now stopped, so the retry may start.
             if let Some(fence) = self.fence.shape()? {
-                super::steps::let_go(view, self.execution_id, fence)?;
+                super::steps::release_linger(view, self.execution_id, fence)?;
             }
             return Ok(outcome);
         }
@@ -94,7 +94,7 @@ impl Decide for FailExecution {
             &self.fence,
             &self.source,
             Override::Operator,
-            OnLapse::Mark,
+            OnExpiry::Mark,
         )?;
         check_index(&held.execution, self.attempt_index)?;
 

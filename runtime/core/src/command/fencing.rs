@@ -133,7 +133,7 @@ pub(super) enum Override {
 
 /// The action taken when a command finds an expired lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OnLapse {
+pub(super) enum OnExpiry {
     /// Commit the lease as expired, even though the call is refused.
     Mark,
     /// Refuse the call and change nothing.
@@ -156,7 +156,7 @@ pub(super) fn validate(
     fence: &FenceTriple,
     source: &Source,
     may_override: Override,
-    on_lapse: OnLapse,
+    on_lapse: OnExpiry,
 ) -> Result<Held, Rejection> {
     validate_indexed(view, context, id, fence, None, source, may_override, on_lapse)
 }
@@ -171,7 +171,7 @@ pub(super) fn validate_indexed(
     attempt_index: Option<AttemptIndex>,
     source: &Source,
     may_override: Override,
-    on_lapse: OnLapse,
+    on_lapse: OnExpiry,
 ) -> Result<Held, Rejection> {
     let execution = view.execution(id)?;
     let fence = match fence.shape()? {
@@ -200,7 +200,7 @@ pub(super) fn validate_indexed(
         return Err(StateKind::LeaseExpired.into());
     }
     if !context.lease_is_live(&lease) {
-        if on_lapse == OnLapse::Report {
+        if on_lapse == OnExpiry::Report {
             return Err(StateKind::LeaseExpired.into());
         }
         leasing::mark_expired(view, &execution, context.now)?;

@@ -5,7 +5,7 @@
 
 use super::expire_execution::{ExpirePhase, expire};
 pub use super::fencing::GiveBack;
-use super::fencing::{self, Held, OnLapse, Override, Source};
+use super::fencing::{self, Held, OnExpiry, Override, Source};
 use super::flow::{FlowView, Halt, On, member_step};
 use super::leasing::{self, Rerun};
 use super::{Decide, Step, Subject};
@@ -14,7 +14,7 @@ use crate::error::EngineError;
 use crate::event::UNCLAIMED;
 use crate::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseFence};
 use crate::record::{
-    Attempt, AttemptKey, Execution, Extension, Holder, KeptKind, Lease, Lineage, Pending, Record, RecordKey, Tag,
+    Attempt, AttemptKey, Execution, Extension, Holder, Lease, Lineage, Pending, Record, RecordKey, RecordKind, Tag,
 };
 use crate::state::{AttemptLifecycle, OwnershipState, Park, PublicState, StateVector};
 use crate::stream::StreamId;
@@ -39,7 +39,7 @@ pub(super) fn held(
     id: ExecutionId,
     fence: LeaseFence,
 ) -> Result<Held, Rejection> {
-    fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, Override::Nobody, OnLapse::Report)
+    fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, Override::Nobody, OnExpiry::Report)
 }
 
 impl Decide for GiveBack {
@@ -49,7 +49,7 @@ impl Decide for GiveBack {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<GivenBack, Rejection> {
         // The attempt may already have ended, with its lease lingering until the worker confirms that it has stopped.
-        if let Some(public_state) = super::steps::let_go(view, self.execution_id, self.fence)? {
+        if let Some(public_state) = super::steps::release_linger(view, self.execution_id, self.fence)? {
             return Ok(GivenBack { public_state });
         }
 
@@ -62,7 +62,7 @@ impl Decide for GiveBack {
         let is_on_timer = held.execution.timeout_on_call().is_none();
         if self.started && has_overrun && is_on_timer && held.execution.grace_until().is_some() {
             expire(view, &held.execution, ExpirePhase::AttemptTimeout, context)?;
-            super::steps::let_go(view, self.execution_id, self.fence)?;
+            super::steps::release_linger(view, self.execution_id, self.fence)?;
             return Ok(GivenBack { public_state: view.execution(self.execution_id)?.vector().public_state() });
         }
 
@@ -129,7 +129,7 @@ impl Decide for SettleDelivery {
         let Ok(held) = held(view, context, self.execution_id, self.fence) else {
             // No worker has the task, so none would end its lingering lease.
             if !self.is_delivered && !is_handed_out {
-                super::steps::let_go(view, self.execution_id, self.fence)?;
+                super::steps::release_linger(view, self.execution_id, self.fence)?;
             }
             return Ok(false);
         };
@@ -178,7 +178,7 @@ fn has_written_journal(execution: &Execution) -> Result<bool, EngineError> {
 fn is_attempt_referenced(view: &mut View<'_>, execution: &Execution) -> bool {
     let execution_id = execution.id;
     let attempt_index = execution.current_attempt_index();
-    let head = StreamId { execution_id, attempt_index }.key(KeptKind::StreamHead);
+    let head = StreamId { execution_id, attempt_index }.key(RecordKind::StreamHead);
     let waits = execution.waits.and_then(|_| view.find_waits(execution_id));
     waits.is_some_and(|waits| waits.current.as_ref().is_some_and(|last| last.attempt_index == attempt_index))
         || (execution.has_stream() && view.get(&head).is_some())

@@ -25,15 +25,15 @@ pub(super) fn cancel_of(view: &mut View<'_>, execution: &Execution) -> Result<Op
 
 /// Exempts an execution from its group's stored cancellation, by dating its membership after the cut-off. Work that
 /// starts after a cancellation must survive it, even if the nodes' clocks differ.
-pub(super) fn spare(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
+pub(super) fn exempt(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
     let Some(cancel) = cancel_of(view, next)? else { return Ok(()) };
     next.set_extension(&Membership { name: cancel.name.clone(), since: Some(cancel.cut_off.plus(1)) })
 }
 
-/// Calls [`spare`] for a new execution, unless it inherited its group from a parent.
-pub(super) fn spare_root(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
+/// Calls [`exempt`] for a new execution, unless it inherited its group from a parent.
+pub(super) fn exempt_root(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
     let is_root = next.extension::<Membership>()?.is_some_and(|own| own.since.is_none());
-    if is_root { spare(view, next) } else { Ok(()) }
+    if is_root { exempt(view, next) } else { Ok(()) }
 }
 
 /// Cancels an unfinished execution if its group's cancellation covers it. Returns true if it did.
@@ -62,5 +62,5 @@ pub(super) fn cancel_if_covered(
 pub(super) fn rejoin(view: &mut View<'_>, next: &mut Execution, wanted: &Execution) -> Result<(), EngineError> {
     next.copy_extension::<Membership>(wanted)?;
     next.show_group()?;
-    spare_root(view, next)
+    exempt_root(view, next)
 }

@@ -1,7 +1,7 @@
 //! `hold_execution`: an operator keeps an execution from starting.
 
 use super::rule::InFlow;
-use super::{Decide, fencing, standing, text};
+use super::{Decide, fencing, saved_hold, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::ExecutionId;
@@ -70,10 +70,10 @@ impl Decide for HoldExecution {
         match vector.eligibility_state() {
             // The hold takes effect when the message becomes the first in its mailbox.
             _ if execution.is_behind_in_mailbox() => {
-                let mut kept = standing::read(view, &next, context.now)?;
+                let mut kept = saved_hold::read(view, &next, context.now)?;
                 let outcome = self.beneath(&mut kept);
                 if outcome == HoldOutcome::Held {
-                    standing::write(view, &mut next, kept)?;
+                    saved_hold::write(view, &mut next, kept)?;
                     view.put_execution(Arc::new(next));
                 }
                 return Ok(outcome);

@@ -316,13 +316,13 @@ fn activate(
     next.lease = Some(lease);
     let vector = next.vector().leased();
     next.transition(vector, now);
-    tell_lease(view, &next, fact, now);
+    emit_lease_event(view, &next, fact, now);
     view.put_execution(Arc::new(next));
     claimed
 }
 
 /// Emits an event about the execution's lease, if it has one.
-pub(super) fn tell_lease(view: &mut View<'_>, execution: &Execution, fact: LeaseFact, now: TimestampMs) {
+pub(super) fn emit_lease_event(view: &mut View<'_>, execution: &Execution, fact: LeaseFact, now: TimestampMs) {
     if let Some(lease) = &execution.lease {
         view.tell(
             execution.id,
@@ -355,14 +355,14 @@ pub(super) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: Time
     let vector = next.vector().lease_expired();
     next.transition_of_lease(vector, now);
     next.lease_expired_at = Some(now);
-    tell_lease(view, &next, LeaseFact::Expired, now);
+    emit_lease_event(view, &next, LeaseFact::Expired, now);
     view.put_execution(Arc::new(next));
     Ok(())
 }
 
 /// Removes the lease from an execution that leaves the active phase, and emits the reason. The lease epoch is kept.
 pub(super) fn release(view: &mut View<'_>, next: &mut Execution, reason: &str, now: TimestampMs) {
-    tell_lease(view, next, LeaseFact::Released { reason: reason.to_owned() }, now);
+    emit_lease_event(view, next, LeaseFact::Released { reason: reason.to_owned() }, now);
     next.lease = None;
     if next.has_extension::<TimeoutOnCall>() {
         next.remove_extension::<TimeoutOnCall>();

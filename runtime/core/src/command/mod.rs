@@ -34,8 +34,8 @@ mod expire_suspension;
 mod fail_execution;
 mod fencing;
 pub mod flow;
+mod format_check;
 pub(crate) mod forwarded;
-mod gate;
 mod give_back;
 mod grant_grace;
 mod grants;
@@ -69,12 +69,12 @@ mod resume_execution;
 mod retention;
 mod revoke_lease;
 mod rule;
+mod saved_hold;
 #[doc(hidden)]
 pub mod schedules;
 mod seeds;
 mod set_execution_tag;
 mod settle;
-mod standing;
 mod start_hook;
 mod step;
 mod steps;
@@ -296,8 +296,8 @@ commands! {
         NameLimit => (), "name_limit", FIVE;
         SetResetCalendar => bool, "update_budget_with_calendar", FOUR;
         CheckBudget => Option<limits::Refusal>, "ask_limit", THREE;
-        TakeSlots => Vec<limits::Ruling>, "ask_limit", THREE;
-        TakeKeySlots => Vec<limits::Ruling>, "ask_limit", FIVE;
+        TakeSlots => Vec<limits::AdmissionResult>, "ask_limit", THREE;
+        TakeKeySlots => Vec<limits::AdmissionResult>, "ask_limit", FIVE;
         TakeGuard => limits::AdmissionOutcome, "check_admission", THREE;
         Admitted => Box<Reply>, "claim_admitted", THREE;
         HoldBack => (), "ask_limit", THREE;
@@ -448,7 +448,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
         Err(Halt::Missing) => false,
     };
     let followed = if kept {
-        follow(&mut view, command, context).and_then(|()| Ok(gate::check_changes(command, &view.view)?))
+        follow(&mut view, command, context).and_then(|()| Ok(format_check::check_changes(command, &view.view)?))
     } else {
         Ok(())
     };
@@ -472,7 +472,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
 
 /// Stages the consequences of a command's changes for waits, journals, mailboxes, hooks, limits, flows and indexes.
 fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Result<(), Halt> {
-    waiting::close_what_ended(&mut view.view, context.now);
+    waiting::close_waits_of_finished(&mut view.view, context.now);
     view.view.follow_waits();
     steps::follow(&mut view.view, context)?;
     mailbox::follow(&mut view.view, context.now)?;

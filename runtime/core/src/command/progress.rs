@@ -1,6 +1,6 @@
 //! `progress`: store the progress that a worker reports.
 
-use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{WAITS, for_older_node};
@@ -65,7 +65,7 @@ impl Decide for UpdateProgress {
             &self.fence,
             &Source::LeaseHolder,
             Override::Nobody,
-            OnLapse::Report,
+            OnExpiry::Report,
         )?;
 
         let mut next = (*held.execution).clone();

@@ -7,7 +7,7 @@ use crate::access::votes::voted_already;
 use crate::error::EngineError;
 use crate::record::Suspension;
 use crate::suspension::{
-    CompositeBody, CountKind, Heard, ResumeCondition, SignalEffect, SignalMatcher, WaitpointBinding,
+    CompositeBody, CountKind, ResumeCondition, SignalEffect, SignalFields, SignalMatcher, WaitpointBinding,
 };
 
 /// The signal name of a rejection.
@@ -35,7 +35,7 @@ pub(super) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) 
 
 impl Suspension {
     /// Counts a signal and returns its effect. Refuses an approval that would take back a counted rejection.
-    pub(crate) fn hear(&mut self, signal: &Heard<'_>) -> Result<SignalEffect, EngineError> {
+    pub(crate) fn hear(&mut self, signal: &SignalFields<'_>) -> Result<SignalEffect, EngineError> {
         if !self.note().until_rejected {
             return Ok(self.progress.hear(&self.condition, signal));
         }

@@ -1,7 +1,7 @@
 //! `release_hold`: removes an operator's hold, so that the execution can start.
 
 use super::rule::InFlow;
-use super::{Decide, UnblockExecution, standing};
+use super::{Decide, UnblockExecution, saved_hold};
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::record::Execution;
@@ -55,10 +55,10 @@ impl Decide for ReleaseHold {
 
 /// Removes a hold that is saved for later: for a finished execution's replay, or until a message is first in line.
 fn release_kept(view: &mut View<'_>, mut next: Execution, context: &Context) -> Result<ReleaseOutcome, Rejection> {
-    let Some(hold) = standing::read(view, &next, context.now)?.filter(Beneath::is_hold) else {
+    let Some(hold) = saved_hold::read(view, &next, context.now)?.filter(Beneath::is_hold) else {
         return Ok(ReleaseOutcome::NotHeld);
     };
-    standing::write(view, &mut next, hold.wake_at().map(Beneath::Delay))?;
+    saved_hold::write(view, &mut next, hold.wake_at().map(Beneath::Delay))?;
     next.last_mutation_at = context.now;
     view.put_execution(Arc::new(next));
     Ok(ReleaseOutcome::Released)

@@ -1,7 +1,7 @@
 //! `renew_lease`: move the expiry of a live lease.
 
 use super::Decide;
-use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::leasing;
 use crate::decision::{Context, Rejection};
 use crate::event::LeaseFact;
@@ -47,7 +47,7 @@ impl Decide for RenewLease {
             Some(self.attempt_index),
             &Source::LeaseHolder,
             Override::Nobody,
-            OnLapse::Mark,
+            OnExpiry::Mark,
         )?;
 
         let mut next = (*held.execution).clone();
@@ -56,7 +56,7 @@ impl Decide for RenewLease {
         let renewed = Renewed { expires_at: lease.expires_at, lease_epoch: lease.lease_epoch };
         next.lease = Some(lease);
         next.last_mutation_at = context.now;
-        leasing::tell_lease(view, &next, LeaseFact::Renewed, context.now);
+        leasing::emit_lease_event(view, &next, LeaseFact::Renewed, context.now);
         view.put_execution(Arc::new(next));
         Ok(renewed)
     }

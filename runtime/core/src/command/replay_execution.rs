@@ -14,7 +14,7 @@
 
 use super::replay_choice::{Selection, StepChoice};
 use super::rule::{InFlow, Yields};
-use super::{Decide, duplicates, groups, mailbox, standing, steps, text};
+use super::{Decide, duplicates, groups, mailbox, saved_hold, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind};
 use crate::event::Fact;
@@ -150,7 +150,7 @@ impl ReplayExecution {
         duplicates::take_key_back(view, &execution, selection)?;
         let mut prepared = (*view.execution(self.execution_id)?).clone();
         prepared.remove_extension::<StartDeadline>();
-        groups::spare(view, &mut prepared)?;
+        groups::exempt(view, &mut prepared)?;
 
         let public_state = self.reopen(view, context, &prepared, selection)?;
         match choice {
@@ -200,8 +200,8 @@ impl ReplayExecution {
         });
 
         let skipped = execution.vector().terminal_outcome() == TerminalOutcome::Skipped;
-        let kept = standing::read(view, &next, now)?;
-        standing::write(view, &mut next, None)?;
+        let kept = saved_hold::read(view, &next, now)?;
+        saved_hold::write(view, &mut next, None)?;
         // A replay by id drops the start date, unless the execution was only skipped.
         let starts_now = selection == Selection::Named && !skipped;
         // Also drop a date that the user did not request: the wake time of a parked workflow, or the `NEVER` of an
@@ -209,7 +209,7 @@ impl ReplayExecution {
         let is_a_wait = (execution.has_journal() && execution.attempt.is_some())
             || kept.as_ref().and_then(Beneath::wake_at) == Some(NEVER);
         let kept = if starts_now || is_a_wait { kept.and_then(Beneath::without_date) } else { kept };
-        let park = standing::show(&mut next, kept, now);
+        let park = saved_hold::apply(&mut next, kept, now);
         let vector = next.vector().replayed(park);
         next.transition(vector, now);
 

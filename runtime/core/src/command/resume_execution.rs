@@ -1,7 +1,7 @@
 //! `resume_execution`: resume a suspended execution regardless of its condition.
 
 use super::Decide;
-use super::waiting::{close_suspension, let_go_on};
+use super::waiting::{close_suspension, resume};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::ids::ExecutionId;
@@ -54,7 +54,7 @@ impl Decide for ResumeExecution {
         };
         close_suspension(view, &mut waits, closed);
         view.put_waits(waits);
-        let public_state = let_go_on(view, &execution, self.resume_delay_ms, "", context.now);
+        let public_state = resume(view, &execution, self.resume_delay_ms, "", context.now);
         Ok(Resumed { public_state })
     }
 }

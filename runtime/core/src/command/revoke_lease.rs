@@ -84,7 +84,7 @@ impl Decide for RevokeLease {
         next.attempt_timeout = None;
         let vector = next.vector().lease_revoked();
         next.transition_of_lease(vector, context.now);
-        leasing::tell_lease(view, &next, LeaseFact::Revoked { reason: self.reason.clone() }, context.now);
+        leasing::emit_lease_event(view, &next, LeaseFact::Revoked { reason: self.reason.clone() }, context.now);
         view.put_execution(Arc::new(next));
         Ok(revoked)
     }

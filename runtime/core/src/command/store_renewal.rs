@@ -53,7 +53,7 @@ impl Decide for StoreRenewal {
         let mut next = (*execution).clone();
         next.lease = Some(lease);
         next.last_mutation_at = context.now;
-        leasing::tell_lease(view, &next, LeaseFact::Renewed, context.now);
+        leasing::emit_lease_event(view, &next, LeaseFact::Renewed, context.now);
         view.put_execution(Arc::new(next));
         Ok(RenewalStored { expires_at: Some(promised) })
     }

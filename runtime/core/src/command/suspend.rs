@@ -4,7 +4,7 @@
 //! If signals that a pending waitpoint has buffered already satisfy the condition, the suspension closes immediately
 //! and the worker keeps its lease.
 
-use super::fencing::{self, FenceTriple, Held, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
 use super::waiting::{OPEN_WAITPOINTS_MAX, close_suspension};
 use super::{Decide, leasing, text};
 use crate::decision::{Context, Rejection};
@@ -341,7 +341,7 @@ impl Decide for Suspend {
             &self.fence,
             &Source::LeaseHolder,
             Override::Nobody,
-            OnLapse::Mark,
+            OnExpiry::Mark,
         )?;
         if self.attempt_index.is_some_and(|index| index != held.execution.current_attempt_index()) {
             return Err(EngineError::validation(ValidationKind::InvalidLeaseForSuspend, "another attempt").into());

@@ -1,7 +1,7 @@
 //! `wait_children`: releases the worker's lease until the execution's dependencies in its flow have finished.
 
 use super::delay::Delayed;
-use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::rule::InFlow;
 use super::{Decide, leasing};
 use crate::decision::{Context, Rejection};
@@ -39,7 +39,7 @@ impl Decide for WaitChildren {
             &self.fence,
             &self.source,
             Override::Operator,
-            OnLapse::Mark,
+            OnExpiry::Mark,
         )?;
 
         let mut next = (*held.execution).clone();

@@ -43,7 +43,7 @@ pub(super) fn close_waitpoints(
 }
 
 /// Resumes a suspended execution, immediately or after a delay. `after` is appended to the description of the delay.
-pub(super) fn let_go_on(
+pub(super) fn resume(
     view: &mut View<'_>,
     execution: &Execution,
     delay_ms: u64,
@@ -68,7 +68,7 @@ pub(super) fn let_go_on(
 }
 
 /// Closes the suspension and waitpoints of every execution that the staged changes finish, whichever command did it.
-pub(super) fn close_what_ended(view: &mut View<'_>, now: TimestampMs) {
+pub(super) fn close_waits_of_finished(view: &mut View<'_>, now: TimestampMs) {
     let ended: Vec<Arc<Execution>> = view
         .staged()
         .filter_map(|change| match (&change.old, &change.new) {

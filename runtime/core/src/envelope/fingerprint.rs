@@ -11,7 +11,7 @@ pub const UNKEYED: &str = "sha256:";
 
 /// The result of a comparison of two payloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Likeness {
+pub enum PayloadComparison {
     /// They are one value, in whatever spelling or envelope.
     Same,
     /// They are two values.
@@ -61,22 +61,22 @@ impl Fingerprint {
     }
 
     /// Compares it with an earlier payload, of which the form and a test for a digest are known.
-    pub(crate) fn likeness(&self, earlier: Form, had_digest: &dyn Fn(&String) -> bool) -> Likeness {
+    pub(crate) fn likeness(&self, earlier: Form, had_digest: &dyn Fn(&String) -> bool) -> PayloadComparison {
         if self.digests.iter().any(had_digest) {
-            Likeness::Same
+            PayloadComparison::Same
         } else if earlier == self.form || earlier == Form::Empty || self.form == Form::Empty {
-            Likeness::Different
+            PayloadComparison::Different
         } else {
-            Likeness::Incomparable
+            PayloadComparison::Incomparable
         }
     }
 }
 
 /// Compares two payloads. One shared digest suffices, so a repeat survives the rotation of a key.
-pub fn compare(earlier: &[u8], later: &[u8]) -> Likeness {
+pub fn compare(earlier: &[u8], later: &[u8]) -> PayloadComparison {
     // One envelope may stand once with digests and once without, after an upgrade of its writer.
     if earlier == later || parse(earlier).is_some_and(|envelope| Some(envelope) == parse(later)) {
-        return Likeness::Same;
+        return PayloadComparison::Same;
     }
     let earlier = Fingerprint::of(earlier);
     Fingerprint::of(later).likeness(earlier.form, &|digest| earlier.digests.contains(digest))

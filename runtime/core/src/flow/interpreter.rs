@@ -8,7 +8,7 @@
 //! Two members may be lost at the same moment for two reasons: a join that
 //! fires cancels one whose own join becomes impossible. Which reason reaches
 //! it first is a matter of order and of no consequence to anybody else, so
-//! [`Standing::agrees`] lets either stand for the other.
+//! [`ExpectedState::agrees`] lets either stand for the other.
 
 use super::{EdgeGroupPolicy, Shape};
 use crate::record::flow::CancellationPolicy;
@@ -16,7 +16,7 @@ use crate::state::TerminalOutcome;
 
 /// The expected state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Standing {
+pub enum ExpectedState {
     /// It waits for its dependencies.
     Blocked,
     /// It may run.
@@ -27,7 +27,7 @@ pub enum Standing {
     Ended(TerminalOutcome),
 }
 
-impl Standing {
+impl ExpectedState {
     /// Returns true if the member has ended.
     pub const fn has_ended(self) -> bool {
         matches!(self, Self::Ended(_))
@@ -44,7 +44,7 @@ impl Standing {
 #[derive(Clone, Debug)]
 pub struct Interpreter {
     shape: Shape,
-    standings: Vec<Standing>,
+    standings: Vec<ExpectedState>,
     fired: Vec<bool>,
     cancelled: bool,
 }
@@ -54,40 +54,41 @@ impl Interpreter {
     /// that [`Shape::check`] accepts.
     pub fn new(shape: Shape) -> Self {
         let inbound = shape.inbound_counts();
-        let standings = inbound.iter().map(|count| if *count == 0 { Standing::Ready } else { Standing::Blocked });
+        let standings =
+            inbound.iter().map(|count| if *count == 0 { ExpectedState::Ready } else { ExpectedState::Blocked });
         Self { standings: standings.collect(), fired: vec![false; inbound.len()], cancelled: false, shape }
     }
 
     /// Returns the expected state of every member.
-    pub fn standings(&self) -> &[Standing] {
+    pub fn standings(&self) -> &[ExpectedState] {
         &self.standings
     }
 
     /// The members that may run.
     pub fn ready(&self) -> Vec<u32> {
-        self.at(Standing::Ready)
+        self.at(ExpectedState::Ready)
     }
 
     /// The members that were claimed and have not ended.
     pub fn running(&self) -> Vec<u32> {
-        self.at(Standing::Running)
+        self.at(ExpectedState::Running)
     }
 
-    fn at(&self, standing: Standing) -> Vec<u32> {
+    fn at(&self, standing: ExpectedState) -> Vec<u32> {
         (0..self.standings.len() as u32).filter(|node| self.standings[*node as usize] == standing).collect()
     }
 
     /// A worker claims a member that may run.
     pub fn claim(&mut self, node: u32) {
-        if self.standings[node as usize] == Standing::Ready {
-            self.standings[node as usize] = Standing::Running;
+        if self.standings[node as usize] == ExpectedState::Ready {
+            self.standings[node as usize] = ExpectedState::Running;
         }
     }
 
     /// A member ends, unless it has ended before.
     pub fn end(&mut self, node: u32, outcome: TerminalOutcome) {
         if !self.standings[node as usize].has_ended() {
-            self.standings[node as usize] = Standing::Ended(outcome);
+            self.standings[node as usize] = ExpectedState::Ended(outcome);
             self.settle();
         }
     }
@@ -96,7 +97,7 @@ impl Interpreter {
     /// until [`Self::seal`].
     pub fn end_unsealed(&mut self, node: u32, outcome: TerminalOutcome) {
         if !self.standings[node as usize].has_ended() {
-            self.standings[node as usize] = Standing::Ended(outcome);
+            self.standings[node as usize] = ExpectedState::Ended(outcome);
         }
     }
 
@@ -112,11 +113,11 @@ impl Interpreter {
         for standing in &mut self.standings {
             let selected = match policy {
                 CancellationPolicy::CancelAll => !standing.has_ended(),
-                CancellationPolicy::CancelPending => matches!(standing, Standing::Blocked | Standing::Ready),
+                CancellationPolicy::CancelPending => matches!(standing, ExpectedState::Blocked | ExpectedState::Ready),
                 CancellationPolicy::FlowOnly => false,
             };
             if selected {
-                *standing = Standing::Ended(TerminalOutcome::Cancelled);
+                *standing = ExpectedState::Ended(TerminalOutcome::Cancelled);
             }
         }
         self.settle();
@@ -139,9 +140,10 @@ impl Interpreter {
             .map(|edge| edge.upstream as usize)
             .collect();
         let all = upstreams.len();
-        let of = |wanted: fn(Standing) -> bool| upstreams.iter().filter(|node| wanted(self.standings[**node])).count();
-        let good = of(|standing| standing == Standing::Ended(TerminalOutcome::Success));
-        let ended = of(Standing::has_ended);
+        let of =
+            |wanted: fn(ExpectedState) -> bool| upstreams.iter().filter(|node| wanted(self.standings[**node])).count();
+        let good = of(|standing| standing == ExpectedState::Ended(TerminalOutcome::Success));
+        let ended = of(ExpectedState::has_ended);
         let (needed, patient) = match self.shape.policies[node] {
             EdgeGroupPolicy::AllOf => (all, false),
             EdgeGroupPolicy::AnyOf { .. } => (1, false),
@@ -156,15 +158,15 @@ impl Interpreter {
             return false;
         }
         self.fired[node] = true;
-        if self.standings[node] == Standing::Blocked && may_run {
-            self.standings[node] = Standing::Ready;
+        if self.standings[node] == ExpectedState::Blocked && may_run {
+            self.standings[node] = ExpectedState::Ready;
         } else if !self.standings[node].has_ended() && hopeless {
-            self.standings[node] = Standing::Ended(TerminalOutcome::Skipped);
+            self.standings[node] = ExpectedState::Ended(TerminalOutcome::Skipped);
         }
         if self.shape.policies[node].cancels_remaining() && !self.cancelled {
             for upstream in upstreams {
                 if !self.standings[upstream].has_ended() {
-                    self.standings[upstream] = Standing::Ended(TerminalOutcome::Cancelled);
+                    self.standings[upstream] = ExpectedState::Ended(TerminalOutcome::Cancelled);
                 }
             }
         }

@@ -16,7 +16,7 @@ pub use counts::{PublicFlowState, StateCounts};
 pub use graph::{Graph, NAMES_SHOWN, name_list};
 pub use group::{Bucket, EdgeGroup, GroupState, Resolution, SlotState};
 #[cfg(feature = "test-checks")]
-pub use interpreter::{Interpreter, Standing};
+pub use interpreter::{ExpectedState, Interpreter};
 pub use policy::{EdgeGroupPolicy, OnSatisfied, PolicySpec, QUORUM_MAX};
 pub(crate) use replay::replay_first;
 pub use search::{CYCLE_SEARCH_NODES_MAX, Reach, reaches};

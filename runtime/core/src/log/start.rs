@@ -1,7 +1,7 @@
 //! Records the old end of a partition's log.
 
 use crate::event::EventId;
-use crate::record::{KeptKind, Named, RecordKey};
+use crate::record::{Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 
 /// The newest entry that was removed. A store may still hold some entries up to it; readers skip those.
@@ -16,7 +16,7 @@ pub struct LogStart {
 impl LogStart {
     /// Returns the key of a partition's only such record.
     pub fn only_key() -> RecordKey {
-        KeptKind::LogStart.key(&[b"log"])
+        RecordKind::LogStart.key(&[b"log"])
     }
 }
 

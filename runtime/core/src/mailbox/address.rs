@@ -5,7 +5,7 @@ use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId, LaneId, Namespace};
 use crate::partition::PartitionConfig;
 use crate::policy::Members;
-use crate::record::{KeptKind, RecordKey};
+use crate::record::{RecordKey, RecordKind};
 use crate::subject::Subject;
 use crate::text;
 use bincode::{Decode, Encode};
@@ -75,7 +75,7 @@ impl MailboxAddress {
     }
 
     /// Returns the key of its `Mailbox`, `StuckMailbox` or `ActorState`.
-    pub fn record_key(&self, kind: KeptKind) -> RecordKey {
+    pub fn record_key(&self, kind: RecordKind) -> RecordKey {
         kind.key(&[Self::group_of(&self.namespace, &self.name).as_bytes(), self.key.as_bytes()])
     }
 

@@ -3,7 +3,7 @@
 use super::Mailbox;
 use crate::error::EngineError;
 use crate::record::{Execution, Extension, Tag};
-use crate::search::Place;
+use crate::search::SearchCursor;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
@@ -40,17 +40,18 @@ pub struct MessageOrder {
     /// The number that the mailbox gave to the message.
     pub arrival: u64,
     /// The end time and the id. They order the messages from before format 7, which have no number.
-    pub end: Place,
+    pub end: SearchCursor,
 }
 
 impl MessageOrder {
     /// Sorts after every message.
-    pub const MAX: Self = Self { created_at: TimestampMs(i64::MAX), arrival: 0, end: Place::first_at(TimestampMs(0)) };
+    pub const MAX: Self =
+        Self { created_at: TimestampMs(i64::MAX), arrival: 0, end: SearchCursor::first_at(TimestampMs(0)) };
 
     /// Returns the position of a message. An unreadable number counts as missing.
     pub fn of(message: &Execution) -> Self {
         let Arrival(arrival) = message.extension().ok().flatten().unwrap_or_default();
-        Self { created_at: message.spec.created_at, arrival, end: Place::of(message) }
+        Self { created_at: message.spec.created_at, arrival, end: SearchCursor::of(message) }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{ActorSnapshot, MailboxAddress};
 use crate::ids::ExecutionId;
-use crate::record::{Extension, Extensions, KeptKind, Named, RecordKey, Tag};
+use crate::record::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::steps::JsonText;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -122,7 +122,7 @@ impl Mailbox {
 
 impl Named for Mailbox {
     fn key(&self) -> RecordKey {
-        self.address.record_key(KeptKind::Mailbox)
+        self.address.record_key(RecordKind::Mailbox)
     }
 
     fn weight(&self) -> usize {
@@ -151,7 +151,7 @@ pub struct MailboxPage {
 impl MailboxPage {
     /// Returns the key of a page.
     pub fn key_of(address: &MailboxAddress, number: u64) -> RecordKey {
-        KeptKind::MailboxPage.key(&[address.uuid().as_bytes(), &number.to_be_bytes()])
+        RecordKind::MailboxPage.key(&[address.uuid().as_bytes(), &number.to_be_bytes()])
     }
 }
 
@@ -179,7 +179,7 @@ pub struct StuckMailbox {
 
 impl Named for StuckMailbox {
     fn key(&self) -> RecordKey {
-        self.address.record_key(KeptKind::StuckMailbox)
+        self.address.record_key(RecordKind::StuckMailbox)
     }
 }
 
@@ -216,7 +216,7 @@ impl ActorState {
 
 impl Named for ActorState {
     fn key(&self) -> RecordKey {
-        self.address.record_key(KeptKind::ActorState)
+        self.address.record_key(RecordKind::ActorState)
     }
 
     fn weight(&self) -> usize {

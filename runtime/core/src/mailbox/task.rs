@@ -4,7 +4,7 @@ use super::{ActorSnapshot, ActorState, Mailbox, MessageTime, OnFailure, RepeatOf
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::flow::Beneath;
-use crate::record::{BlobKey, BlobKind, Execution, KeptKind};
+use crate::record::{BlobKey, BlobKind, Execution, RecordKind};
 use crate::state::AttemptLifecycle;
 use crate::steps::JsonText;
 use crate::time::TimestampMs;
@@ -128,8 +128,8 @@ pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option
     let Some(message) = front.message()?.filter(|message| message.is_actor) else {
         return ActorTask::alone(front, ActorSnapshot::default());
     };
-    let state = view.named::<ActorState>(&message.address.record_key(KeptKind::ActorState));
-    let mailbox = view.named::<Mailbox>(&message.address.record_key(KeptKind::Mailbox));
+    let state = view.named::<ActorState>(&message.address.record_key(RecordKind::ActorState));
+    let mailbox = view.named::<Mailbox>(&message.address.record_key(RecordKind::Mailbox));
     let count = mailbox.as_ref().map_or(0, |mailbox| mailbox.count);
     // A follower may have killed the worker of an earlier lease.
     let mailbox = mailbox.filter(|_| front.total_attempt_count == 1);

@@ -4,10 +4,10 @@
 //! them. After a crash the stored targets are sent again. Each execution carries the id of the last job that changed
 //! it, so the repeat changes nothing and is counted once.
 
-use super::{Execution, Extension, Extensions, KeptKind, Named, RecordKey, Tag};
+use super::{Execution, Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::ids::{BulkId, ExecutionId, FlowId};
 use crate::mailbox::MessageOrder;
-use crate::search::{Filter, Place};
+use crate::search::{Filter, SearchCursor};
 use crate::state::wire_enum;
 use crate::time::TimestampMs;
 use serde::{Deserialize, Serialize};
@@ -122,7 +122,7 @@ pub struct BulkJob {
     /// The turns so far. A turn counts only if it began at this number.
     pub turn: u64,
     /// The place below which the search goes on; `None` once it is through.
-    pub next: Option<Place>,
+    pub next: Option<SearchCursor>,
     /// The targets of the turn in hand.
     pub targets: Vec<Target>,
     /// The targets so far, with those in hand.
@@ -143,7 +143,7 @@ pub struct BulkJob {
 
 impl BulkJob {
     /// Returns a job that leaves out whatever is created or ends after `now`.
-    pub fn new(bulk_id: BulkId, order: Order, cursor: Option<Place>, now: TimestampMs) -> Self {
+    pub fn new(bulk_id: BulkId, order: Order, cursor: Option<SearchCursor>, now: TimestampMs) -> Self {
         Self {
             bulk_id,
             order,
@@ -151,7 +151,7 @@ impl BulkJob {
             created_at: now,
             ended_at: None,
             turn: 0,
-            next: cursor.into_iter().chain([Place::first_at(now.plus(1))]).min(),
+            next: cursor.into_iter().chain([SearchCursor::first_at(now.plus(1))]).min(),
             targets: Vec::new(),
             matched: 0,
             changed: 0,
@@ -165,7 +165,7 @@ impl BulkJob {
 
     /// Returns the key of a job.
     pub fn key_of(bulk_id: BulkId) -> RecordKey {
-        KeptKind::BulkJob.key(&[bulk_id.as_uuid().as_bytes()])
+        RecordKind::BulkJob.key(&[bulk_id.as_uuid().as_bytes()])
     }
 
     /// Returns the number of further targets that its limit allows.
@@ -206,6 +206,6 @@ pub struct BulkRoll {
 
 impl Named for BulkRoll {
     fn key(&self) -> RecordKey {
-        KeptKind::BulkRoll.key(&[b"roll"])
+        RecordKind::BulkRoll.key(&[b"roll"])
     }
 }

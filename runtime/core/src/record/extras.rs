@@ -10,8 +10,8 @@ use crate::trace::TraceContext;
 pub struct Extras {
     /// The quota policy that admits it.
     pub quota_policy_id: Option<QuotaPolicyId>,
-    /// Its standing with its budgets and its quota policy.
-    pub gate: super::limits::Gate,
+    /// Its admission state with its budgets and its quota policy.
+    pub gate: super::limits::AdmissionState,
     /// The time for which it is kept after its end.
     pub retention_ms: Option<u64>,
     /// The span that submitted it.

@@ -4,7 +4,7 @@
 //! A *root* names the group in its policy. Its descendants inherit the name and the root's time. A cancel stores a
 //! *cut-off* in every partition, and ends the members whose time is not after it.
 
-use super::{Execution, Extension, KeptKind, Named, RecordKey, Tag};
+use super::{Execution, Extension, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;
 use crate::ids::Namespace;
 use crate::text;
@@ -77,7 +77,7 @@ impl GroupCancel {
     }
 
     pub(crate) fn key_of(namespace: &Namespace, name: &str) -> RecordKey {
-        KeptKind::GroupCancel.key(&[namespace.as_str().as_bytes(), &[0], name.as_bytes()])
+        RecordKind::GroupCancel.key(&[namespace.as_str().as_bytes(), &[0], name.as_bytes()])
     }
 
     /// Returns true if it applies to an execution, whatever its state.

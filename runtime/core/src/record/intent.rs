@@ -1,7 +1,7 @@
 //! Defines the effects that one partition has on another, and the record that carries them.
 
 use super::limits::{LimitId, Slot, Stop, Waiter};
-use super::{KeptKind, Named, Post, RecordKey, StoredCommand};
+use super::{Named, Post, RecordKey, RecordKind, StoredCommand};
 use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig};
 use bincode::{Decode, Encode};
@@ -86,6 +86,6 @@ impl Intent {
 
 impl Named for Intent {
     fn key(&self) -> RecordKey {
-        KeptKind::Intent.key(&[&self.epoch.to_be_bytes(), &self.number.to_be_bytes()])
+        RecordKind::Intent.key(&[&self.epoch.to_be_bytes(), &self.number.to_be_bytes()])
     }
 }

@@ -5,7 +5,7 @@
 //! needs one table for all kinds, and a kind is listed by walking the names.
 
 use super::flow::{FlowKey, FlowRecord};
-use super::{KeptKind, NamedRecord, Record, RecordKey, SignalDedupKey, SuspendDedupKey, WaitKey, WaitRecord};
+use super::{NamedRecord, Record, RecordKey, RecordKind, SignalDedupKey, SuspendDedupKey, WaitKey, WaitRecord};
 use crate::codec::{decode, encode};
 use crate::error::EngineError;
 use crate::ids::WaitpointId;
@@ -13,10 +13,10 @@ use crate::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
 
-impl KeptKind {
+impl RecordKind {
     /// Returns the records of this kind whose names begin with the id of an execution or a flow.
-    pub const fn under(self, id: Uuid) -> KeptRange {
-        KeptRange { kind: self, under: Some(id) }
+    pub const fn under(self, id: Uuid) -> RecordRange {
+        RecordRange { kind: self, under: Some(id) }
     }
 
     /// The byte that opens the names of this kind.
@@ -27,19 +27,19 @@ impl KeptKind {
 
 /// Records of one kind whose names are adjacent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeptRange {
+pub struct RecordRange {
     /// The kind.
-    pub kind: KeptKind,
+    pub kind: RecordKind,
     under: Option<Uuid>,
 }
 
-impl From<KeptKind> for KeptRange {
-    fn from(kind: KeptKind) -> Self {
+impl From<RecordKind> for RecordRange {
+    fn from(kind: RecordKind) -> Self {
         Self { kind, under: None }
     }
 }
 
-impl KeptRange {
+impl RecordRange {
     /// Returns the bytes that open every name in the range.
     pub fn prefix(&self) -> Vec<u8> {
         name(self.kind, &[self.under.as_ref().map_or(&[][..], |id| id.as_bytes())])
@@ -51,7 +51,7 @@ pub fn ordered(number: i64) -> [u8; 8] {
     (number ^ i64::MIN).to_be_bytes()
 }
 
-fn name(kind: KeptKind, parts: &[&[u8]]) -> Vec<u8> {
+fn name(kind: RecordKind, parts: &[&[u8]]) -> Vec<u8> {
     let mut name = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
     name.push(kind.byte());
     for part in parts {
@@ -61,36 +61,36 @@ fn name(kind: KeptKind, parts: &[&[u8]]) -> Vec<u8> {
 }
 
 impl WaitKey {
-    fn kept(&self) -> (KeptKind, Vec<u8>) {
+    fn kept(&self) -> (RecordKind, Vec<u8>) {
         let of = |kind, parts: &[&[u8]]| (kind, name(kind, parts));
         let uuid = |id: &Uuid| *id.as_bytes();
         let of_waitpoint = |kind, execution: &Uuid, id: WaitpointId, rest: &[u8]| {
             of(kind, &[&uuid(execution), &uuid(&id.as_uuid()), rest])
         };
         match self {
-            Self::Waits(id) => of(KeptKind::Waits, &[&uuid(id)]),
-            Self::WaitpointOwner(id) => of(KeptKind::WaitpointOwner, &[&uuid(&id.as_uuid())]),
-            Self::Waitpoint(execution, id) => of_waitpoint(KeptKind::Waitpoint, execution, *id, &[]),
+            Self::Waits(id) => of(RecordKind::Waits, &[&uuid(id)]),
+            Self::WaitpointOwner(id) => of(RecordKind::WaitpointOwner, &[&uuid(&id.as_uuid())]),
+            Self::Waitpoint(execution, id) => of_waitpoint(RecordKind::Waitpoint, execution, *id, &[]),
             Self::Signal(execution, key) => {
-                of_waitpoint(KeptKind::Signal, execution, key.waitpoint_id, &uuid(&key.signal_id.as_uuid()))
+                of_waitpoint(RecordKind::Signal, execution, key.waitpoint_id, &uuid(&key.signal_id.as_uuid()))
             }
             Self::SignalBytes(execution, key) => {
-                of_waitpoint(KeptKind::SignalBytes, execution, key.waitpoint_id, &uuid(&key.signal_id.as_uuid()))
+                of_waitpoint(RecordKind::SignalBytes, execution, key.waitpoint_id, &uuid(&key.signal_id.as_uuid()))
             }
             Self::SignalDedup(execution, SignalDedupKey { waitpoint_id, key }) => {
-                of_waitpoint(KeptKind::SignalDedup, execution, *waitpoint_id, key.as_bytes())
+                of_waitpoint(RecordKind::SignalDedup, execution, *waitpoint_id, key.as_bytes())
             }
             Self::SuspendDedup(SuspendDedupKey { execution, key }) => {
-                of(KeptKind::SuspendDedup, &[&uuid(execution), key.as_bytes()])
+                of(RecordKind::SuspendDedup, &[&uuid(execution), key.as_bytes()])
             }
-            Self::Suspended(TimestampMs(since), id) => of(KeptKind::Suspended, &[&ordered(*since), &uuid(id)]),
-            Self::Keyring => of(KeptKind::Keyring, &[]),
+            Self::Suspended(TimestampMs(since), id) => of(RecordKind::Suspended, &[&ordered(*since), &uuid(id)]),
+            Self::Keyring => of(RecordKind::Keyring, &[]),
         }
     }
 }
 
 impl FlowKey {
-    fn kept(&self) -> (KeptKind, Vec<u8>) {
+    fn kept(&self) -> (RecordKind, Vec<u8>) {
         let flow = *self.flow_id().as_uuid().as_bytes();
         let of = |kind, parts: &[&[u8]]| {
             let mut all: Vec<&[u8]> = vec![&flow];
@@ -98,17 +98,17 @@ impl FlowKey {
             (kind, name(kind, &all))
         };
         match self {
-            Self::Flow(_) => of(KeptKind::Flow, &[]),
-            Self::Summary(_) => of(KeptKind::Summary, &[]),
-            Self::MemberPage(_, page) => of(KeptKind::MemberPage, &[&page.to_be_bytes()]),
-            Self::Member(_, id) => of(KeptKind::Member, &[id.as_bytes()]),
-            Self::Edge(_, id) => of(KeptKind::Edge, &[id.as_uuid().as_bytes()]),
-            Self::OutPage(_, id, page) => of(KeptKind::OutPage, &[id.as_bytes(), &page.to_be_bytes()]),
-            Self::InPage(_, id, page) => of(KeptKind::InPage, &[id.as_bytes(), &page.to_be_bytes()]),
-            Self::Continuation(_) => of(KeptKind::Continuation, &[]),
-            Self::SiblingCancels(_, id) => of(KeptKind::SiblingCancels, &[id.as_bytes()]),
-            Self::PendingCancels(_) => of(KeptKind::PendingCancels, &[]),
-            Self::Build(_) => of(KeptKind::Build, &[]),
+            Self::Flow(_) => of(RecordKind::Flow, &[]),
+            Self::Summary(_) => of(RecordKind::Summary, &[]),
+            Self::MemberPage(_, page) => of(RecordKind::MemberPage, &[&page.to_be_bytes()]),
+            Self::Member(_, id) => of(RecordKind::Member, &[id.as_bytes()]),
+            Self::Edge(_, id) => of(RecordKind::Edge, &[id.as_uuid().as_bytes()]),
+            Self::OutPage(_, id, page) => of(RecordKind::OutPage, &[id.as_bytes(), &page.to_be_bytes()]),
+            Self::InPage(_, id, page) => of(RecordKind::InPage, &[id.as_bytes(), &page.to_be_bytes()]),
+            Self::Continuation(_) => of(RecordKind::Continuation, &[]),
+            Self::SiblingCancels(_, id) => of(RecordKind::SiblingCancels, &[id.as_bytes()]),
+            Self::PendingCancels(_) => of(RecordKind::PendingCancels, &[]),
+            Self::Build(_) => of(RecordKind::Build, &[]),
         }
     }
 }
@@ -116,7 +116,7 @@ impl FlowKey {
 impl RecordKey {
     /// The kind and the name under which a store keeps the record; none for
     /// kinds that have columns of their own.
-    pub fn kept(&self) -> Option<(KeptKind, Vec<u8>)> {
+    pub fn kept(&self) -> Option<(RecordKind, Vec<u8>)> {
         match self {
             Self::Wait(key) => Some(key.kept()),
             Self::Flow(key) => Some(key.kept()),
@@ -136,9 +136,9 @@ macro_rules! codecs {
             }
         }
 
-        fn record_of(kind: KeptKind, bytes: &[u8]) -> Result<Record, EngineError> {
+        fn record_of(kind: RecordKind, bytes: &[u8]) -> Result<Record, EngineError> {
             match kind {
-                $($(KeptKind::$kind => Ok(Record::$wrap($records::$kind(Arc::new(decode(bytes)?)))),)+)+
+                $($(RecordKind::$kind => Ok(Record::$wrap($records::$kind(Arc::new(decode(bytes)?)))),)+)+
                 _ => NamedRecord::decode(kind, bytes).map(Record::Named),
             }
         }
@@ -169,7 +169,7 @@ impl Record {
     ///
     /// `corruption` for bytes that are no record of this kind, and for a
     /// record that belongs under another name.
-    pub fn from_kept(kind: KeptKind, name: &[u8], bytes: &[u8]) -> Result<Self, EngineError> {
+    pub fn from_kept(kind: RecordKind, name: &[u8], bytes: &[u8]) -> Result<Self, EngineError> {
         let record = record_of(kind, bytes)?;
         match record.key().kept() {
             Some((_, own)) if own == name => Ok(record),
@@ -245,7 +245,7 @@ mod tests {
         let other = SignalKey { signal_id: SignalId::from_uuid(uuid(3)), ..key };
         let (_, other) = RecordKey::from(WaitKey::SignalBytes(uuid(1), other)).kept().unwrap();
         assert!(Record::from_kept(kind, &other, &encoded).is_err());
-        assert!(Record::from_kept(KeptKind::Keyring, &name, &encoded).is_err());
+        assert!(Record::from_kept(RecordKind::Keyring, &name, &encoded).is_err());
     }
 
     #[test]
@@ -254,6 +254,6 @@ mod tests {
         let (kind, name) = key.kept().unwrap();
         assert_eq!(name, [&[9][..], &[255; 16], &[0; 16]].concat());
         assert_eq!(kind.under(Uuid::max()).prefix(), name[..17]);
-        assert_eq!(KeptRange::from(kind).prefix(), [9]);
+        assert_eq!(RecordRange::from(kind).prefix(), [9]);
     }
 }

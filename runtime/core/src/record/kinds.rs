@@ -13,7 +13,7 @@ macro_rules! kinds {
         /// Format 1 used 2 to 5 for waitpoints and signals, named without their execution. Those numbers stay reserved.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
         #[repr(u8)]
-        pub enum KeptKind {
+        pub enum RecordKind {
             /// The waits of an execution.
             Waits = 1,
             /// The record of a suspend's idempotency key.
@@ -57,7 +57,7 @@ macro_rules! kinds {
             $(#[doc = concat!("A `", stringify!($kind), "`.")] $kind = $byte,)*
         }
 
-        impl KeptKind {
+        impl RecordKind {
             /// Returns its attributes.
             pub const fn attributes(self) -> Attributes {
                 match self {
@@ -102,9 +102,9 @@ macro_rules! kinds {
                 match *self { $(Self::$kind(ref record) => encode(&**record),)* }
             }
 
-            pub(super) fn decode(kind: KeptKind, bytes: &[u8]) -> Result<Self, EngineError> {
+            pub(super) fn decode(kind: RecordKind, bytes: &[u8]) -> Result<Self, EngineError> {
                 match kind {
-                    $(KeptKind::$kind => Ok(Self::$kind(Arc::new(decode(bytes)?))),)*
+                    $(RecordKind::$kind => Ok(Self::$kind(Arc::new(decode(bytes)?))),)*
                     _ => Err(EngineError::corruption("kept", "kind", &format!("{kind:?}"))),
                 }
             }
@@ -117,7 +117,7 @@ macro_rules! kinds {
         crate::wire::serde_as_stored!($type);
 
         impl Kinded for $type {
-            const KEPT: KeptKind = KeptKind::$kind;
+            const KEPT: RecordKind = RecordKind::$kind;
 
             fn into_record(self: Arc<Self>) -> Record {
                 Record::Named(NamedRecord::$kind(self))
@@ -133,7 +133,7 @@ macro_rules! kinds {
     };
 }
 
-impl KeptKind {
+impl RecordKind {
     /// The listed kinds of waits and flows.
     const LISTED: &[Self] = &[
         Self::SuspendDedup,
@@ -183,7 +183,7 @@ kinds! {
     48 RetentionRules: crate::retention::RetentionRules, since(3);
     49 SweepProgress: crate::retention::SweepProgress, since(3);
     50 Horizon: crate::retention::Horizon, since(3);
-    51 Reminder: crate::retention::Reminder, since(3).listed();
+    51 Reminder: crate::retention::CleanupMarker, since(3).listed();
     52 RemovedFlow: crate::retention::RemovedFlow, since(4).cold();
     56 LogStart: crate::log::LogStart, since(3);
     64 BulkJob: super::bulk::BulkJob, since(3).listed();

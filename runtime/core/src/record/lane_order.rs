@@ -1,6 +1,6 @@
 //! Defines the records that carry an operator's lane state to every partition.
 
-use super::{Extension, Extensions, KeptKind, Named, RecordKey, Tag};
+use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::ids::LaneId;
 use crate::state::LaneState;
 use crate::time::TimestampMs;
@@ -54,7 +54,7 @@ impl LaneOrder {
 
     /// Returns the key of a lane's order.
     pub fn key_of(lane: &LaneId) -> RecordKey {
-        KeptKind::LaneOrder.key(&[lane.as_str().as_bytes()])
+        RecordKind::LaneOrder.key(&[lane.as_str().as_bytes()])
     }
 }
 
@@ -76,7 +76,7 @@ pub struct LaneVersion {
 impl LaneVersion {
     /// Returns the key of a lane's version.
     pub fn key_of(lane: &LaneId) -> RecordKey {
-        KeptKind::LaneVersion.key(&[lane.as_str().as_bytes()])
+        RecordKind::LaneVersion.key(&[lane.as_str().as_bytes()])
     }
 }
 

@@ -1,6 +1,6 @@
 //! Defines the settings of a fair lane, and an execution's key and round in it.
 
-use super::{Execution, Extension, Extensions, KeptKind, Named, RecordKey, Tag};
+use super::{Execution, Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;
 use crate::ids::LaneId;
 use bincode::{Decode, Encode};
@@ -35,7 +35,7 @@ pub struct LaneShares {
 
 impl Named for LaneShares {
     fn key(&self) -> RecordKey {
-        KeptKind::LaneShares.key(&[self.lane_id.as_str().as_bytes()])
+        RecordKind::LaneShares.key(&[self.lane_id.as_str().as_bytes()])
     }
 
     fn weight(&self) -> usize {

@@ -1,6 +1,6 @@
 //! Defines the record of accepted work that did not run although nobody waits for it. The findings list these.
 
-use super::{Extensions, KeptKind, Named, RecordKey};
+use super::{Extensions, Named, RecordKey, RecordKind};
 use crate::ids::{ExecutionId, Namespace};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -49,7 +49,7 @@ pub struct Loss {
 impl Lost {
     pub(crate) fn key(&self) -> RecordKey {
         let namespace = self.namespace.as_ref().map_or("", Namespace::as_str);
-        KeptKind::Loss.key(&[&[self.cause as u8], namespace.as_bytes(), &[0], self.kind.as_bytes()])
+        RecordKind::Loss.key(&[&[self.cause as u8], namespace.as_bytes(), &[0], self.kind.as_bytes()])
     }
 }
 

@@ -56,8 +56,14 @@ pub use grant::{Grant, GrantPurpose};
 pub use idempotency::{Idempotency, IdempotencyKey};
 #[doc(hidden)]
 pub use intent::{Effect, Intent};
-pub use kept::{KeptRange, ordered};
-pub use kinds::{KeptKind, NamedRecord};
+pub use kept::{RecordRange, ordered};
+pub use kinds::{NamedRecord, RecordKind};
+// The released name.
+#[doc(hidden)]
+pub use kinds::RecordKind as KeptKind;
+// The released name.
+#[doc(hidden)]
+pub use kept::RecordRange as KeptRange;
 pub use lane::Lane;
 pub(crate) use lane_order::OwesRounds;
 #[doc(hidden)]
@@ -71,7 +77,7 @@ pub use loss::{Loss, LossCause, Lost};
 pub use named::{Kinded, Named, NamedKey};
 pub(crate) use post::{Hop, PostBody, Replay};
 #[doc(hidden)]
-pub use post::{Post, PostMark, PostPlace};
+pub use post::{Post, PostMark, PostPosition};
 #[doc(hidden)]
 pub use seed::Seed;
 pub use signal::{

@@ -1,12 +1,12 @@
 //! Defines records whose key is their stored name. A new kind needs no code in any store.
 
-use super::{KeptKind, Record, RecordKey};
+use super::{Record, RecordKey, RecordKind};
 use std::sync::Arc;
 
 /// Ties a type to its kind. The list of kinds implements it.
 pub trait Kinded: Sized {
     /// Its kind.
-    const KEPT: KeptKind;
+    const KEPT: RecordKind;
 
     /// Wraps it as a record of any kind.
     fn into_record(self: Arc<Self>) -> Record;
@@ -17,7 +17,7 @@ pub trait Kinded: Sized {
 
 /// A record that makes its key from its own fields.
 pub trait Named: Kinded {
-    /// Returns its key, made by [`KeptKind::key`].
+    /// Returns its key, made by [`RecordKind::key`].
     fn key(&self) -> RecordKey;
 
     /// Returns about the bytes that it takes in memory. A kind that can be large overrides this.
@@ -35,13 +35,13 @@ pub trait Named: Kinded {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct NamedKey {
     /// The kind.
-    pub kind: KeptKind,
+    pub kind: RecordKind,
     /// The name after the byte of the kind.
     #[serde(with = "crate::encoding::binary")]
     pub name: Arc<[u8]>,
 }
 
-impl KeptKind {
+impl RecordKind {
     /// Joins parts to the key of a [`Named`] record. Keys sort by these bytes, so numbers are big-endian.
     ///
     /// A name that opens with a uuid is in the range [`under`](Self::under) it.

@@ -1,6 +1,6 @@
 //! Defines posts: effects on an execution of any partition that take effect once, in the order of their sender.
 
-use super::{Extensions, KeptKind, Named, RecordKey};
+use super::{Extensions, Named, RecordKey, RecordKind};
 use crate::codec::Stored;
 use crate::ids::ExecutionId;
 use crate::partition::Partition;
@@ -110,7 +110,7 @@ crate::wire::serde_as_stored!(Post);
 
 /// The place of an effect among all of its sender. Later ones have higher places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
-pub struct PostPlace {
+pub struct PostPosition {
     /// The epoch of its intent.
     pub epoch: u64,
     /// The number of its intent.
@@ -124,23 +124,23 @@ pub struct PostPlace {
 pub struct PostMark {
     pub(crate) sender: Partition,
     /// The place of the last post, and the latest time of any.
-    pub(crate) last: Option<(PostPlace, TimestampMs)>,
+    pub(crate) last: Option<(PostPosition, TimestampMs)>,
     pub(crate) extensions: Extensions,
 }
 
 impl PostMark {
     pub(crate) fn key_of(sender: Partition) -> RecordKey {
-        KeptKind::PostMark.key(&[&sender.number().to_be_bytes()])
+        RecordKind::PostMark.key(&[&sender.number().to_be_bytes()])
     }
 
     /// Returns true unless the post was received before.
     ///
     /// The place decides while the sender's clock steps back, and the time after a failover that has lost an epoch.
-    pub(crate) fn is_new(&self, place: PostPlace, post: &Post) -> bool {
+    pub(crate) fn is_new(&self, place: PostPosition, post: &Post) -> bool {
         self.last.is_none_or(|(last, latest)| place > last || post.at > latest)
     }
 
-    pub(crate) fn pass(&mut self, place: PostPlace, post: &Post) {
+    pub(crate) fn pass(&mut self, place: PostPosition, post: &Post) {
         self.last = Some((place, self.last.map_or(post.at, |(_, latest)| latest.max(post.at))));
     }
 }

@@ -1,6 +1,6 @@
 //! Defines the records of schedules and of their declared sets.
 
-use super::{Extension, Extensions, KeptKind, Named, RecordKey, Tag};
+use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId, Namespace};
 use crate::partition::{PartitionConfig, PartitionFamily};
@@ -89,17 +89,17 @@ impl Address {
 
     /// Returns the key of the [`Schedule`].
     pub fn key(&self) -> RecordKey {
-        KeptKind::Schedule.key(&[&stored_name(&self.namespace, &self.name)])
+        RecordKind::Schedule.key(&[&stored_name(&self.namespace, &self.name)])
     }
 
     /// Returns the key of the [`ScheduleTarget`].
     pub fn target_key(&self) -> RecordKey {
-        KeptKind::ScheduleTarget.key(&[&stored_name(&self.namespace, &self.name)])
+        RecordKind::ScheduleTarget.key(&[&stored_name(&self.namespace, &self.name)])
     }
 
     /// Returns the name of the schedule's timer.
     pub fn timer_name(&self) -> Vec<u8> {
-        [&[KeptKind::Schedule.byte()][..], &stored_name(&self.namespace, &self.name)].concat()
+        [&[RecordKind::Schedule.byte()][..], &stored_name(&self.namespace, &self.name)].concat()
     }
 
     /// Returns the owner of a declared schedule.
@@ -125,7 +125,7 @@ pub struct Timing {
 
 /// All that determines whether and when a nominal time gets its run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Conduct {
+pub struct RunPolicy {
     /// The rule for a time at which the last run is open.
     pub overlap: Overlap,
     /// The rule for several due times.
@@ -182,7 +182,7 @@ pub struct Schedule {
     /// Its times.
     pub timing: Timing,
     /// Its rules.
-    pub conduct: Conduct,
+    pub conduct: RunPolicy,
     /// True from a pause until a resume.
     pub is_paused: bool,
     /// True while the set of its owner lacks it.
@@ -333,7 +333,7 @@ pub struct ScheduleSet {
 impl ScheduleSet {
     /// Returns the key of an owner's set.
     pub fn key_of(namespace: &Namespace, owner: &str) -> RecordKey {
-        KeptKind::ScheduleSet.key(&[&stored_name(namespace, owner)])
+        RecordKind::ScheduleSet.key(&[&stored_name(namespace, owner)])
     }
 }
 

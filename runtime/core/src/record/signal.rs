@@ -1,7 +1,7 @@
 //! Records of accepted signals and their idempotency keys.
 
 use crate::ids::{ExecutionId, SignalId, WaitpointId};
-use crate::suspension::{Heard, SignalEffect};
+use crate::suspension::{SignalEffect, SignalFields};
 use crate::time::TimestampMs;
 use std::sync::Arc;
 
@@ -85,8 +85,8 @@ pub struct Signal {
 
 impl Signal {
     /// Returns the fields that a condition evaluates, for a waitpoint with this key.
-    pub fn heard<'a>(&'a self, waitpoint_key: &'a str) -> Heard<'a> {
-        Heard {
+    pub fn heard<'a>(&'a self, waitpoint_key: &'a str) -> SignalFields<'a> {
+        SignalFields {
             signal_id: self.key.signal_id,
             waitpoint_key,
             signal_name: &self.signal_name,

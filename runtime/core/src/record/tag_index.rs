@@ -3,10 +3,10 @@
 //! Entries live in their execution's partition and are a function of its record. An execution that has entries
 //! carries a mark, so every change knows which entries exist without reading them.
 
-use super::{Execution, Extension, KeptKind, KeptRange, Named, RecordKey, Tag, ordered};
+use super::{Execution, Extension, Named, RecordKey, RecordKind, RecordRange, Tag, ordered};
 use crate::ids::Namespace;
 use crate::mailbox::ADDRESS_TAG;
-use crate::search::Place;
+use crate::search::SearchCursor;
 use bincode::{Decode, Encode};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -43,15 +43,15 @@ impl TagList {
     }
 
     /// Returns the range of its entries.
-    pub const fn range(self) -> KeptRange {
-        KeptKind::TagEntry.under(Uuid::from_bytes(self.0))
+    pub const fn range(self) -> RecordRange {
+        RecordKind::TagEntry.under(Uuid::from_bytes(self.0))
     }
 
     /// Returns the key of the entry at a place. The bits are inverted, so a forward scan starts with the newest.
-    pub fn key_at(self, Place(at, id): Place) -> RecordKey {
+    pub fn key_at(self, SearchCursor(at, id): SearchCursor) -> RecordKey {
         let partition = (!id.partition()).to_be_bytes();
         let uuid = (!id.uuid().as_u128()).to_be_bytes();
-        KeptKind::TagEntry.key(&[&self.0, &ordered(!at.0), &partition, &uuid])
+        RecordKind::TagEntry.key(&[&self.0, &ordered(!at.0), &partition, &uuid])
     }
 }
 
@@ -59,7 +59,7 @@ impl TagList {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TagEntry {
     pub list: TagList,
-    pub place: Place,
+    pub place: SearchCursor,
     /// Lets a search skip the executions of other namespaces without loading them.
     pub namespace: Namespace,
 }
@@ -73,7 +73,7 @@ impl Named for TagEntry {
 impl TagEntry {
     /// Returns the entries that an execution has in a complete index.
     pub fn required(execution: &Execution) -> Vec<Self> {
-        let place = Place::of(execution);
+        let place = SearchCursor::of(execution);
         let ended = execution.vector().is_terminal();
         let tags = execution.tags.iter().filter(|(key, value)| !is_own_address(execution, key, value));
         tags.filter_map(|(key, value)| TagList::new(key, value, ended))
@@ -122,7 +122,7 @@ pub enum TagProgress {
 impl TagProgress {
     /// Returns the key of a partition's only record.
     pub fn only_key() -> RecordKey {
-        KeptKind::TagProgress.key(&[])
+        RecordKind::TagProgress.key(&[])
     }
 }
 

@@ -1,6 +1,6 @@
 //! Defines a command that its partition decides at a set time.
 
-use super::{KeptKind, Named, RecordKey, StoredCommand, ordered};
+use super::{Named, RecordKey, RecordKind, StoredCommand, ordered};
 use crate::time::TimestampMs;
 
 /// The time of a timer or an alarm that is due on any clock.
@@ -29,7 +29,7 @@ impl Timer {
 
     /// Returns the key of a timer.
     pub fn key_of(at: TimestampMs, name: &[u8]) -> RecordKey {
-        KeptKind::Timer.key(&[&ordered(at.0), name])
+        RecordKind::Timer.key(&[&ordered(at.0), name])
     }
 }
 

@@ -1,6 +1,6 @@
 //! Defines the registration of a worker's process.
 
-use super::{KeptKind, Named, RecordKey};
+use super::{Named, RecordKey, RecordKind};
 use crate::capability::CapabilitySet;
 use crate::ids::{LaneId, Namespace, NodeId, WorkerId, WorkerInstanceId};
 use crate::time::TimestampMs;
@@ -40,7 +40,7 @@ pub struct Registration {
 impl Registration {
     /// Returns the key of an instance. The empty instance sorts before all of its namespace.
     pub fn key_of(namespace: &str, instance: &str) -> RecordKey {
-        KeptKind::Registration.key(&[namespace.as_bytes(), &[0], instance.as_bytes()])
+        RecordKind::Registration.key(&[namespace.as_bytes(), &[0], instance.as_bytes()])
     }
 
     /// Returns true if its time has not run out, or its node is not among the dead.

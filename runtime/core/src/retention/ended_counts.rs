@@ -1,7 +1,7 @@
 //! Defines the stored counts of a partition's history, which spare a restarted node the reading of it.
 
 use crate::ids::{ExecutionId, LaneId, Namespace};
-use crate::record::{Execution, KeptKind, Named, RecordKey};
+use crate::record::{Execution, Named, RecordKey, RecordKind};
 use crate::state::PublicState;
 use crate::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,7 @@ impl EndedCounts {
 
 impl Named for EndedCounts {
     fn key(&self) -> RecordKey {
-        KeptKind::EndedCounts.key(&[])
+        RecordKind::EndedCounts.key(&[])
     }
 
     fn weight(&self) -> usize {

@@ -3,7 +3,7 @@
 use super::flow::FlowRemoval;
 use crate::ids::{ExecutionId, FlowId};
 use crate::record::flow::{FlowRecord, FlowSummary};
-use crate::record::{AT_ONCE, Execution, IdempotencyKey, KeptKind, Named, Record, RecordKey, ordered};
+use crate::record::{AT_ONCE, Execution, IdempotencyKey, Named, Record, RecordKey, RecordKind, ordered};
 use crate::time::TimestampMs;
 
 /// The only lasting trace that a partition keeps of what it removed.
@@ -16,7 +16,7 @@ pub struct Horizon {
 impl Horizon {
     /// Returns the key of the one record.
     pub fn record_key() -> RecordKey {
-        KeptKind::Horizon.key(&[])
+        RecordKind::Horizon.key(&[])
     }
 }
 
@@ -47,7 +47,7 @@ pub struct RemovedFlow {
 impl RemovedFlow {
     /// Returns the key of a flow's record.
     pub fn key_of(flow_id: FlowId) -> RecordKey {
-        KeptKind::RemovedFlow.key(&[flow_id.as_uuid().as_bytes()])
+        RecordKind::RemovedFlow.key(&[flow_id.as_uuid().as_bytes()])
     }
 }
 
@@ -57,7 +57,7 @@ impl Named for RemovedFlow {
     }
 }
 
-/// The subject of a reminder.
+/// The subject of a cleanup marker.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Reminded {
     /// An execution with a time of its own.
@@ -78,20 +78,20 @@ pub enum Reminded {
 
 /// A time at which the sweep must judge something.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct Reminder {
+pub struct CleanupMarker {
     /// The time.
     pub due_at: TimestampMs,
     /// The subject.
     pub of: Reminded,
 }
 
-impl Reminder {
-    /// Returns a reminder that is due.
+impl CleanupMarker {
+    /// Returns a cleanup marker that is due.
     pub const fn at_once(of: Reminded) -> Self {
         Self { due_at: AT_ONCE, of }
     }
 
-    /// Returns the reminder that is written with a record.
+    /// Returns the cleanup marker that is written with a record.
     pub fn derived(record: &Record) -> Option<Self> {
         match record {
             Record::Execution(execution) if execution.is_being_removed() => {
@@ -112,9 +112,9 @@ impl Reminder {
     }
 }
 
-impl Named for Reminder {
+impl Named for CleanupMarker {
     fn key(&self) -> RecordKey {
-        let key = |tag: u8, name: &[u8]| KeptKind::Reminder.key(&[&ordered(self.due_at.0), &[tag], name]);
+        let key = |tag: u8, name: &[u8]| RecordKind::Reminder.key(&[&ordered(self.due_at.0), &[tag], name]);
         match &self.of {
             Reminded::Execution(id) => key(0, id.uuid().as_bytes()),
             Reminded::Remains(id) => key(1, id.uuid().as_bytes()),
@@ -151,8 +151,8 @@ impl Execution {
     }
 
     /// Returns the kinds that may have records under its id.
-    pub fn ranges(&self) -> Vec<KeptKind> {
-        KeptKind::listed()
+    pub fn ranges(&self) -> Vec<RecordKind> {
+        RecordKind::listed()
             .filter(|kind| kind.attributes().under_execution.is_some_and(|may_have| may_have(self)))
             .collect()
     }

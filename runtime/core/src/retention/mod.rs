@@ -1,7 +1,7 @@
 //! Decides which ended executions and flows may be removed.
 //!
-//! [`RetentionRules`] and the time yield [`Cuts`] through the index by time of completion. Whatever is due at a time
-//! that this index cannot tell has a [`Reminder`]. The commands that remove are in `command::retention`.
+//! [`RetentionRules`] and the time yield [`Cutoffs`] through the index by time of completion. Whatever is due at a time
+//! that this index cannot tell has a [`CleanupMarker`]. The commands that remove are in `command::retention`.
 
 mod age;
 mod ended_counts;
@@ -13,6 +13,9 @@ mod rules;
 pub use age::{DAY_MS, check_age};
 pub use ended_counts::EndedCounts;
 pub use flow::{FlowRemoval, FlowRetention};
-pub use marks::{Horizon, Reminded, Reminder, RemovedFlow};
-pub use progress::{Cuts, Place, SweepProgress};
+pub use marks::{CleanupMarker, Horizon, Reminded, RemovedFlow};
+pub use progress::{Cutoffs, SweepCursor, SweepProgress};
+// The released name.
+#[doc(hidden)]
+pub use progress::SweepCursor as Place;
 pub use rules::{Keep, KeptFailures, LANE_RULES_MAX, RetentionRules};

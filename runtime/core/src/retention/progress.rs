@@ -4,7 +4,7 @@
 
 use super::rules::RetentionRules;
 use crate::ids::ExecutionId;
-use crate::record::{Execution, KeptKind, Named, RecordKey};
+use crate::record::{Execution, Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -26,9 +26,9 @@ const MARKS: u64 = 32;
     serde::Serialize,
     serde::Deserialize,
 )]
-pub struct Place(pub TimestampMs, pub ExecutionId);
+pub struct SweepCursor(pub TimestampMs, pub ExecutionId);
 
-impl Place {
+impl SweepCursor {
     /// Returns the place behind every end up to a time.
     pub const fn behind(at: TimestampMs) -> Self {
         Self(at, ExecutionId::from_parts(u16::MAX, Uuid::max()))
@@ -37,20 +37,20 @@ impl Place {
 
 /// The last place that each class gives up, at one moment.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct Cuts {
+pub struct Cutoffs {
     /// The moment.
     pub at: TimestampMs,
     /// The rules that define the classes.
     pub rules: Arc<RetentionRules>,
     /// The place of each class; none while it gives up nothing.
-    pub places: Vec<Option<Place>>,
+    pub places: Vec<Option<SweepCursor>>,
 }
 
-impl Cuts {
+impl Cutoffs {
     /// Returns true if the execution has ended and the rule of its lane gives it up.
     pub fn cover(&self, execution: &Execution) -> bool {
         let cut = self.places[self.rules.class_of(&execution.lane_id)];
-        execution.ended_at().is_some_and(|at| Some(Place(at, execution.id)) <= cut)
+        execution.ended_at().is_some_and(|at| Some(SweepCursor(at, execution.id)) <= cut)
     }
 }
 
@@ -58,8 +58,8 @@ impl Cuts {
 struct Tally {
     ends: u64,
     /// Some of the ends behind the cut, with their numbers.
-    marks: Vec<(u64, Place)>,
-    cut: Option<Place>,
+    marks: Vec<(u64, SweepCursor)>,
+    cut: Option<SweepCursor>,
 }
 
 /// The places that the sweep has reached. Losing the record costs only another walk.
@@ -68,9 +68,9 @@ pub struct SweepProgress {
     /// The revision of the rules that the places belong to.
     pub revision: u64,
     /// The place up to which each class was judged.
-    pub judged: Vec<Option<Place>>,
+    pub judged: Vec<Option<SweepCursor>>,
     /// The place up to which ends were counted.
-    pub counted: Option<Place>,
+    pub counted: Option<SweepCursor>,
     tallies: Vec<Tally>,
     /// The number of partitions whose idempotency keys from before format 3 were walked.
     pub keys_walked: u16,
@@ -79,7 +79,7 @@ pub struct SweepProgress {
 impl SweepProgress {
     /// Returns the key of the one record.
     pub fn record_key() -> RecordKey {
-        KeptKind::SweepProgress.key(&[])
+        RecordKind::SweepProgress.key(&[])
     }
 
     /// Starts anew under other rules, or after the clock stepped back behind counted ends. Returns true if it did.
@@ -98,7 +98,7 @@ impl SweepProgress {
     /// Has the ends from a time on judged again.
     pub fn rewind(&mut self, at: TimestampMs) {
         for place in &mut self.judged {
-            *place = (*place).min(Some(Place::behind(at.minus(1))));
+            *place = (*place).min(Some(SweepCursor::behind(at.minus(1))));
         }
     }
 
@@ -111,7 +111,7 @@ impl SweepProgress {
         let tally = &mut self.tallies[class];
         tally.ends += 1;
         if tally.ends.is_multiple_of(limit.div_ceil(MARKS)) {
-            tally.marks.push((tally.ends, Place(at, execution.id)));
+            tally.marks.push((tally.ends, SweepCursor(at, execution.id)));
         }
         if tally.marks.first().is_some_and(|(number, _)| tally.ends - number >= limit) {
             tally.cut = Some(tally.marks.remove(0).1);
@@ -119,10 +119,11 @@ impl SweepProgress {
     }
 
     /// Returns the cuts at a moment.
-    pub fn cuts(&self, rules: &Arc<RetentionRules>, at: TimestampMs) -> Cuts {
+    pub fn cuts(&self, rules: &Arc<RetentionRules>, at: TimestampMs) -> Cutoffs {
         let places = rules.classes().zip(&self.tallies);
-        let places = places.map(|(keep, tally)| keep.max_age_ms.map(|ms| Place::behind(at.minus(ms))).max(tally.cut));
-        Cuts { at, rules: rules.clone(), places: places.collect() }
+        let places =
+            places.map(|(keep, tally)| keep.max_age_ms.map(|ms| SweepCursor::behind(at.minus(ms))).max(tally.cut));
+        Cutoffs { at, rules: rules.clone(), places: places.collect() }
     }
 }
 

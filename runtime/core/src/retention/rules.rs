@@ -3,7 +3,7 @@
 use super::age::{DAY_MS, check_age};
 use crate::error::EngineError;
 use crate::ids::LaneId;
-use crate::record::{Execution, Extension, Extensions, KeptKind, Named, RecordKey, Tag};
+use crate::record::{Execution, Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::state::TerminalOutcome;
 use crate::time::TimestampMs;
 use std::collections::BTreeMap;
@@ -109,7 +109,7 @@ pub struct RetentionRules {
 impl RetentionRules {
     /// Returns the key of the one record.
     pub fn record_key() -> RecordKey {
-        KeptKind::RetentionRules.key(&[])
+        RecordKind::RetentionRules.key(&[])
     }
 
     /// Returns the rules of a store without the record. Stores rely on these values, so they never change.

@@ -6,7 +6,7 @@ use crate::calendar::Calendar;
 use crate::codec::Stored;
 use crate::error::{EngineError, ValidationKind};
 use crate::record::Extensions;
-use crate::record::schedule::{CatchUp, Conduct, Overlap, ReplaceUnclaimed, Timing};
+use crate::record::schedule::{CatchUp, Overlap, ReplaceUnclaimed, RunPolicy, Timing};
 use crate::text;
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ const WINDOW_MS_MIN: u64 = 1000;
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Definition {
     pub(crate) timing: Timing,
-    pub(crate) conduct: Conduct,
+    pub(crate) conduct: RunPolicy,
     /// The JSON of a [`Target`].
     pub(crate) target: String,
     /// The options that the schedule keeps as tags. It stays the last field.
@@ -36,7 +36,7 @@ impl Definition {
     /// # Errors
     ///
     /// `invalid_input`, `payload_too_large`, and all that creating the target would refuse on any store.
-    pub fn new(timing: &Timing, conduct: Conduct, target: &Target) -> Result<Self, EngineError> {
+    pub fn new(timing: &Timing, conduct: RunPolicy, target: &Target) -> Result<Self, EngineError> {
         let refuse = |detail: &str| Err(EngineError::invalid_input(detail));
         let Timing { every_ms, starts_at, ends_at, .. } = *timing;
         let calendar = Calendar::new(timing.cron.as_deref(), timing.time_zone.as_deref(), every_ms, starts_at)?;

@@ -12,7 +12,7 @@ mod warnings;
 
 #[doc(hidden)]
 pub use crate::record::schedule::{
-    Address, Conduct, EarlierSet, PastRun, RunId, Schedule, ScheduleSet, ScheduleTarget, Timing,
+    Address, EarlierSet, PastRun, RunId, RunPolicy, Schedule, ScheduleSet, ScheduleTarget, Timing,
 };
 pub use crate::record::schedule::{CatchUp, Overlap, RunCause, ScheduleCounts};
 #[doc(hidden)]

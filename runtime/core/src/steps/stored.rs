@@ -4,7 +4,7 @@ use super::head::Sums;
 use super::{Binary, EntryKind, JsonText, PostedSpawn, StepEntry};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
-use crate::record::{Extensions, KeptKind, Kinded, Named, Record, RecordKey};
+use crate::record::{Extensions, Kinded, Named, Record, RecordKey, RecordKind};
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl StoredStep {
 
     /// Returns the key of an entry. Keys sort by `seq`.
     pub fn key_of(id: ExecutionId, seq: u64) -> RecordKey {
-        KeptKind::StepEntry.key(&[id.uuid().as_bytes(), &seq.to_be_bytes()])
+        RecordKind::StepEntry.key(&[id.uuid().as_bytes(), &seq.to_be_bytes()])
     }
 
     /// Returns the number of the entry.
@@ -153,7 +153,7 @@ impl StepBytes {
 
 impl Named for StepBytes {
     fn key(&self) -> RecordKey {
-        KeptKind::StepBytes.key(&[
+        RecordKind::StepBytes.key(&[
             self.execution_id.uuid().as_bytes(),
             &self.seq.to_be_bytes(),
             &self.part.to_be_bytes(),
@@ -171,7 +171,7 @@ impl Named for StepBytes {
 
 impl MessageKey {
     pub(crate) fn key_of(id: ExecutionId, key: &str) -> RecordKey {
-        KeptKind::MessageKey.key(&[id.uuid().as_bytes(), key.as_bytes()])
+        RecordKind::MessageKey.key(&[id.uuid().as_bytes(), key.as_bytes()])
     }
 }
 

@@ -3,7 +3,7 @@
 use super::cursor::FrameId;
 use crate::error::EngineError;
 use crate::ids::{AttemptIndex, ExecutionId};
-use crate::record::{KeptKind, Kinded, Named, Record, RecordKey};
+use crate::record::{Kinded, Named, Record, RecordKey, RecordKind};
 use crate::state::wire_enum;
 use crate::time::TimestampMs;
 use base64::Engine as _;
@@ -158,14 +158,14 @@ pub struct StreamId {
 
 impl StreamId {
     /// Returns the key of its head or its summary.
-    pub fn key(self, kind: KeptKind) -> RecordKey {
+    pub fn key(self, kind: RecordKind) -> RecordKey {
         kind.key(&[self.execution_id.uuid().as_bytes(), &self.attempt_index.0.to_be_bytes()])
     }
 
     /// Returns the key of a frame.
     pub fn frame_key(self, mode: StreamMode, place: u64) -> RecordKey {
         let (uuid, attempt) = (self.execution_id.uuid(), self.attempt_index.0.to_be_bytes());
-        KeptKind::StoredFrame.key(&[uuid.as_bytes(), &attempt, &[mode as u8], &place.to_be_bytes()])
+        RecordKind::StoredFrame.key(&[uuid.as_bytes(), &attempt, &[mode as u8], &place.to_be_bytes()])
     }
 }
 

@@ -3,7 +3,7 @@
 use super::cursor::FrameId;
 use super::frame::{Frame, StoredFrame, StreamId, StreamMode};
 use crate::ids::LeaseEpoch;
-use crate::record::{Extensions, KeptKind, Named, RecordKey};
+use crate::record::{Extensions, Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use std::ops::Range;
 
@@ -44,7 +44,7 @@ pub struct StreamHead {
 
 impl Named for StreamHead {
     fn key(&self) -> RecordKey {
-        self.stream.key(KeptKind::StreamHead)
+        self.stream.key(RecordKind::StreamHead)
     }
 }
 

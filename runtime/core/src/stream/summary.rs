@@ -4,7 +4,7 @@
 
 use super::frame::StreamId;
 use crate::error::{EngineError, ValidationKind};
-use crate::record::{KeptKind, Named, RecordKey};
+use crate::record::{Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value};
@@ -42,7 +42,7 @@ pub struct StreamSummary {
 
 impl Named for StreamSummary {
     fn key(&self) -> RecordKey {
-        self.stream.key(KeptKind::StreamSummary)
+        self.stream.key(RecordKind::StreamSummary)
     }
 
     fn weight(&self) -> usize {

@@ -11,7 +11,7 @@ pub const COUNTED_IDS_MAX: usize = 16_384;
 
 /// The fields of a signal that a condition evaluates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Heard<'a> {
+pub struct SignalFields<'a> {
     /// The signal.
     pub signal_id: SignalId,
     /// The key of the waitpoint it was sent to.
@@ -26,7 +26,7 @@ pub struct Heard<'a> {
 
 /// Returns true if these signals satisfy the condition. Their order does not matter, and further signals never make the
 /// result false.
-pub fn satisfied(condition: &ResumeCondition, heard: &[Heard<'_>]) -> bool {
+pub fn satisfied(condition: &ResumeCondition, heard: &[SignalFields<'_>]) -> bool {
     match condition {
         ResumeCondition::OperatorOnly | ResumeCondition::TimeoutOnly => false,
         ResumeCondition::Single { .. } => heard.iter().any(|signal| matches(condition, signal)),
@@ -50,12 +50,12 @@ pub fn satisfied(condition: &ResumeCondition, heard: &[Heard<'_>]) -> bool {
 }
 
 /// Returns true if the node itself names the signal's waitpoint.
-fn names(node: &ResumeCondition, signal: &Heard<'_>) -> bool {
+fn names(node: &ResumeCondition, signal: &SignalFields<'_>) -> bool {
     node.own_keys().iter().any(|key| key == signal.waitpoint_key)
 }
 
 /// Returns true if the node itself names the signal's waitpoint and accepts the signal's name.
-fn matches(node: &ResumeCondition, signal: &Heard<'_>) -> bool {
+fn matches(node: &ResumeCondition, signal: &SignalFields<'_>) -> bool {
     names(node, signal) && node.own_matcher().is_none_or(|matcher| matcher.accepts(signal.signal_name))
 }
 
@@ -197,13 +197,13 @@ impl Progress {
     }
 
     /// Adds a signal to those that counted.
-    pub(crate) fn note(&mut self, condition: &ResumeCondition, signal: &Heard<'_>) {
+    pub(crate) fn note(&mut self, condition: &ResumeCondition, signal: &SignalFields<'_>) {
         let key_at = condition.keys().take_while(|key| *key != signal.waitpoint_key).count() as u32;
         self.satisfiers.push(Satisfier { signal_id: signal.signal_id, key_at });
     }
 
     /// Takes a signal in and tells what it did.
-    pub fn hear(&mut self, condition: &ResumeCondition, signal: &Heard<'_>) -> SignalEffect {
+    pub fn hear(&mut self, condition: &ResumeCondition, signal: &SignalFields<'_>) -> SignalEffect {
         let (mut named, mut matched, mut further) = (false, false, false);
         let before = self.is_satisfied(condition);
         for (node, seen) in listening(condition).zip(&mut self.seen) {
@@ -263,7 +263,7 @@ fn holds(condition: &ResumeCondition, seen: &mut std::slice::Iter<'_, Seen>) -> 
 
 /// Returns the sixteen-byte id under which a counting node counts a signal. A sender's id is a digest of its type and
 /// identity. The type's length comes first, so that no two pairs give the same input.
-fn counted_as(node: &ResumeCondition, signal: &Heard<'_>) -> [u8; 16] {
+fn counted_as(node: &ResumeCondition, signal: &SignalFields<'_>) -> [u8; 16] {
     match node {
         ResumeCondition::Composite(CompositeBody::Count { count_kind: CountKind::DistinctSources, .. }) => {
             digest([signal.source_type, signal.source_identity])

@@ -12,7 +12,7 @@ use leasehold_core::format::Format;
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{About, Amounts, Budget, BudgetTerms, LimitId, Quota, QuotaTerms, Reservation};
-use leasehold_core::record::{Extension, Extensions, KeptKind, Named, Record, RecordKey};
+use leasehold_core::record::{Extension, Extensions, Named, Record, RecordKey, RecordKind};
 use leasehold_core::retention::{Keep, RetentionRules};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -184,7 +184,7 @@ fn format_3_takes_what_has_no_tag() {
 
 #[test]
 fn the_kinds_of_format_3_are_these() {
-    let old = KeptKind::NAMED.iter().filter(|kind| kind.attributes().since <= Format::THREE);
+    let old = RecordKind::NAMED.iter().filter(|kind| kind.attributes().since <= Format::THREE);
     let bytes: Vec<_> = old.map(|kind| kind.byte()).collect();
     assert_eq!(bytes, [48, 49, 50, 51, 56, 64, 65, 80, 81, 82, 88, 89, 90, 96, 97, 98, 99, 100, 101, 102, 103, 104]);
 }

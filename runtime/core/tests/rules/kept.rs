@@ -6,12 +6,12 @@ use crate::waits::codec::hex;
 use leasehold_core::codec::{decode, encode};
 use leasehold_core::command::{Delay, PromoteDelayed, ReplayExecution};
 use leasehold_core::event::Event;
-use leasehold_core::record::{KeptKind, Record};
+use leasehold_core::record::{Record, RecordKind};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// One record of each kept kind, the first by name.
-fn kept() -> BTreeMap<KeptKind, Record> {
+fn kept() -> BTreeMap<RecordKind, Record> {
     let worlds = [crate::waits::codec::rich(), crate::flow::codec::rich().0];
     let mut records: Vec<_> = worlds
         .iter()
@@ -94,7 +94,7 @@ fn every_kept_kind_is_there_and_these_are_listed() {
     let kinds: Vec<_> = kept().into_keys().collect();
     let bytes: Vec<u8> = kinds.iter().map(|kind| kind.byte()).collect();
     assert_eq!(bytes, [1, 6, 7, 8, 9, 10, 11, 12, 13, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41]);
-    let listed: Vec<_> = kinds.into_iter().filter(|kind| kind.is_listed()).map(KeptKind::byte).collect();
+    let listed: Vec<_> = kinds.into_iter().filter(|kind| kind.is_listed()).map(RecordKind::byte).collect();
     assert_eq!(listed, [6, 7, 9, 10, 11, 12, 32, 39, 41]);
 }
 

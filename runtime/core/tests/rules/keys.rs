@@ -9,7 +9,9 @@ use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::Record;
-use leasehold_core::record::limits::{Effect, Gate, KeyRange, LimitId, OwnTerms, Quota, QuotaKey, QuotaTerms, Waiter};
+use leasehold_core::record::limits::{
+    AdmissionState, Effect, KeyRange, LimitId, OwnTerms, Quota, QuotaKey, QuotaTerms, Waiter,
+};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -35,12 +37,13 @@ fn limited(rate: u64, cap: u64) -> World {
 
 /// Asks for so many slots, and returns the executions that were admitted.
 fn take(world: &mut World, name: Option<&str>, count: usize) -> Vec<ExecutionId> {
-    let asks: Vec<_> = (0..count).map(|_| (ExecutionId::from_parts(7, world.mint()), Gate::default())).collect();
+    let asks: Vec<_> =
+        (0..count).map(|_| (ExecutionId::from_parts(7, world.mint()), AdmissionState::default())).collect();
     let key = name.map(key);
     let id = key.as_ref().map_or(POLICY, QuotaKey::id);
-    let rulings =
+    let admission_results =
         world.run(TakeSlots { home: HOME, id, asks: asks.clone(), ranks: Some(vec![0; count]), key }).unwrap();
-    asks.into_iter().zip(rulings).filter(|(_, ruling)| ruling.is_ok()).map(|(ask, _)| ask.0).collect()
+    asks.into_iter().zip(admission_results).filter(|(_, admission)| admission.is_ok()).map(|(ask, _)| ask.0).collect()
 }
 
 fn apply(world: &mut World, effect: Effect) {
@@ -201,7 +204,7 @@ fn a_key_has_1_to_256_bytes_and_needs_a_policy_and_format_4() {
 
 /// Asks for one slot of the key `a` as a node of format 5 does. Each number has a partition of its own.
 fn pool(world: &mut World, number: u16, turn: u64) -> Option<u64> {
-    let asks = vec![(holder(number), Gate { turn, ..Gate::default() })];
+    let asks = vec![(holder(number), AdmissionState { turn, ..AdmissionState::default() })];
     let take = TakeSlots { home: HOME, id: key("a").id(), asks, ranks: Some(vec![0]), key: Some(key("a")) };
     world.run(TakeKeySlots { home: HOME, takes: vec![take] }).unwrap().remove(0).ok().flatten()
 }
@@ -257,7 +260,7 @@ fn slots_from_before_the_switch_or_a_new_definition_count() {
 #[test]
 fn a_key_whose_page_is_full_gets_a_record() {
     let mut world = limited(0, 0);
-    let asks = (0..1025).map(|_| (ExecutionId::from_parts(7, world.mint()), Gate::default())).collect();
+    let asks = (0..1025).map(|_| (ExecutionId::from_parts(7, world.mint()), AdmissionState::default())).collect();
     let take = TakeSlots { home: HOME, id: key("a").id(), asks, ranks: None, key: Some(key("a")) };
     assert_eq!(world.run(TakeKeySlots { home: HOME, takes: vec![take] }).unwrap(), vec![Ok(Some(1)); 1025]);
     assert_eq!(stored(&world).unwrap().active, 1025);

@@ -11,7 +11,7 @@ use leasehold_core::mailbox::{
     FinishOutcome, FinishedMessage, Mailbox, MailboxAddress, MailboxPage, OPEN_MESSAGES_MAX, PoisonChoice, thin_events,
 };
 use leasehold_core::partition::{PartitionConfig, fnv1a64};
-use leasehold_core::record::{Holder, KeptKind, Kinded, Named, RecordKey};
+use leasehold_core::record::{Holder, Kinded, Named, RecordKey, RecordKind};
 use leasehold_core::state::PublicState;
 use std::sync::Arc;
 
@@ -116,7 +116,7 @@ fn a_long_queue_keeps_its_order_whichever_pages_are_emptied() {
             let fence = lease(&mut world, batch[0]);
             finish(&mut world, &batch, fence);
         }
-        let is_left = |key: &&RecordKey| matches!(key, RecordKey::Named(key) if key.kind != KeptKind::Reminder);
+        let is_left = |key: &&RecordKey| matches!(key, RecordKey::Named(key) if key.kind != RecordKind::Reminder);
         assert_eq!(world.records.keys().find(is_left), None);
     }
 }

@@ -1,8 +1,8 @@
-//! The room of a lane.
+//! The room of a channel.
 
 use crate::pair::{HELLO, Pair, WAIT_MS, assert_broken, assert_unsent, ended, pattern, settle};
 use futures::future::try_join_all;
-use leasehold_link::{CALL_BYTES_MAX, CALLS_MAX, Failure, Lane, QUESTIONS_MAX};
+use leasehold_link::{CALL_BYTES_MAX, CALLS_MAX, Channel, Failure, QUESTIONS_MAX};
 
 #[tokio::test(start_paused = true)]
 async fn a_call_beyond_the_count_waits_for_room_and_then_is_crowded() {
@@ -14,10 +14,10 @@ async fn a_call_beyond_the_count_waits_for_room_and_then_is_crowded() {
     let lucky = pair.spawn("echo", HELLO);
     pair.advance(1).await;
     assert_eq!(ended(crowded).await, Err(Failure::Crowded));
-    assert_eq!((pair.seen.requests(), pair.link.waiting(Lane::Data)), (CALLS_MAX, CALLS_MAX + 1));
+    assert_eq!((pair.seen.requests(), pair.link.waiting(Channel::Data)), (CALLS_MAX, CALLS_MAX + 1));
 
-    assert_eq!(pair.link.call(Lane::Control, "echo", HELLO).await, Ok(HELLO));
-    assert!(pair.link.open(Lane::Data, "once", HELLO).await.is_ok());
+    assert_eq!(pair.link.call(Channel::Control, "echo", HELLO).await, Ok(HELLO));
+    assert!(pair.link.open(Channel::Data, "once", HELLO).await.is_ok());
     pair.seen.release.add_permits(1);
     assert_eq!(ended(lucky).await, Ok(HELLO));
 }
@@ -59,12 +59,12 @@ async fn questions_have_a_bound_of_their_own() {
     let pair = Pair::new();
     let mut questions = Vec::new();
     for _ in 0..QUESTIONS_MAX / 64 {
-        questions.extend(try_join_all((0..64).map(|_| pair.link.open(Lane::Data, "once", HELLO))).await.unwrap());
+        questions.extend(try_join_all((0..64).map(|_| pair.link.open(Channel::Data, "once", HELLO))).await.unwrap());
     }
-    assert_eq!(pair.link.open(Lane::Data, "once", HELLO).await.unwrap_err(), Failure::Crowded);
-    assert_eq!((pair.echo().await, pair.link.waiting(Lane::Data)), (Ok(HELLO), 0));
+    assert_eq!(pair.link.open(Channel::Data, "once", HELLO).await.unwrap_err(), Failure::Crowded);
+    assert_eq!((pair.echo().await, pair.link.waiting(Channel::Data)), (Ok(HELLO), 0));
     questions.pop();
-    assert!(pair.link.open(Lane::Data, "once", HELLO).await.is_ok());
+    assert!(pair.link.open(Channel::Data, "once", HELLO).await.is_ok());
     drop(questions);
     settle().await;
     assert_eq!(pair.seen.alive(), 0);
@@ -74,11 +74,11 @@ async fn questions_have_a_bound_of_their_own() {
 async fn a_reset_ends_everything_without_the_peer() {
     let pair = Pair::connected().await;
     let sent = pair.spawn("held", pattern(CALL_BYTES_MAX));
-    let mut answers = pair.link.open(Lane::Data, "held", HELLO).await.unwrap();
+    let mut answers = pair.link.open(Channel::Data, "held", HELLO).await.unwrap();
     settle().await;
     pair.pipes.freeze("b");
     let (without_room, link) = (pair.spawn("echo", HELLO), pair.link.clone());
-    let connecting = tokio::spawn(async move { link.call(Lane::Control, "echo", HELLO).await });
+    let connecting = tokio::spawn(async move { link.call(Channel::Control, "echo", HELLO).await });
     settle().await;
 
     pair.link.reset();

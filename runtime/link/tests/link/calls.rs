@@ -2,7 +2,7 @@
 
 use crate::pair::{A, B, HELLO, Pair, assert_broken, assert_unsent, ended, link, pattern, settle};
 use futures::FutureExt;
-use leasehold_link::{Failure, Lane, MESSAGE_BYTES_MAX, serve};
+use leasehold_link::{Channel, Failure, MESSAGE_BYTES_MAX, serve};
 use std::sync::Arc;
 use tokio::io::AsyncReadExt;
 
@@ -10,13 +10,13 @@ use tokio::io::AsyncReadExt;
 async fn bodies_of_any_size_travel_both_ways() {
     let pair = Pair::new();
     for length in [0, 1, 65_536, 20 << 20] {
-        assert!(pair.link.call(Lane::Data, "echo", pattern(length)).await == Ok(pattern(length)), "{length}");
+        assert!(pair.link.call(Channel::Data, "echo", pattern(length)).await == Ok(pattern(length)), "{length}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_handler_gets_the_proven_caller() {
-    assert_eq!(Pair::new().link.call(Lane::Control, "caller", HELLO).await.unwrap(), A.to_string());
+    assert_eq!(Pair::new().link.call(Channel::Control, "caller", HELLO).await.unwrap(), A.to_string());
 }
 
 #[tokio::test(start_paused = true)]
@@ -50,10 +50,10 @@ async fn a_call_has_no_time_limit_and_its_cancellation_drops_the_handler() {
     let pair = Pair::new();
     let call = pair.spawn("held", HELLO);
     pair.advance(3_600_000).await;
-    assert_eq!((pair.seen.alive(), pair.link.waiting(Lane::Data)), (1, 1));
+    assert_eq!((pair.seen.alive(), pair.link.waiting(Channel::Data)), (1, 1));
     call.abort();
     settle().await;
-    assert_eq!((pair.seen.alive(), pair.link.waiting(Lane::Data)), (0, 0));
+    assert_eq!((pair.seen.alive(), pair.link.waiting(Channel::Data)), (0, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,9 +83,11 @@ async fn thousands_of_cancelled_streams_leave_the_connection_open() {
             for index in 0..1000 {
                 let link = pair.link.clone();
                 match (cut, index % 2) {
-                    (None, _) => assert!(link.call(Lane::Data, "echo", HELLO).now_or_never().is_none()),
-                    (_, 0) => tasks.push(tokio::spawn(async move { drop(link.call(Lane::Data, "echo", HELLO).await) })),
-                    _ => tasks.push(tokio::spawn(async move { drop(link.open(Lane::Data, "once", HELLO).await) })),
+                    (None, _) => assert!(link.call(Channel::Data, "echo", HELLO).now_or_never().is_none()),
+                    (_, 0) => {
+                        tasks.push(tokio::spawn(async move { drop(link.call(Channel::Data, "echo", HELLO).await) }));
+                    }
+                    _ => tasks.push(tokio::spawn(async move { drop(link.open(Channel::Data, "once", HELLO).await) })),
                 }
             }
             settle().await;
@@ -118,7 +120,7 @@ async fn dropping_the_server_drops_its_handlers_and_a_later_one_goes_on() {
 #[tokio::test(start_paused = true)]
 async fn dropping_the_link_closes_its_connections() {
     let pair = Pair::new();
-    let mut answers = pair.link.open(Lane::Control, "held", HELLO).await.unwrap();
+    let mut answers = pair.link.open(Channel::Control, "held", HELLO).await.unwrap();
     drop(Arc::into_inner(pair.link).unwrap());
     assert_broken(answers.next().await.unwrap());
     settle().await;
@@ -143,5 +145,5 @@ async fn a_call_is_a_post_of_msgpack_and_a_refused_stream_is_unsent() {
             reply.send_reset(h2::Reason::REFUSED_STREAM);
         }
     });
-    assert_unsent(link.call(Lane::Data, "echo", HELLO).await, "too many open requests");
+    assert_unsent(link.call(Channel::Data, "echo", HELLO).await, "too many open requests");
 }

@@ -2,7 +2,7 @@
 
 use crate::pair::{A, B, HELLO, Pair, assert_broken, assert_unsent, ended, endpoint, link, pattern, settle};
 use leasehold_backend::{Clock, Entropy, SeededEntropy};
-use leasehold_link::{Lane, serve};
+use leasehold_link::{Channel, serve};
 use std::sync::mpsc;
 
 #[tokio::test(start_paused = true)]
@@ -57,18 +57,18 @@ async fn a_removed_node_neither_answers_nor_calls_and_its_successor_is_told_apar
     tokio::spawn(serve(endpoint(pair.pipes.at("b"), pair.clock.clone(), successor), pair.seen.handler()));
     pair.advance(100).await;
     assert_unsent(pair.echo().await, "another node");
-    assert_eq!(link(pair.a.clone(), successor, "b").call(Lane::Data, "echo", HELLO).await, Ok(HELLO));
-    assert_unsent(link(pair.b.clone(), A, "a").call(Lane::Data, "echo", HELLO).await, "network down");
+    assert_eq!(link(pair.a.clone(), successor, "b").call(Channel::Data, "echo", HELLO).await, Ok(HELLO));
+    assert_unsent(link(pair.b.clone(), A, "a").call(Channel::Data, "echo", HELLO).await, "network down");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_large_body_does_not_delay_a_control_call() {
     let pair = Pair::connected().await;
-    pair.link.call(Lane::Control, "echo", HELLO).await.unwrap();
+    pair.link.call(Channel::Control, "echo", HELLO).await.unwrap();
     pair.pipes.delay("a", "b", 10);
     let (large, link) = (pair.spawn("echo", pattern(8 << 20)), pair.link.clone());
     settle().await;
-    let control = tokio::spawn(async move { link.call(Lane::Control, "echo", HELLO).await });
+    let control = tokio::spawn(async move { link.call(Channel::Control, "echo", HELLO).await });
     pair.advance(10).await;
     assert_eq!(ended(control).await, Ok(HELLO));
     assert!(!large.is_finished());
@@ -83,7 +83,7 @@ fn trace(seed: u64) -> Vec<String> {
         let link = link(pair.a.clone(), B, "b");
         for index in 0..1000 {
             let (link, clock, record) = (link.clone(), pair.clock.clone(), record.clone());
-            let [lane, fault, size] = [2, 40, 4000].map(|bound| (random.next_u64() % bound) as usize);
+            let [channel, fault, size] = [2, 40, 4000].map(|bound| (random.next_u64() % bound) as usize);
             match fault {
                 0 => pair.pipes.sever("a", "b"),
                 1 => pair.pipes.cut("b", "a"),
@@ -94,7 +94,7 @@ fn trace(seed: u64) -> Vec<String> {
                 _ => {}
             }
             tokio::spawn(async move {
-                let outcome = link.call([Lane::Control, Lane::Data][lane], "echo", pattern(size)).await;
+                let outcome = link.call([Channel::Control, Channel::Data][channel], "echo", pattern(size)).await;
                 record.send(format!("{index} {:?} {:?}", clock.monotonic(), outcome.map(|it| it.len()))).unwrap();
             });
         }

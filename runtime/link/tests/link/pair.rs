@@ -5,7 +5,7 @@ use futures::{FutureExt, StreamExt, stream};
 use leasehold_backend::{Clock, ManualClock, SeededEntropy};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
-use leasehold_link::{Answer, Endpoint, Failure, Handler, Lane, Link, MESSAGE_BYTES_MAX, Network, Pipes, serve};
+use leasehold_link::{Answer, Channel, Endpoint, Failure, Handler, Link, MESSAGE_BYTES_MAX, Network, Pipes, serve};
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::future::{pending, ready};
@@ -128,12 +128,12 @@ impl Pair {
     }
 
     pub async fn echo(&self) -> Result<Bytes, Failure> {
-        self.link.call(Lane::Data, "echo", HELLO).await
+        self.link.call(Channel::Data, "echo", HELLO).await
     }
 
     pub fn spawn(&self, route: &'static str, body: Bytes) -> Call {
         let link = self.link.clone();
-        tokio::spawn(async move { link.call(Lane::Data, route, body).await })
+        tokio::spawn(async move { link.call(Channel::Data, route, body).await })
     }
 
     /// Moves the clock between two moments at which all tasks wait.

@@ -3,7 +3,7 @@
 use crate::pair::{A, B, HELLO, Pair, assert_unsent, ended, link, settle};
 use futures::FutureExt;
 use futures::future::join_all;
-use leasehold_link::{Duplex, Endpoint, Lane};
+use leasehold_link::{Channel, Duplex, Endpoint};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
@@ -31,7 +31,7 @@ async fn the_caller_learns_why_it_is_refused() {
         (a(), A, "b", &format!("another node, {B},")),
         (a(), B, "c", "nothing listens"),
     ] {
-        assert_unsent(link(caller, peer, address).call(Lane::Data, "echo", HELLO).await, words);
+        assert_unsent(link(caller, peer, address).call(Channel::Data, "echo", HELLO).await, words);
     }
     assert_eq!(pair.seen.requests(), 0);
 }
@@ -40,14 +40,14 @@ async fn the_caller_learns_why_it_is_refused() {
 async fn a_server_without_the_secret_gets_no_request() {
     let pair = Pair::new();
     mock_without_secret(&pair);
-    assert_unsent(link(pair.a.clone(), B, "c").call(Lane::Data, "echo", HELLO).await, "another secret");
+    assert_unsent(link(pair.a.clone(), B, "c").call(Channel::Data, "echo", HELLO).await, "another secret");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_server_of_another_protocol_is_named() {
     let pair = Pair::new();
     let (network, link) = (pair.pipes.at("c"), link(pair.a.clone(), B, "c"));
-    let (outcome, ()) = tokio::join!(link.call(Lane::Data, "echo", HELLO), async {
+    let (outcome, ()) = tokio::join!(link.call(Channel::Data, "echo", HELLO), async {
         network.accept().await.unwrap().await.unwrap().write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
     });
     assert_unsent(outcome, "does not speak the protocol");
@@ -79,7 +79,7 @@ async fn silent_clients_are_bounded_and_lock_nobody_out() {
     let held = pair.spawn("held", HELLO);
     settle().await;
     let silent = join_all((0..300).map(|_| pair.a.network.connect("b"))).await;
-    assert_eq!(pair.link.call(Lane::Control, "echo", HELLO).await, Ok(HELLO));
+    assert_eq!(pair.link.call(Channel::Control, "echo", HELLO).await, Ok(HELLO));
     settle().await;
     let mut silent: Vec<_> = silent.into_iter().map(Result::unwrap).collect();
     silent.retain_mut(|io| !is_closed(&mut **io));

@@ -2,7 +2,7 @@
 
 use crate::pair::{A, B, HELLO, Seen, assert_broken, assert_unsent, endpoint, link, pattern};
 use leasehold_backend::SystemClock;
-use leasehold_link::{Lane, Link, Tcp, Tls, local_address_towards, serve};
+use leasehold_link::{Channel, Link, Tcp, Tls, local_address_towards, serve};
 use leasehold_services::Authority;
 use std::convert::Infallible;
 use std::fs;
@@ -28,10 +28,12 @@ async fn calls_and_questions_work_with_and_without_tls_whatever_the_name() {
     let authority = Authority::for_names(&["elsewhere.invalid"]).unwrap();
     for tls in [None, tls(&authority, &authority)] {
         let (link, server) = start(tls.clone(), tls).await;
-        let (large, small) =
-            tokio::join!(link.call(Lane::Data, "echo", pattern(20 << 20)), link.call(Lane::Control, "echo", HELLO));
+        let (large, small) = tokio::join!(
+            link.call(Channel::Data, "echo", pattern(20 << 20)),
+            link.call(Channel::Control, "echo", HELLO)
+        );
         assert!(large == Ok(pattern(20 << 20)) && small == Ok(HELLO));
-        let mut answers = link.open(Lane::Data, "once", HELLO).await.unwrap();
+        let mut answers = link.open(Channel::Data, "once", HELLO).await.unwrap();
         assert_eq!(answers.next().await, Some(Ok(HELLO)));
 
         server.abort();
@@ -45,7 +47,7 @@ async fn a_closed_port_is_named() {
     let (link, server) = start(None, None).await;
     server.abort();
     server.await.unwrap_err();
-    assert_unsent(link.call(Lane::Control, "echo", HELLO).await, "nothing listens");
+    assert_unsent(link.call(Channel::Control, "echo", HELLO).await, "nothing listens");
 }
 
 #[tokio::test]
@@ -58,7 +60,7 @@ async fn the_caller_learns_what_differs_in_tls() {
         (tls(&theirs, &ours), tls(&ours, &ours), "TLS failed (received fatal alert"),
     ] {
         let (link, _server) = start(caller, server).await;
-        assert_unsent(link.call(Lane::Control, "echo", HELLO).await, words);
+        assert_unsent(link.call(Channel::Control, "echo", HELLO).await, words);
     }
 }
 
@@ -85,7 +87,7 @@ async fn each_side_uses_renewed_files_and_keeps_the_old_ones_while_they_do_not_f
         ] {
             install(&new, files);
             let (caller, server) = if is_caller { (renewed.clone(), other) } else { (other, renewed.clone()) };
-            let answer = start(caller, server).await.0.call(Lane::Control, "echo", HELLO).await;
+            let answer = start(caller, server).await.0.call(Channel::Control, "echo", HELLO).await;
             assert_eq!(answer.is_ok(), works, "{is_caller} {files}: {answer:?}");
         }
     }
@@ -121,7 +123,7 @@ async fn files_are_read_as_editors_save_them() {
                 saved
             });
         let tls = Some(Tls::from_files(cert, key, ca).unwrap());
-        assert_eq!(start(tls.clone(), tls).await.0.call(Lane::Control, "echo", HELLO).await, Ok(HELLO));
+        assert_eq!(start(tls.clone(), tls).await.0.call(Channel::Control, "echo", HELLO).await, Ok(HELLO));
     }
 }
 

@@ -10,7 +10,7 @@ use leasehold_contract::EngineResult;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::wire;
-use leasehold_link::{Endpoint, Lane, Link};
+use leasehold_link::{Channel, Endpoint, Link};
 use leasehold_postgres::{PostgresBackend, inspect as postgres};
 use leasehold_redis::{RedisBackend, inspect as redis};
 use std::collections::BTreeMap;
@@ -139,7 +139,7 @@ pub fn link(endpoint: &Endpoint, node: NodeId, address: &str) -> Link {
 /// Returns a node's report, or the cause of its silence.
 pub async fn report(link: &Link) -> Result<ClusterReport, String> {
     let request = wire::encode(&BTreeMap::<u8, u8>::new()).map_err(|error| error.to_string())?;
-    let answer = timeout(NODE_PATIENCE, link.call(Lane::Control, REPORT_ROUTE, request)).await;
+    let answer = timeout(NODE_PATIENCE, link.call(Channel::Control, REPORT_ROUTE, request)).await;
     let answer = answer.map_err(|_| "it is frozen or overloaded")?.map_err(|failure| failure.to_string())?;
     wire::decode_answer::<EngineResult<ClusterReport>>(&answer).and_then(|it| it).map_err(|error| error.to_string())
 }

@@ -1,13 +1,13 @@
-//! `leasehold cluster`: shows a cluster and stores its operators' wishes.
+//! `leasehold cluster`: shows a cluster and stores its operators' placement overrides.
 //!
-//! The store names the members, the owners and the wishes. Each node adds its own report over the link, if it
-//! answers. A wish takes effect with the nodes' next heartbeat.
+//! The store names the members, the owners and the placement overrides. Each node adds its own report over the link, if
+//! it answers. An override takes effect with the nodes' next heartbeat.
 
 pub(crate) mod access;
+mod overrides;
 mod show;
 mod view;
 mod why;
-mod wish;
 
 pub use access::Access;
 pub use view::{Asking, View};
@@ -98,7 +98,7 @@ async fn carry_out(args: &ClusterArgs) -> Result<(), CommandError> {
             Ok(())
         }
         Some((asking, layout)) => View::read(&access, asking).await.map(|view| layout(&view).print(args.json)),
-        None => wish::store(&access, command).await.map(|shown| shown.print(args.json)),
+        None => overrides::store(&access, command).await.map(|shown| shown.print(args.json)),
     };
     access.close().await;
     ended

@@ -37,9 +37,9 @@ pub(super) fn nodes(view: &View) -> Shown {
     let (total, free) = (view.config.all().count(), view.table.free().count());
     let moving = view.reports().map(|report| report.moving_out).sum::<usize>().min(total - free);
     let served = total - free - moving;
-    let cards = view.members.iter().filter_map(Member::live_card);
-    let (links, record) = (cards.clone().count() * cards.clone().count().saturating_sub(1), cards.map(|it| it.record));
-    let is_live = |node| view.member(node).is_some_and(|member| member.live_card().is_some());
+    let infos = view.members.iter().filter_map(Member::live_info);
+    let (links, record) = (infos.clone().count() * infos.clone().count().saturating_sub(1), infos.map(|it| it.record));
+    let is_live = |node| view.member(node).is_some_and(|member| member.live_info().is_some());
     let up = view.reports().flat_map(|report| &report.links).filter(|link| link.is_up && is_live(link.node)).count();
     let record = record.min();
 
@@ -77,13 +77,13 @@ fn moving(report: &ClusterReport) -> String {
 }
 
 fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
-    let (card, report) = (member.card.as_ref(), member.report.as_ref());
+    let (info, report) = (member.card.as_ref(), member.report.as_ref());
     [
         Some(short(member.node)),
-        card.map(|card| card.label.clone()),
-        card.map(|card| card.address.clone()),
-        card.map(|card| card.zone.clone()),
-        card.map(|card| age(view.now.0.saturating_sub(card.started_at.0))),
+        info.map(|info| info.label.clone()),
+        info.map(|info| info.address.clone()),
+        info.map(|info| info.zone.clone()),
+        info.map(|info| age(view.now.0.saturating_sub(info.started_at.0))),
         Some(view.state(member).to_owned()),
         Some(tenths(member.lease_ms, "s")),
         Some(view.owned(member.node).to_string()),
@@ -92,21 +92,21 @@ fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
         member.rates.map(|[rows, _]| rows.to_string()),
         report.and_then(|report| report.commit_p99_us).map(|us| tenths(us, "ms")),
         member.rates.map(|[_, forwarded]| forwarded.to_string()),
-        card.map(|card| card.version.clone()),
+        info.map(|info| info.version.clone()),
     ]
 }
 
 fn fields(view: &View, member: &Member) -> Value {
-    let (card, report) = (member.card.as_ref(), member.report.as_ref());
+    let (info, report) = (member.card.as_ref(), member.report.as_ref());
     json!({
         "node": member.node,
-        "label": card.map(|card| &card.label),
-        "address": card.map(|card| &card.address),
-        "http_address": card.map(|card| &card.http_address),
-        "zone": card.map(|card| &card.zone),
-        "weight": card.map(|card| card.weight),
-        "version": card.map(|card| &card.version),
-        "up_ms": card.map(|card| view.now.since(card.started_at)),
+        "label": info.map(|info| &info.label),
+        "address": info.map(|info| &info.address),
+        "http_address": info.map(|info| &info.http_address),
+        "zone": info.map(|info| &info.zone),
+        "weight": info.map(|info| info.weight),
+        "version": info.map(|info| &info.version),
+        "up_ms": info.map(|info| view.now.since(info.started_at)),
         "state": view.state(member),
         "lease_ms": member.lease_ms,
         "partitions": view.owned(member.node),
@@ -127,7 +127,7 @@ pub(super) fn partitions(view: &View) -> Shown {
     for partition in view.config.all() {
         let owner = view.owners.get(&partition);
         let member = owner.and_then(|owner| view.member(owner.node)).filter(|member| member.lease_ms > 0);
-        let (node, label) = (member.map(|it| it.node), member.and_then(Member::live_card).map(|card| &card.label));
+        let (node, label) = (member.map(|it| it.node), member.and_then(Member::live_info).map(|info| &info.label));
         let (name, state) = (spelled(partition), if member.is_some() { "owned" } else { "free" });
         let (epoch, pin) = (owner.map(|owner| owner.epoch), view.wishes.pins.get(&partition.number()));
         items

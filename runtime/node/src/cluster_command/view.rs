@@ -3,8 +3,8 @@
 use super::CommandError;
 use super::access::{Access, in_time, link, report};
 use leasehold::cluster::ClusterReport;
-use leasehold_actors::cluster::placement::{self, Seat, Table};
-use leasehold_actors::cluster::{Card, Wishes};
+use leasehold_actors::cluster::placement::{self, NodeRole, PlacementTable};
+use leasehold_actors::cluster::{NodeInfo, PlacementOverrides};
 use leasehold_backend::Owner;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -30,7 +30,7 @@ pub enum Asking {
 /// A node that is not buried.
 pub struct Member {
     pub node: NodeId,
-    pub card: Option<Card>,
+    pub card: Option<NodeInfo>,
     /// The rest of its lease; 0 once that has lapsed.
     pub lease_ms: u64,
     pub report: Option<ClusterReport>,
@@ -47,11 +47,11 @@ pub struct View {
     /// The oldest first.
     pub members: Vec<Member>,
     pub owners: BTreeMap<Partition, Owner>,
-    pub wishes: Wishes,
+    pub wishes: PlacementOverrides,
     /// The store's format.
     pub format: u32,
     /// The placement among the live members.
-    pub table: Table,
+    pub table: PlacementTable,
 }
 
 pub fn short(node: NodeId) -> String {
@@ -69,20 +69,20 @@ pub fn tenths(thousandths: u64, unit: &str) -> String {
 }
 
 impl Member {
-    /// Returns its card while its lease holds.
-    pub fn live_card(&self) -> Option<&Card> {
+    /// Returns its node info while its lease holds.
+    pub fn live_info(&self) -> Option<&NodeInfo> {
         self.card.as_ref().filter(|_| self.lease_ms > 0)
     }
 
     /// Returns its name in a sentence.
     pub fn name(&self) -> String {
         let id = short(self.node);
-        self.card.as_ref().map_or_else(|| format!("node {id}"), |card| format!("node {id} ({})", card.label))
+        self.card.as_ref().map_or_else(|| format!("node {id}"), |info| format!("node {id} ({})", info.label))
     }
 
     async fn ask(&mut self, endpoint: &Endpoint, asking: Asking) {
-        let Some(card) = self.live_card() else { return };
-        let (link, clock) = (link(endpoint, self.node, &card.address), &endpoint.clock);
+        let Some(info) = self.live_info() else { return };
+        let (link, clock) = (link(endpoint, self.node, &info.address), &endpoint.clock);
         let mut answer = report(&link).await;
         if let (Ok(first), Asking::Rates) = (answer.clone(), asking) {
             let began = clock.monotonic();
@@ -105,11 +105,11 @@ impl View {
         let roster = in_time(access.store().roster()).await?;
         let format = access.format().await?;
         let owners: BTreeMap<_, _> = owners.into_iter().map(|owner| (owner.partition, owner)).collect();
-        // The nodes ignore unreadable wishes too, and the next change replaces them.
-        let wishes = Wishes::decode(roster.wishes.as_deref()).unwrap_or_default();
+        // The nodes ignore unreadable placement overrides too, and the next change replaces them.
+        let overrides = PlacementOverrides::decode(roster.wishes.as_deref()).unwrap_or_default();
         let member = |one: &leasehold_backend::Member| Member {
             node: one.row.node,
-            card: one.card.as_deref().and_then(Card::decode),
+            card: one.card.as_deref().and_then(NodeInfo::decode),
             lease_ms: one.row.expires_at.since(roster.now),
             report: None,
             silence: None,
@@ -117,15 +117,15 @@ impl View {
         };
         let mut members: Vec<_> = roster.members.iter().map(member).collect();
         let live = members.iter().filter(|one| one.lease_ms > 0);
-        let seats = live.map(|one| (one.node, Seat::of(one.node, one.card.as_ref(), &wishes))).collect();
-        let pins = placement::pins(&wishes, members.iter().filter_map(|one| Some((one.node, one.live_card()?))));
-        let table = Table::new(&access.partitions, seats, |at| owners.get(&at).map(|owner| owner.node), pins);
-        members.sort_by_key(|one| one.card.as_ref().map(|card| card.started_at));
+        let roles = live.map(|one| (one.node, NodeRole::of(one.node, one.card.as_ref(), &overrides))).collect();
+        let pins = placement::pins(&overrides, members.iter().filter_map(|one| Some((one.node, one.live_info()?))));
+        let table = PlacementTable::new(&access.partitions, roles, |at| owners.get(&at).map(|owner| owner.node), pins);
+        members.sort_by_key(|one| one.card.as_ref().map(|info| info.started_at));
         if asking != Asking::Nobody {
             let endpoint = access.endpoint().await?;
             futures::future::join_all(members.iter_mut().map(|one| one.ask(&endpoint, asking))).await;
         }
-        Ok(Self { now: roster.now, config: access.partitions, members, owners, wishes, format, table })
+        Ok(Self { now: roster.now, config: access.partitions, members, owners, wishes: overrides, format, table })
     }
 
     pub fn member(&self, node: NodeId) -> Option<&Member> {
@@ -138,12 +138,12 @@ impl View {
     }
 
     pub fn is_sharing(&self, node: NodeId) -> bool {
-        matches!(self.table.seat(node), Some(Seat::Sharing(_)))
+        matches!(self.table.role(node), Some(NodeRole::Sharing(_)))
     }
 
     /// Returns true if a member with a weight has let its lease lapse, and none holds one.
     pub fn has_lapsed(&self) -> bool {
-        let weighs = |one: &&Member| one.card.as_ref().is_some_and(|card| card.weight > 0.0);
+        let weighs = |one: &&Member| one.card.as_ref().is_some_and(|info| info.weight > 0.0);
         self.members.iter().filter(weighs).map(|one| one.lease_ms).max() == Some(0)
     }
 
@@ -157,20 +157,20 @@ impl View {
         match &member.card {
             _ if member.lease_ms == 0 => "lapsed",
             None => "outside",
-            Some(card) if card.leaving => "leaving",
+            Some(info) if info.leaving => "leaving",
             Some(_) if is_drained && self.owned(member.node) > 0 => "draining",
             Some(_) if is_drained => "drained",
             Some(_) if member.silence.is_some() => "silent",
-            Some(card) if card.weight <= 0.0 => "forwarding",
+            Some(info) if info.weight <= 0.0 => "forwarding",
             Some(_) => "serving",
         }
     }
 
     /// Finds the live member with this label, address or start of an id.
-    pub fn find(&self, name: &str) -> Result<(&Member, &Card), CommandError> {
-        let live = self.members.iter().filter_map(|one| Some((one, one.live_card()?)));
+    pub fn find(&self, name: &str) -> Result<(&Member, &NodeInfo), CommandError> {
+        let live = self.members.iter().filter_map(|one| Some((one, one.live_info()?)));
         let (name, start) = (name.trim(), name.trim().to_ascii_lowercase());
-        let mut found: Vec<_> = live.clone().filter(|(_, card)| card.label == name || card.address == name).collect();
+        let mut found: Vec<_> = live.clone().filter(|(_, info)| info.label == name || info.address == name).collect();
         if found.is_empty() && !start.is_empty() {
             found.extend(live.filter(|(one, _)| one.node.to_string().starts_with(&start)));
         }

@@ -62,14 +62,14 @@ fn waits(view: &View) -> Vec<Reason> {
     let hold = view.wishes.hold.iter();
     let mut reasons: Vec<_> = hold.map(|hold| ("held", format!("held by {}: \"{}\"", hold.by, hold.reason))).collect();
     let has_heir = view.members.iter().any(|member| view.is_sharing(member.node));
-    for member in view.members.iter().filter(|member| member.live_card().is_some() && !view.is_sharing(member.node)) {
+    for member in view.members.iter().filter(|member| member.live_info().is_some() && !view.is_sharing(member.node)) {
         let (owned, state) = (view.owned(member.node), view.state(member));
         let stuck = if has_heir || owned == 0 { "" } else { ", which no node can take" };
         reasons.push(("no_share", format!("{} is {state} and has {owned} partitions{stuck}", member.name())));
     }
     for (number, label) in &view.wishes.pins {
         let Some(partition) = Partition::from_number((*number).into()) else { continue };
-        let has_label = |member: &&Member| member.live_card().is_some_and(|card| card.label == *label);
+        let has_label = |member: &&Member| member.live_info().is_some_and(|info| info.label == *label);
         if !view.members.iter().filter(has_label).any(|member| view.is_sharing(member.node)) {
             let name = spelled(partition);
             reasons.push(("pin", format!("the pin of {name} waits for a node with the label {label} and a share")));

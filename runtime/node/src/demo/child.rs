@@ -1,6 +1,6 @@
 //! The remote worker's process, as the demo starts and kills it.
 
-use super::door::Door;
+use super::endpoint::Endpoint;
 use std::io;
 use std::process::Stdio;
 use tokio::process::{Child, ChildStdin, Command};
@@ -17,13 +17,13 @@ pub(super) struct RemoteProcess {
 
 impl RemoteProcess {
     /// Starts this program once more, as a worker.
-    pub fn start(door: &Door, instance: &str) -> io::Result<Self> {
+    pub fn start(endpoint: &Endpoint, instance: &str) -> io::Result<Self> {
         let mut child = Command::new(std::env::current_exe()?)
-            .args(["demo-worker", "--url", &door.url])
-            .args(door.ca_file.iter().flat_map(|file| ["--ca-file".as_ref(), file.as_os_str()]))
+            .args(["demo-worker", "--url", &endpoint.url])
+            .args(endpoint.ca_file.iter().flat_map(|file| ["--ca-file".as_ref(), file.as_os_str()]))
             .arg(instance)
             // Not among the arguments, which every user of the machine can see.
-            .env("LEASEHOLD_TOKEN", &door.token)
+            .env("LEASEHOLD_TOKEN", &endpoint.token)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .kill_on_drop(true)

@@ -1,6 +1,6 @@
 //! The fleets in the demo's own process, and their handlers.
 
-use super::door::Door;
+use super::endpoint::Endpoint;
 use super::workload::{Job, LEASE_TTL};
 use leasehold::{Cancel, Data, FailureClass, HandlerError, Json, Node, Payload, RemoteError, TaskInfo};
 use leasehold_backend::Clock;
@@ -59,10 +59,10 @@ pub(super) struct RemoteFleets {
 
 impl RemoteFleets {
     /// Starts them if the demo runs through a proxy.
-    pub fn start(node: &Node, door: &Door) -> Result<Self, RemoteError> {
+    pub fn start(node: &Node, endpoint: &Endpoint) -> Result<Self, RemoteError> {
         let mut fleets = Self::default();
-        if door.has_proxy() {
-            let [studio, office, night_shift] = NAMES.map(|name| door.worker(name));
+        if endpoint.has_proxy() {
+            let [studio, office, night_shift] = NAMES.map(|name| endpoint.worker(name));
             for fleet in fleets!(node, [studio?, office?, night_shift?]) {
                 fleets.running.spawn(fleet.run(fleets.stop.clone()));
             }

@@ -13,7 +13,7 @@
 mod audit;
 mod check;
 mod child;
-mod door;
+mod endpoint;
 mod fleets;
 mod live;
 mod open;

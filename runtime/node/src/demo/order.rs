@@ -1,6 +1,6 @@
 //! The demo's order. It runs through two steps, a child, a sleep and an approval, and its first worker is killed.
 
-use super::door::Door;
+use super::endpoint::Endpoint;
 use super::live::Progress;
 use super::workload::{FIRST_WORKER, Job, ORDER, PACK, SECOND_WORKER};
 use leasehold::{Child, Client, HandlerError, Json, Steps, TaskInfo, Wait};
@@ -45,9 +45,13 @@ pub(super) struct Order<'a> {
 
 impl<'a> Order<'a> {
     /// Submits it with a priority above all other work.
-    pub async fn submit(door: &Door, client: &'a Client, progress: &'a Progress) -> Result<Self, Box<dyn Error>> {
+    pub async fn submit(
+        endpoint: &Endpoint,
+        client: &'a Client,
+        progress: &'a Progress,
+    ) -> Result<Self, Box<dyn Error>> {
         let order = client.submit(ORDER.name, "").lane(ORDER.lane).priority(1_000).creator("leasehold demo");
-        let id = door.submit(vec![order]).await.pop().ok_or("the order got no answer")??;
+        let id = endpoint.submit(vec![order]).await.pop().ok_or("the order got no answer")??;
         progress.submitted(1);
         Ok(Self { id, client, progress })
     }
@@ -63,12 +67,12 @@ impl<'a> Order<'a> {
     }
 
     /// Approves it once it asks, and returns its child.
-    pub async fn release(&self, door: &Door) -> Result<ExecutionId, Box<dyn Error>> {
+    pub async fn release(&self, endpoint: &Endpoint) -> Result<ExecutionId, Box<dyn Error>> {
         let began = self.progress.elapsed();
         while self.client.status(self.id).await?.is_none_or(|now| now.info.public_state != PublicState::Suspended) {
             self.pause(began, "has not asked for its approval").await?;
         }
-        door.approve(self.id, ORDER.lane, RELEASE).await?;
+        endpoint.approve(self.id, ORDER.lane, RELEASE).await?;
         self.progress.say("the order went on after charge, called a child and slept; an operator approves it");
         self.progress.submitted(1);
         let entries = self.client.steps(self.id).await?;

@@ -2,7 +2,7 @@
 //! address alone.
 
 use super::workload::{Job, LEASE_TTL, ORDER, PACK, REMOTE, REMOTE_CAPABILITY, REMOTE_LANE, STALL};
-use super::{door, order, wallets};
+use super::{endpoint, order, wallets};
 use leasehold::{Data, HandlerError, Json, Payload, RemoteWorker, TaskInfo};
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{DemoWorkerArgs, output};
@@ -51,7 +51,7 @@ async fn input_closed() {
 }
 
 async fn serve(args: DemoWorkerArgs) -> Result<(), Failure> {
-    let engine = door::connect(&args.url, args.token.as_deref(), args.ca_file.as_deref())?;
+    let engine = endpoint::connect(&args.url, args.token.as_deref(), args.ca_file.as_deref())?;
     engine.connect().await?;
     let instance = args.rest.first().ok_or("the instance has no name")?;
     let worker = RemoteWorker::new(&args.url, args.token.as_deref())?

@@ -2,7 +2,7 @@
 
 use super::audit::{self, Audit};
 use super::child::RemoteProcess;
-use super::door::Door;
+use super::endpoint::Endpoint;
 use super::fleets::{self, RemoteFleets};
 use super::live::{Live, Progress};
 use super::order::Order;
@@ -50,29 +50,29 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
     let executions = args.executions;
     let listener =
         TcpListener::bind(args.listen).await.map_err(|error| format!("--listen {}: {error}", args.listen))?;
-    let door = Door::new(node.client(), listener.local_addr()?, args)?;
+    let endpoint = Endpoint::new(node.client(), listener.local_addr()?, args)?;
     output::note(&format!("The API listens on http://{}", listener.local_addr()?));
     if let Some(warning) = crate::log::UNOPTIMISED {
         output::note(&format!("Note: {warning}"));
     }
     let (stop, stopped) = oneshot::channel::<()>();
-    let server = tokio::spawn(serve(node.clone(), listener, Secret::try_new(door.token.clone())?, stopped));
+    let server = tokio::spawn(serve(node.clone(), listener, Secret::try_new(endpoint.token.clone())?, stopped));
 
     let killed = WorkerInstanceId::try_new(FIRST_WORKER)?;
     let acts = async {
-        door.check().await?;
-        let remote_fleets = RemoteFleets::start(node, &door)?;
-        let order = Order::submit(&door, &client, &progress).await?;
+        endpoint.check().await?;
+        let remote_fleets = RemoteFleets::start(node, &endpoint)?;
+        let order = Order::submit(&endpoint, &client, &progress).await?;
         let transfers = Transfers::submit(&client, &progress).await?;
-        let submissions = submit_all(node, &door, &client, &progress, executions);
+        let submissions = submit_all(node, &endpoint, &client, &progress, executions);
         let rendering = async {
-            let remote = RemoteProcess::start(&door, killed.as_str())?;
+            let remote = RemoteProcess::start(&endpoint, killed.as_str())?;
             progress.say(&format!("the remote worker {FIRST_WORKER} is started"));
             let remote =
-                replace_in_the_middle(&door, &progress, remote, &killed, executions, &order, &transfers).await?;
-            Ok::<_, Box<dyn Error>>((remote, order.release(&door).await?))
+                replace_in_the_middle(&endpoint, &progress, remote, &killed, executions, &order, &transfers).await?;
+            Ok::<_, Box<dyn Error>>((remote, order.release(&endpoint).await?))
         };
-        let ((remote, child), mut acknowledged) = if door.has_proxy() {
+        let ((remote, child), mut acknowledged) = if endpoint.has_proxy() {
             // Behind a slow proxy the worker would keep pace with the submissions, and hold no lease when it is killed.
             let acknowledged = submissions.await?;
             (rendering.await?, acknowledged)
@@ -123,7 +123,7 @@ async fn serve(
 /// an operator does.
 async fn submit_all(
     node: &Node,
-    door: &Door,
+    endpoint: &Endpoint,
     client: &Client,
     progress: &Progress,
     executions: u32,
@@ -135,7 +135,7 @@ async fn submit_all(
         let now = node.engine().env().time.now();
         let submissions: EngineResult<Vec<_>> =
             part.iter().map(|(kind, number)| workload::submission(client, kind, *number, now)).collect();
-        let answers = door.submit(submissions?).await;
+        let answers = endpoint.submit(submissions?).await;
         let before = acknowledged.len();
         for ((kind, _), answer) in part.iter().zip(answers) {
             match answer {
@@ -147,20 +147,20 @@ async fn submit_all(
             }
         }
         progress.submitted((acknowledged.len() - before) as u64);
-        if round == 0 && !door.has_proxy() {
+        if round == 0 && !endpoint.has_proxy() {
             fleets::start(node).await?;
         }
     }
     if refused > 0 {
         return Err(format!("{refused} of {executions} submissions were refused").into());
     }
-    operate(door, client, progress, &acknowledged).await?;
+    operate(endpoint, client, progress, &acknowledged).await?;
     Ok(acknowledged)
 }
 
 /// Cancels what was submitted by mistake and runs once more what has failed.
 async fn operate(
-    door: &Door,
+    endpoint: &Endpoint,
     client: &Client,
     progress: &Progress,
     acknowledged: &Acknowledged,
@@ -168,7 +168,7 @@ async fn operate(
     let of = |name: &'static str| acknowledged.iter().filter(move |(_, kind)| *kind == name).map(|(id, _)| *id);
     let mut cancelled = 0;
     for id in of("recall") {
-        door.cancel(id, "submitted by mistake").await?;
+        endpoint.cancel(id, "submitted by mistake").await?;
         cancelled += 1;
     }
     progress.say(&format!("an operator has cancelled {cancelled} executions"));
@@ -177,7 +177,7 @@ async fn operate(
         if first.public_state != PublicState::Failed {
             return Err(format!("{id} should have failed first, it is {}", first.public_state).into());
         }
-        door.replay(id, "the account exists now").await?;
+        endpoint.replay(id, "the account exists now").await?;
         progress.say(&format!("an operator replays {id}, which had failed"));
     }
     Ok(())
@@ -185,7 +185,7 @@ async fn operate(
 
 /// Kills the remote worker while it holds leases and starts another one.
 async fn replace_in_the_middle(
-    door: &Door,
+    endpoint: &Endpoint,
     progress: &Progress,
     mut remote: RemoteProcess,
     instance: &WorkerInstanceId,
@@ -209,7 +209,7 @@ async fn replace_in_the_middle(
     let when = if in_the_middle { "" } else { ", later than planned" };
     progress.say(&format!("the remote worker is killed{when}: it had completed {done} and holds {held} leases"));
     progress.pause(Duration::from_millis(500)).await;
-    let again = RemoteProcess::start(door, SECOND_WORKER)?;
+    let again = RemoteProcess::start(endpoint, SECOND_WORKER)?;
     progress.say(&format!("the remote worker is started again, as {SECOND_WORKER}"));
     Ok(again)
 }

@@ -6,13 +6,13 @@ use leasehold_core::time::TimestampMs;
 
 /// The state of a node at a given time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum Liveness {
     Live,
     Lapsed,
     Dead,
 }
 
-impl Standing {
+impl Liveness {
     fn of(node: &NodeRow, now: TimestampMs) -> Self {
         match node {
             NodeRow { dead: true, .. } => Self::Dead,
@@ -25,10 +25,10 @@ impl Standing {
 const START: &str = "start one with `leasehold serve`";
 
 pub fn findings(holdings: &Holdings, now: TimestampMs) -> Vec<Finding> {
-    let standing = |standing| holdings.nodes.iter().filter(move |node| Standing::of(node, now) == standing);
-    let live = standing(Standing::Live).count();
-    let lapsed = standing(Standing::Lapsed).count();
-    let detail = format!("{live} live, {lapsed} lapsed, {} dead", standing(Standing::Dead).count());
+    let standing = |standing| holdings.nodes.iter().filter(move |node| Liveness::of(node, now) == standing);
+    let live = standing(Liveness::Live).count();
+    let lapsed = standing(Liveness::Lapsed).count();
+    let detail = format!("{live} live, {lapsed} lapsed, {} dead", standing(Liveness::Dead).count());
     let nodes = if live == 0 {
         Finding::warning("nodes", format!("{detail}; nothing runs"), START)
     } else if lapsed > 0 {
@@ -43,7 +43,7 @@ pub fn findings(holdings: &Holdings, now: TimestampMs) -> Vec<Finding> {
 
 fn partitions(holdings: &Holdings, now: TimestampMs, live_nodes: usize) -> Finding {
     let held: u32 = holdings.held.values().sum();
-    let live = holdings.nodes.iter().filter(|node| Standing::of(node, now) == Standing::Live);
+    let live = holdings.nodes.iter().filter(|node| Liveness::of(node, now) == Liveness::Live);
     let by_live: u32 = live.filter_map(|node| holdings.held.get(&node.node)).sum();
     let total = held + holdings.free;
     if by_live == total {

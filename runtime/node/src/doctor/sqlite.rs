@@ -4,11 +4,11 @@ use super::{cause, counts, of_obstacle};
 use leasehold_cli::doctor::Finding;
 use leasehold_cli::output::printable;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_sqlite::{FileKind, FileReport, inspect, inspect_place};
+use leasehold_sqlite::{FileKind, FileReport, inspect, inspect_location};
 use std::path::Path;
 
 pub async fn findings(path: &Path, config: &PartitionConfig) -> Vec<Finding> {
-    let place = inspect_place(path);
+    let place = inspect_location(path);
     if !place.failures.is_empty() {
         return place.failures.iter().map(|obstacle| of_obstacle("store", obstacle)).collect();
     }

@@ -19,13 +19,13 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 const READER_CACHE_KIB: u32 = 2048;
 
 /// A place for a store, which this program is able to use.
-struct Place {
+struct StoreLocation {
     options: Target,
     name: String,
     has_store: bool,
 }
 
-impl Place {
+impl StoreLocation {
     async fn inspect(config: &Config) -> Result<Self, MigrateError> {
         let Some(mut options) = Target::of(config)? else {
             return Err(StoreError::refused("A store in memory cannot be moved. Check store.kind.").into());
@@ -67,8 +67,8 @@ fn adapt_to_move(options: &mut SqliteOptions) {
 /// Moves the configured store.
 pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(), MigrateError> {
     let target_config = with_store_at(config, url)?;
-    let to = Place::inspect(&target_config).await?;
-    let from = Place::source(config).await?;
+    let to = StoreLocation::inspect(&target_config).await?;
+    let from = StoreLocation::source(config).await?;
     crate::log::init(&config.log).map_err(MigrateError::Log)?;
 
     let source = from.options.open().await?;
@@ -99,7 +99,7 @@ pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(),
 
 /// Lets the configured store be served again after an interrupted move.
 pub(super) async fn abandon(config: &Config, as_json: bool) -> Result<(), MigrateError> {
-    let source = Place::source(config).await?.options.open().await?;
+    let source = StoreLocation::source(config).await?.options.open().await?;
     let abandoned = store_move::abandon(&*source).await;
     source.close().await;
 

@@ -4,7 +4,7 @@ use crate::config::Cluster;
 use crate::options::cluster_tls;
 use leasehold::Node;
 use leasehold::cluster::{ClusterOptions, Tcp};
-use leasehold_actors::cluster::Card;
+use leasehold_actors::cluster::NodeInfo;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::output::printable;
 use std::sync::Arc;
@@ -53,11 +53,11 @@ pub async fn refuse_outsider(node: &Node) -> Result<(), String> {
         format!("store: its nodes cannot be read, so a cluster may be serving it: {error}. Start again once it answers")
     })?;
     let mut live = roster.members.iter().filter(|member| member.row.lives_at(roster.now));
-    let Some(card) = live.find_map(|member| Card::decode(member.card.as_deref()?)) else { return Ok(()) };
+    let Some(info) = live.find_map(|member| NodeInfo::decode(member.card.as_deref()?)) else { return Ok(()) };
     Err(format!(
         "cluster.listen: empty, while a cluster serves this store (it has a node at {}). Its nodes could not reach \
          the partitions that this one takes. Set cluster.listen, as 0.0.0.0:7421, or stop the cluster first",
-        printable(&card.address)
+        printable(&info.address)
     ))
 }
 

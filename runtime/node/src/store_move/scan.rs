@@ -9,7 +9,7 @@ use leasehold_backend::{PAGE_MAX, StoreError, StoreResult, kept_record};
 use leasehold_core::codec::{self, Stored};
 use leasehold_core::ids::{AttemptIndex, LaneId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, Execution, KeptKind, Record, RecordKey, ResultRef};
+use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, Execution, Record, RecordKey, RecordKind, ResultRef};
 use std::cell::Cell;
 use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc};
@@ -266,7 +266,7 @@ fn blob_keys(execution: &Arc<Execution>) -> impl Iterator<Item = BlobKey> {
 }
 
 fn decode_kept(partition: Partition, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
-    let Some(kind) = name.first().copied().and_then(KeptKind::from_byte) else {
+    let Some(kind) = name.first().copied().and_then(RecordKind::from_byte) else {
         return Err(StoreError::refused(format!(
             "Partition {partition} holds the record {}, whose kind this version does not know. Move the store with \
              the newest version that has served it.",

@@ -1,7 +1,7 @@
 //! Asks all partitions of a node what they do and wait for.
 
 use crate::EngineHandle;
-use leasehold_actors::partition::{Outlook, PartitionMsg};
+use leasehold_actors::partition::{PartitionMsg, PartitionSnapshot};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Lease;
@@ -24,12 +24,12 @@ pub struct Held {
 }
 
 /// Returns the outlook of each partition, or `None` while one is not served.
-async fn outlooks(engine: &EngineHandle) -> Option<Vec<Outlook>> {
+async fn outlooks(engine: &EngineHandle) -> Option<Vec<PartitionSnapshot>> {
     let routes = engine.router().routes();
     let mut answers = Vec::new();
     for partition in routes.partitions() {
         let (port, answer) = oneshot::channel();
-        routes.get(*partition)?.send(PartitionMsg::Outlook(port)).ok()?;
+        routes.get(*partition)?.send(PartitionMsg::Snapshot(port)).ok()?;
         answers.push(answer);
     }
     let mut outlooks = Vec::new();

@@ -122,7 +122,7 @@ struct Course<'a> {
 }
 
 /// The result of one look.
-enum Turn {
+enum SkipOutcome {
     Wait,
     Again,
     Stop(Stop),
@@ -150,14 +150,14 @@ impl Skipper {
             let look = self.look(skip).await;
             let is_settled = self.is_settled(skip, &look, &mut unclaimed);
             match self.turn(&mut course, &look, is_settled).await? {
-                Turn::Stop(stop) => {
+                SkipOutcome::Stop(stop) => {
                     // A worker that starts before the next call may be able to take the work.
                     *unclaimed = None;
                     return Ok(course.stopped(stop, look));
                 }
                 _ if began.elapsed() >= skip.wait => return Ok(course.stopped(Stop::Busy, look)),
-                Turn::Again => moved = Instant::now(),
-                Turn::Wait => {
+                SkipOutcome::Again => moved = Instant::now(),
+                SkipOutcome::Wait => {
                     drop(unclaimed);
                     tokio::time::sleep_until(Instant::now() + (moved.elapsed() / 8).clamp(PAUSES.0, PAUSES.1)).await;
                 }
@@ -200,33 +200,33 @@ impl Skipper {
     }
 
     /// Stops at the end of the awaited execution, once it has unwound or the skip can go no further.
-    async fn turn(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<Turn> {
+    async fn turn(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<SkipOutcome> {
         let Some(id) = course.skip.until else { return self.advance(course, look, is_settled).await };
         if self.engine.wait_terminal(id, Duration::ZERO).await?.is_none() {
             return self.advance(course, look, is_settled).await;
         }
         match self.endings.of(&self.engine, id).await? {
-            Ending::Over => Ok(Turn::Stop(Stop::Ended)),
-            Ending::HandlerStops => Ok(Turn::Wait),
+            Ending::Over => Ok(SkipOutcome::Stop(Stop::Ended)),
+            Ending::HandlerStops => Ok(SkipOutcome::Wait),
             Ending::Unwinds if is_settled && course.declines.undo_has_no_handler(&self.engine, id).await? => {
-                Ok(Turn::Stop(Stop::Ended))
+                Ok(SkipOutcome::Stop(Stop::Ended))
             }
             Ending::Unwinds => Ok(match self.advance(course, look, is_settled).await? {
-                Turn::Stop(_) => Turn::Stop(Stop::Ended),
+                SkipOutcome::Stop(_) => SkipOutcome::Stop(Stop::Ended),
                 further => further,
             }),
         }
     }
 
     /// Stops, renews or jumps.
-    async fn advance(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<Turn> {
+    async fn advance(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<SkipOutcome> {
         let skip = course.skip;
         if !is_settled {
             if look.is_idle && look.timer.is_some_and(|at| at <= self.clock.now()) {
                 // An alarm rings in the next millisecond at the earliest, which a standing clock never reaches.
                 self.clock.skip(self.to_alarm(look).min(Duration::from_millis(1)));
             }
-            return Ok(Turn::Wait);
+            return Ok(SkipOutcome::Wait);
         }
         course.to = course.to.or_else(|| Some(self.after(skip.by?)));
         let (kept, lapsing): (Vec<_>, Vec<_>) =
@@ -234,14 +234,14 @@ impl Skipper {
         let timer = look.timer_of_work.into_iter().chain(lapsing.iter().map(|held| held.promised_until)).min();
         let now = self.clock.now();
         let mut next = match (course.to, timer) {
-            (Some(to), _) if to <= now => return Ok(Turn::Stop(Stop::Reached)),
+            (Some(to), _) if to <= now => return Ok(SkipOutcome::Stop(Stop::Reached)),
             (Some(to), _) => to,
-            _ if skip.until.is_none() => return Ok(Turn::Stop(Stop::Reached)),
-            (None, None) => return Ok(Turn::Stop(Stop::Stuck)),
+            _ if skip.until.is_none() => return Ok(SkipOutcome::Stop(Stop::Reached)),
+            (None, None) => return Ok(SkipOutcome::Stop(Stop::Stuck)),
             (None, Some(timer)) => timer,
         };
         if skip.timers_max.or(course.to.is_none().then_some(TIMERS_MAX)).is_some_and(|most| course.timers >= most) {
-            return Ok(Turn::Stop(Stop::Limit));
+            return Ok(SkipOutcome::Stop(Stop::Limit));
         }
         for held in kept {
             // A kept lease always has half of its length left, so its worker's own renewals do no harm.
@@ -253,16 +253,16 @@ impl Skipper {
         self.clock.skip(Duration::from_millis(next.since(now)).min(self.to_alarm(look)));
         course.jumps += 1;
         course.timers += u32::from(timer.is_some_and(|at| at <= self.clock.now()));
-        Ok(Turn::Again)
+        Ok(SkipOutcome::Again)
     }
 
-    async fn renew(&self, held: &Held) -> EngineResult<Turn> {
+    async fn renew(&self, held: &Held) -> EngineResult<SkipOutcome> {
         let Held { execution_id, attempt_index, ref lease, .. } = *held;
         let renew = RenewLease { execution_id, attempt_index, fence: lease.fence().into(), lease_ttl_ms: lease.ttl_ms };
         match self.engine.renew_lease(renew).await {
-            Ok(_) => Ok(Turn::Again),
+            Ok(_) => Ok(SkipOutcome::Again),
             // The lease has ended since the look.
-            Err(EngineError::State { .. } | EngineError::Contention { .. }) => Ok(Turn::Wait),
+            Err(EngineError::State { .. } | EngineError::Contention { .. }) => Ok(SkipOutcome::Wait),
             Err(error) => Err(error),
         }
     }

@@ -3,7 +3,7 @@
 use super::codec::Baseline;
 use super::defaults::Drawn;
 use super::definition::{DurableActor, Method};
-use super::me::{Changes, Me, Turn, unstorable};
+use super::me::{Changes, Invocation, Me, unstorable};
 use super::members::decode;
 use crate::codec::Codec;
 use crate::steps::Steps;
@@ -87,7 +87,8 @@ where
 }
 
 /// A method that has read its state. It takes the payload.
-pub(super) type Opened = Box<dyn FnOnce(Turn, Bytes) -> BoxFuture<'static, Result<Changes, HandlerOutcome>> + Send>;
+pub(super) type Opened =
+    Box<dyn FnOnce(Invocation, Bytes) -> BoxFuture<'static, Result<Changes, HandlerOutcome>> + Send>;
 
 /// Reads a state, or returns the reason why this code must not touch it. A method with steps brings its defaults.
 type Open = dyn Fn(&ActorSnapshot, Option<&mut Drawn>) -> Result<Opened, String> + Send + Sync;
@@ -118,9 +119,9 @@ impl Registered {
                 let (actor, members) = (A::NAME, baseline.unknown.keys());
                 warning.call_once(|| tracing::warn!(actor, ?members, "a state has unknown members; they are kept"));
             }
-            Ok(Box::new(move |turn, payload| {
+            Ok(Box::new(move |invocation, payload| {
                 Box::pin(async move {
-                    let (mut me, argument) = (Me::new(state, baseline, turn), argument(&payload)?);
+                    let (mut me, argument) = (Me::new(state, baseline, invocation), argument(&payload)?);
                     let result = function(&mut me, argument).await.map_err(IntoOutcome::into_outcome)?;
                     me.finish(&result).map_err(unstorable)
                 })

@@ -32,7 +32,7 @@ pub enum Remind {
 }
 
 /// One run of a method.
-pub(super) struct Turn {
+pub(super) struct Invocation {
     pub execution_id: ExecutionId,
     pub now: TimestampMs,
     pub sent_at: TimestampMs,
@@ -79,18 +79,18 @@ pub(super) fn unstorable(reason: String) -> HandlerOutcome {
 pub struct Me<A> {
     state: A,
     baseline: Baseline,
-    turn: Turn,
+    invocation: Invocation,
     changes: Changes,
 }
 
 impl<A: DurableActor> Me<A> {
-    pub(super) const fn new(state: A, baseline: Baseline, turn: Turn) -> Self {
-        Self { state, baseline, changes: Changes::none(turn.execution_id), turn }
+    pub(super) const fn new(state: A, baseline: Baseline, invocation: Invocation) -> Self {
+        Self { state, baseline, changes: Changes::none(invocation.execution_id), invocation }
     }
 
     /// Returns the actor's key.
     pub fn key(&self) -> &str {
-        &self.turn.guard.key
+        &self.invocation.guard.key
     }
 
     /// Returns the actor's own address.
@@ -102,24 +102,24 @@ impl<A: DurableActor> Me<A> {
     ///
     /// Only the retry of a method that has failed before any step gets a later time.
     pub const fn now(&self) -> TimestampMs {
-        self.turn.now
+        self.invocation.now
     }
 
     /// Returns the time at which the server stored the message. With a server of 0.3.0 it is [`Self::now`].
     pub const fn sent_at(&self) -> TimestampMs {
-        self.turn.sent_at
+        self.invocation.sent_at
     }
 
     /// Returns an argument of a handler, such as [`Data`](crate::Data) or [`Frames`](crate::Frames).
     ///
     /// It needs the message's own lease, so a pure method that calls it joins no batch.
     pub fn ctx<T: FromCall>(&self) -> Result<T, HandlerError> {
-        if self.turn.execution_id != self.turn.call.task.claimed.execution_id {
+        if self.invocation.execution_id != self.invocation.call.task.claimed.execution_id {
             let error = HandlerError::transient("a batched message has no context; it runs again by itself");
-            self.turn.guard.fail(error.clone().into_outcome());
+            self.invocation.guard.fail(error.clone().into_outcome());
             return Err(error);
         }
-        T::from_call(&self.turn.call)
+        T::from_call(&self.invocation.call)
             .map_err(|rejection| HandlerError::new(rejection.reason, rejection.class).with_category(rejection.category))
     }
 
@@ -141,10 +141,10 @@ impl<A: DurableActor> Me<A> {
     pub fn start(&mut self, task: Child) {
         let mailbox = task.queueing.mailbox.as_ref();
         self.changes.tells_itself |= mailbox.is_some_and(|to| to.name == A::NAME && to.key == self.key());
-        if let Some((run, to)) = self.turn.guard.run.as_ref().zip(mailbox) {
+        if let Some((run, to)) = self.invocation.guard.run.as_ref().zip(mailbox) {
             run.note_tell(to);
         }
-        let request = self.checked("tell", task.into_request(&self.turn.call.codec));
+        let request = self.checked("tell", task.into_request(&self.invocation.call.codec));
         self.changes.message.tells.extend(request.map(|request| *request));
     }
 
@@ -171,7 +171,7 @@ impl<A: DurableActor> Me<A> {
             }
         }
         let request =
-            self.checked("remind", self.address().message(method, argument).into_request(&self.turn.call.codec));
+            self.checked("remind", self.address().message(method, argument).into_request(&self.invocation.call.codec));
         change.message = request.map(|request| *request);
         self.changes.message.reminders.push(change);
     }
@@ -179,7 +179,7 @@ impl<A: DurableActor> Me<A> {
     /// Removes a reminder, and its message if that still waits.
     #[track_caller]
     pub fn forget(&mut self, name: impl Into<String>) {
-        self.turn.guard.check_change();
+        self.invocation.guard.check_change();
         let mut change = ReminderChange::default();
         change.name = name.into();
         self.changes.message.reminders.push(change);
@@ -199,17 +199,17 @@ impl<A: DurableActor> Me<A> {
     /// Fails the method if a change is misplaced or refused.
     #[track_caller]
     fn checked<T>(&self, call: &str, value: Result<T, impl std::fmt::Display>) -> Option<T> {
-        self.turn.guard.check_change();
-        value.map_err(|reason| self.turn.guard.fail(unstorable(format!("{call}: {reason}")))).ok()
+        self.invocation.guard.check_change();
+        value.map_err(|reason| self.invocation.guard.fail(unstorable(format!("{call}: {reason}")))).ok()
     }
 
     pub(super) fn finish(mut self, result: &impl Serialize) -> Result<Changes, String> {
         let (result, remedy) = (encode("result", result)?, "store it elsewhere and return a reference");
         if result != b"null" {
             self.changes.message.result =
-                Some(fit("result", result, (MESSAGE_BYTES_MAX, &self.turn.call.codec), remedy)?);
+                Some(fit("result", result, (MESSAGE_BYTES_MAX, &self.invocation.call.codec), remedy)?);
         }
-        Ok(Changes { stored: self.baseline.close(&self.state, &self.turn.call.codec)?, ..self.changes })
+        Ok(Changes { stored: self.baseline.close(&self.state, &self.invocation.call.codec)?, ..self.changes })
     }
 }
 
@@ -224,7 +224,7 @@ impl<A> Deref for Me<A> {
 impl<A> DerefMut for Me<A> {
     #[track_caller]
     fn deref_mut(&mut self) -> &mut A {
-        self.turn.guard.check_change();
+        self.invocation.guard.check_change();
         self.baseline.note_change();
         &mut self.state
     }
@@ -232,7 +232,7 @@ impl<A> DerefMut for Me<A> {
 
 impl<A> std::fmt::Debug for Me<A> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Guard { name, key, .. } = &*self.turn.guard;
+        let Guard { name, key, .. } = &*self.invocation.guard;
         f.debug_struct("Me").field("name", name).field("key", key).finish_non_exhaustive()
     }
 }

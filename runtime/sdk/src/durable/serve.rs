@@ -4,7 +4,7 @@ use super::batch::{Batch, size};
 use super::defaults::Drawn;
 use super::function::{Opened, Registered};
 use super::guard::{Guard, METHOD};
-use super::me::{Changes, Turn, unstorable};
+use super::me::{Changes, Invocation, unstorable};
 use crate::steps::{self, Cache, OnBug, Shared, StepDefaults};
 use crate::worker::{Call, Coded, Middleware};
 use bytes::Bytes;
@@ -200,7 +200,7 @@ fn call_method(
     let method = {
         let guard = guard.clone();
         move |payload, call| {
-            METHOD.scope(guard.clone(), opened(Turn { execution_id, now, sent_at, call, guard }, payload))
+            METHOD.scope(guard.clone(), opened(Invocation { execution_id, now, sent_at, call, guard }, payload))
         }
     };
 

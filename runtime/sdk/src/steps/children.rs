@@ -6,7 +6,7 @@ use super::failed::StepFailed;
 use super::handle::Steps;
 use super::journal::{Journal, Stored};
 use super::name::StepName;
-use super::order::Place;
+use super::order::OutcomePosition;
 use super::site::{Blocked, Site};
 use super::state::{Need, Source, refusal_entry};
 use bytes::Bytes;
@@ -113,7 +113,7 @@ impl Spawned {
                 })
                 .await;
             let spawn = site.run.state().journal.record(&site.name).map_or(0, |record| record.seq);
-            site.deliver(Place::of(spawn), id).await
+            site.deliver(OutcomePosition::of(spawn), id).await
         }
         .boxed()
     }
@@ -189,5 +189,5 @@ async fn all(site: &Site, children: &[Spawned]) -> Result<Vec<Option<Bytes>>, St
         })
         .await;
     let last = children.iter().map(|child| child.0.place()).max();
-    site.deliver(last.unwrap_or(Place::of(0)), values).await
+    site.deliver(last.unwrap_or(OutcomePosition::of(0)), values).await
 }

@@ -5,7 +5,7 @@ use super::failed::StepFailed;
 use super::handle::Steps;
 use super::journal::{Journal, Stored};
 use super::name::StepName;
-use super::order::Place;
+use super::order::OutcomePosition;
 use super::site::{Blocked, Site};
 use super::state::{Need, Source, State, refusal_entry};
 use super::{Name, StepFuture};
@@ -275,7 +275,9 @@ impl Choice {
         let won = site.until(|state| match state.journal.stored(name) {
             Some(Stored::Result { value, of }) => {
                 let ends = self.sources.iter().filter(|(kind, _)| *kind != EntryKind::Message);
-                place = of.map(Place::of).or_else(|| ends.filter_map(|(_, name)| state.journal.place(name)).min());
+                place = of
+                    .map(OutcomePosition::of)
+                    .or_else(|| ends.filter_map(|(_, name)| state.journal.place(name)).min());
                 self.won(&state.journal, value.as_ref(), *of)
             }
             Some(other) => Err(Blocked::other(name, other)),
@@ -288,7 +290,11 @@ impl Choice {
     }
 
     /// Returns the branch that has ended first, or none if the choice is stored.
-    fn candidate(&self, state: &mut State, are_timers_set: &mut bool) -> Result<Option<(Place, usize)>, Blocked> {
+    fn candidate(
+        &self,
+        state: &mut State,
+        are_timers_set: &mut bool,
+    ) -> Result<Option<(OutcomePosition, usize)>, Blocked> {
         if state.journal.stored(&self.site.name).is_some() {
             return Ok(None);
         }
@@ -354,9 +360,9 @@ impl Choice {
 }
 
 /// Returns the first place at which a branch has ended, and that branch.
-fn earliest(journal: &Journal, sources: &[Source]) -> Option<(Place, usize)> {
+fn earliest(journal: &Journal, sources: &[Source]) -> Option<(OutcomePosition, usize)> {
     let ended = sources.iter().enumerate().filter_map(|(branch, (kind, name))| match kind {
-        EntryKind::Message => Some((Place::of(journal.untaken_of(name).next()?), branch)),
+        EntryKind::Message => Some((OutcomePosition::of(journal.untaken_of(name).next()?), branch)),
         _ => Some((journal.place(name)?, branch)),
     });
     ended.min()

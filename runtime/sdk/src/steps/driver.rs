@@ -4,7 +4,7 @@ use super::cache::{Cache, Handover, Key};
 use super::current::RUN;
 use super::ending::{Start, handle, warn_of_leftovers};
 use super::linger::linger;
-use super::link::{self, News};
+use super::link::{self, Event};
 use super::options::{OnBug, StepDefaults};
 use super::plan::{Move, Write};
 use super::site::{BODY, Shared};
@@ -137,7 +137,7 @@ impl Driver<'_> {
     async fn advance(&mut self) -> Stop {
         let (run, context) = (self.run.clone(), self.run.context.clone());
         // Outlives the turns of the handler, so that a busy body cannot put the news off.
-        let mut news: Option<BoxFuture<'_, EngineResult<News>>> = None;
+        let mut event: Option<BoxFuture<'_, EngineResult<Event>>> = None;
         let mut silent_until = None;
         loop {
             self.turns.beside(std::future::ready(())).await;
@@ -153,7 +153,7 @@ impl Driver<'_> {
             let flow = match next {
                 Move::End(stop) => Break(stop),
                 Move::Write(write) => {
-                    (news, silent_until) = (None, None);
+                    (event, silent_until) = (None, None);
                     let parks = write.park.is_some();
                     self.write(write, parks).await
                 }
@@ -162,14 +162,14 @@ impl Driver<'_> {
                 Move::Rest => {
                     let is_silent = {
                         let state = run.state();
-                        if news.is_none() && state.is_waiting() && !is_idle {
-                            news = Some(link::news(&context, state.journal.length, state.wake_at()).boxed());
+                        if event.is_none() && state.is_waiting() && !is_idle {
+                            event = Some(link::event(&context, state.journal.length, state.wake_at()).boxed());
                         }
                         state.bodies.is_empty() && !state.is_waiting() && state.holds.is_empty()
                     };
                     silent_until = is_silent.then(|| silent_until.unwrap_or_else(|| run.now() + SILENCE));
-                    let Some(heard) = self.rest(news.as_mut(), silent_until).await else { continue };
-                    news = None;
+                    let Some(heard) = self.rest(event.as_mut(), silent_until).await else { continue };
+                    event = None;
                     self.hear(heard)
                 }
             };
@@ -180,12 +180,12 @@ impl Driver<'_> {
     }
 
     /// Waits for a turn of the handler, for news, or for the end of the lease.
-    async fn rest<T>(&mut self, news: Option<&mut BoxFuture<'_, T>>, silent_until: Option<Duration>) -> Option<T> {
+    async fn rest<T>(&mut self, event: Option<&mut BoxFuture<'_, T>>, silent_until: Option<Duration>) -> Option<T> {
         let context = &self.run.context;
         let silence = silent_until.filter(|_| !self.was_silent).map(|at| context.engine().clock().sleep_until(at));
         tokio::select! {
             biased;
-            heard = self.turns.rest(news) => return heard,
+            heard = self.turns.rest(event) => return heard,
             () = context.token().cancelled(), if !self.was_cancelled => self.was_cancelled = true,
             Some(()) = OptionFuture::from(silence) => {
                 self.was_silent = true;
@@ -215,14 +215,14 @@ impl Driver<'_> {
         }
     }
 
-    fn hear(&self, news: EngineResult<News>) -> ControlFlow<Stop> {
-        match news {
+    fn hear(&self, event: EngineResult<Event>) -> ControlFlow<Stop> {
+        match event {
             // A read is not fenced. A step that this run has not written shows that another worker has the lease.
-            Ok(News::Entries(entries)) if entries.iter().any(|entry| !entry.kind.is_news()) => {
+            Ok(Event::Entries(entries)) if entries.iter().any(|entry| !entry.kind.is_news()) => {
                 return Break(Stop::Leave);
             }
-            Ok(News::Entries(entries)) => self.run.state().learn(&entries),
-            Ok(News::Due) => self.run.state().queue.push_back(NewEntry::new(EntryKind::Woke)),
+            Ok(Event::Entries(entries)) => self.run.state().learn(&entries),
+            Ok(Event::Due) => self.run.state().queue.push_back(NewEntry::new(EntryKind::Woke)),
             Err(error) => return Break(self.leave(&error)),
         }
         Continue(())

@@ -4,7 +4,7 @@ use super::failed::StepFailed;
 use super::holds::PATIENCE;
 use super::journal::{GivenUp, Stored};
 use super::method::DEFAULTS;
-use super::order::Place;
+use super::order::OutcomePosition;
 use super::site::{Blocked, Site};
 use super::state::{Dropped, Hold, Need, State};
 use super::suspend::SAVED_WAIT;
@@ -54,7 +54,7 @@ impl Site {
     async fn stay_given_up(&self, given_up: GivenUp) -> Result<(), StepFailed> {
         if let Some((seq, failure)) = given_up.failure {
             let failed = StepFailed::new(&self.name, &failure.reason, &failure.category);
-            return self.deliver(Place::of(seq), Err(failed)).await;
+            return self.deliver(OutcomePosition::of(seq), Err(failed)).await;
         }
         // No timer that gave the step up is longer than the execution's age at that moment.
         let longest = Duration::from_millis(given_up.at.since(self.run.task.created_at)) + PATIENCE;

@@ -97,14 +97,14 @@ pub(super) fn restore_values(items: &mut [StepEntry], written: Vec<NewEntry>) {
     }
 }
 
-pub(super) enum News {
+pub(super) enum Event {
     Entries(Vec<StepEntry>),
     /// The engine's clock has reached a sleep's time. An entry must prove that.
     Due,
 }
 
 /// Looks for entries after `after`, for a run that waits but cannot park.
-pub(super) async fn news(context: &Coded, after: u64, wake_at: Option<TimestampMs>) -> EngineResult<News> {
+pub(super) async fn event(context: &Coded, after: u64, wake_at: Option<TimestampMs>) -> EngineResult<Event> {
     let host = context.engine();
     // This worker's clock only chooses the moment to ask.
     let left = wake_at.map(|at| Duration::from_millis(u64::try_from(at.0.saturating_sub(host.now().0)).unwrap_or(0)));
@@ -112,9 +112,9 @@ pub(super) async fn news(context: &Coded, after: u64, wake_at: Option<TimestampM
     if let Some(wake_at) = wake_at
         && context.repeat(|| host.engine().server_time_ms()).await? >= wake_at
     {
-        return Ok(News::Due);
+        return Ok(Event::Due);
     }
-    Ok(News::Entries(read_entries(context, after).await?))
+    Ok(Event::Entries(read_entries(context, after).await?))
 }
 
 /// Returns the engine's time of the claim or the last renewal. A remote worker's own clock may differ by any amount.

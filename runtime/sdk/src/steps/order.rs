@@ -11,9 +11,9 @@ use std::task::Waker;
 
 /// The position of an outcome: the `seq` that decides it, and then the time of a timer. Timers thus win a tie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place(pub u64, pub i64);
+pub(super) struct OutcomePosition(pub u64, pub i64);
 
-impl Place {
+impl OutcomePosition {
     /// The start of a body, which follows all stored outcomes.
     pub const START: Self = Self::of(u64::MAX);
 
@@ -24,8 +24,8 @@ impl Place {
 
 /// One step in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Turn {
-    pub place: Place,
+pub(super) struct QueuedStep {
+    pub place: OutcomePosition,
     /// Orders the steps of one place by their arrival.
     pub number: u64,
     pub is_failure: bool,
@@ -35,8 +35,8 @@ pub(super) struct Turn {
 
 #[derive(Default)]
 pub(super) struct Order {
-    queue: BTreeMap<Turn, Waker>,
-    granted: Option<Turn>,
+    queue: BTreeMap<QueuedStep, Waker>,
+    granted: Option<QueuedStep>,
     /// True once a step has had its turn while the handler awaited anything else.
     pub has_branched: bool,
     /// The number of results of bodies that this run has returned.
@@ -47,7 +47,7 @@ pub(super) struct Order {
 
 impl Order {
     /// Returns true if the turn has come. Otherwise queues it.
-    pub fn take(&mut self, turn: Turn, waker: &Waker) -> bool {
+    pub fn take(&mut self, turn: QueuedStep, waker: &Waker) -> bool {
         let has_come = self.granted.take_if(|granted| *granted == turn).is_some();
         if !has_come {
             self.queue.insert(turn, waker.clone());
@@ -55,21 +55,21 @@ impl Order {
         has_come
     }
 
-    pub fn leave(&mut self, turn: Turn) {
+    pub fn leave(&mut self, turn: QueuedStep) {
         self.queue.remove(&turn);
     }
 
     /// Returns the first turn. Shielded bodies precede an inherited failure: a lost worker may have cut them off, and
     /// they need their undos. Their results lie behind that failure, so it still wins its race.
-    fn next(&self) -> Option<Turn> {
+    fn next(&self) -> Option<QueuedStep> {
         let first = *self.queue.first_key_value()?.0;
-        let starts = Turn { place: Place::START, number: 0, is_failure: false, is_shielded: false }..;
+        let starts = QueuedStep { place: OutcomePosition::START, number: 0, is_failure: false, is_shielded: false }..;
         let shielded = || self.queue.range(starts).map(|(turn, _)| *turn).find(|turn| turn.is_shielded);
         (first.is_failure && first.place.0 <= self.inherited).then(shielded).flatten().or(Some(first))
     }
 
     /// Ends the last turn, and grants the next if it is allowed. Returns true if it has woken a step.
-    pub fn grant(&mut self, is_alone: bool, is_allowed: impl FnOnce(&Turn) -> bool) -> bool {
+    pub fn grant(&mut self, is_alone: bool, is_allowed: impl FnOnce(&QueuedStep) -> bool) -> bool {
         self.granted = self.next().filter(is_allowed);
         if let Some(waker) = self.granted.and_then(|turn| self.queue.remove(&turn)) {
             waker.wake();

@@ -7,7 +7,7 @@ use super::journal::bugs::BUG_PREFIX;
 use super::journal::{Journal, Record, Stored};
 use super::name::{Step, StepName};
 use super::options::{OnBug, OnError, StepDefaults};
-use super::order::Place;
+use super::order::OutcomePosition;
 use super::retry_mark::Try;
 use super::site::{Blocked, Site};
 use super::state::{Need, Stop, error_entry};
@@ -302,7 +302,7 @@ impl Site {
 
     /// Waits for the turn of the step's outcome, or for that of its next try.
     pub async fn next_try(&self, queued: Option<Queued>, is_shielded: bool) -> Result<Next, StepFailed> {
-        let (name, mut place) = (&self.name, Place::START);
+        let (name, mut place) = (&self.name, OutcomePosition::START);
         let backoff = || Blocked::Need(Need::One((EntryKind::Error, name.clone())));
         let _holding = queued.and_then(|queued| self.run.wait_out(queued.backoff?, queued.took));
         let next = self.until(|state| {
@@ -318,14 +318,14 @@ impl Site {
             let retry_count = match record {
                 None => 0,
                 Some(Record { stored: Stored::Result { value, of: None }, seq, .. }) => {
-                    place = Place::of(*seq);
+                    place = OutcomePosition::of(*seq);
                     return Ok(Next::Return(value.clone()));
                 }
                 Some(Record { stored: Stored::Backoff(timer), errors, .. }) => {
                     timer.ended_by.map(|_| *errors).ok_or_else(backoff)?
                 }
                 Some(Record { stored: Stored::Failed(failure), seq, errors }) => {
-                    place = Place::of(*seq);
+                    place = OutcomePosition::of(*seq);
                     let failed = StepFailed::new(name, &failure.reason, &failure.category);
                     return Err(Blocked::Failed(Box::new(StepFailed { tries: *errors, ..failed })));
                 }

@@ -5,7 +5,7 @@ use super::failed::StepFailed;
 use super::journal::{Failure, Journal, Stored};
 use super::name::KeySeed;
 use super::options::{OnBug, StepDefaults};
-use super::order::{Place, Turn};
+use super::order::{OutcomePosition, QueuedStep};
 use super::state::{Need, State, Stop, Ticket};
 use crate::worker::Coded;
 use crate::worker::category;
@@ -122,7 +122,7 @@ impl Drop for Waiting<'_> {
 }
 
 /// Withdraws the turn of a branch that is dropped.
-struct Queueing<'a>(&'a Shared, Option<Turn>);
+struct Queueing<'a>(&'a Shared, Option<QueuedStep>);
 
 impl Drop for Queueing<'_> {
     fn drop(&mut self) {
@@ -175,12 +175,12 @@ impl Site {
     }
 
     /// Returns the place of this step's outcome. Only a misused step has none.
-    pub fn place(&self) -> Place {
-        self.run.state().journal.place(&self.name).unwrap_or(Place::START)
+    pub fn place(&self) -> OutcomePosition {
+        self.run.state().journal.place(&self.name).unwrap_or(OutcomePosition::START)
     }
 
     /// Returns an outcome in its turn.
-    pub async fn deliver<T>(&self, place: Place, outcome: Result<T, StepFailed>) -> Result<T, StepFailed> {
+    pub async fn deliver<T>(&self, place: OutcomePosition, outcome: Result<T, StepFailed>) -> Result<T, StepFailed> {
         self.turn(place, outcome.is_err()).await?;
         outcome.map_err(|mut failed| {
             let mut state = self.run.state();
@@ -193,22 +193,31 @@ impl Site {
     }
 
     /// Waits until the handler is quiet, and has all awaited outcomes before `place`.
-    pub fn turn(&self, place: Place, is_failure: bool) -> impl Future<Output = Result<(), StepFailed>> {
+    pub fn turn(&self, place: OutcomePosition, is_failure: bool) -> impl Future<Output = Result<(), StepFailed>> {
         self.queue(place, is_failure, false)
     }
 
     /// Waits until a shielded body may start.
     pub fn shielded_start(&self) -> impl Future<Output = Result<(), StepFailed>> {
-        self.queue(Place::START, false, true)
+        self.queue(OutcomePosition::START, false, true)
     }
 
-    fn queue(&self, place: Place, is_failure: bool, is_shielded: bool) -> impl Future<Output = Result<(), StepFailed>> {
+    fn queue(
+        &self,
+        place: OutcomePosition,
+        is_failure: bool,
+        is_shielded: bool,
+    ) -> impl Future<Output = Result<(), StepFailed>> {
         let mut queueing = Queueing(&self.run, None);
         std::future::poll_fn(move |cx| {
             let mut state = queueing.0.state();
             std::task::ready!(self.enter(&mut state))?;
-            let turn =
-                *queueing.1.get_or_insert_with(|| Turn { place, number: state.number(), is_failure, is_shielded });
+            let turn = *queueing.1.get_or_insert_with(|| QueuedStep {
+                place,
+                number: state.number(),
+                is_failure,
+                is_shielded,
+            });
             if !state.order.take(turn, cx.waker()) {
                 return Poll::Pending;
             }

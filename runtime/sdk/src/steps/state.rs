@@ -3,7 +3,7 @@
 use super::Name;
 use super::bodies::Bodies;
 use super::journal::Journal;
-use super::order::{Order, Place};
+use super::order::{Order, OutcomePosition};
 use crate::worker::category;
 use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
 use leasehold_core::steps::{EntryKind, NewEntry, StepEntry};
@@ -203,7 +203,7 @@ impl State {
         let is_alone = self.blocked.is_empty() && self.bodies.is_empty();
         let is_granted = self.order.grant(is_alone, |turn| match turn.place {
             _ if self.choices > 0 => false,
-            Place::START => !self.must_write,
+            OutcomePosition::START => !self.must_write,
             // Raising a failure beside a body could cut that body short.
             _ => !turn.is_failure || self.bodies.is_empty(),
         });

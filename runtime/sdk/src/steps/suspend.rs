@@ -8,13 +8,13 @@ use super::options::StepDefaults;
 use super::run::{Next, RENAME, result_entry, storable};
 use super::site::{Blocked, Site};
 use super::state::{Need, Stop};
-use crate::waits::{Door, Halt, Resumed, Tell, Wait};
+use crate::waits::{Halt, Resumed, Tell, Wait, WaitCalls};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::SuspensionView;
 use leasehold_core::steps::{EntryKind, NewEntry};
 
 /// Suspends with a pointer. Returns only if signals came first.
-type Begin<'a> = Box<dyn FnOnce(Door, String) -> BoxFuture<'a, Result<Option<SuspensionView>, Halt>> + Send + 'a>;
+type Begin<'a> = Box<dyn FnOnce(WaitCalls, String) -> BoxFuture<'a, Result<Option<SuspensionView>, Halt>> + Send + 'a>;
 
 impl Steps {
     /// Suspends the execution until a [`Wait`] ends, and stores the outcome. A retry therefore does not ask again.
@@ -30,8 +30,8 @@ impl Steps {
         let site = self.site(name.into());
         site.check_holds_key();
         let name = site.name.clone();
-        let begin: Begin<'a> = Box::new(move |door, pointer| {
-            async move { crate::waits::suspend(&door, &name, pointer, wait).await }.boxed()
+        let begin: Begin<'a> = Box::new(move |calls, pointer| {
+            async move { crate::waits::suspend(&calls, &name, pointer, wait).await }.boxed()
         });
         async move { site.awaiting().await?.end(suspend(&site, begin).await) }.boxed()
     }
@@ -39,7 +39,7 @@ impl Steps {
 
 async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
     let (mut queued, mut begin) = (None, Some(begin));
-    let door = || Door(site.run.context.clone());
+    let calls = || WaitCalls(site.run.context.clone());
     let key = site.step(&site.run.state().journal, 0).key();
     site.run.state().waited.insert(key.clone());
     loop {
@@ -51,7 +51,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
         let Some(begin) = begin.take() else { return site.end(Stop::Leave).await };
         let last = match site.run.task.suspension.as_deref() {
             Some(last) => Ok(Some(last.clone())),
-            None => site.as_body(false, door().read_suspension()).await,
+            None => site.as_body(false, calls().read_suspension()).await,
         };
         let saved = site.run.state().journal.stored(&saved_name(&key)).cloned();
         let known = match (saved, last) {
@@ -69,7 +69,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
         let tried = async {
             let outcome = match known {
                 Some(known) => known,
-                None => begin(door(), step.key()).await.and_then(|last| {
+                None => begin(calls(), step.key()).await.and_then(|last| {
                     let message = "the signals that ended the wait are gone".to_owned();
                     resumed(last, &step).ok_or(Halt::Refused { message, retryable: true })
                 }),

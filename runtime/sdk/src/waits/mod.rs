@@ -72,24 +72,24 @@
 //! answers [`HandlerOutcome::Suspend`](crate::HandlerOutcome::Suspend) and is
 //! sent the task again when it is resumed.
 
-mod door;
+mod calls;
+mod cursor;
 mod halt;
-mod place;
 mod resumed;
 mod wait;
 
-pub(crate) use door::Door;
+pub(crate) use calls::WaitCalls;
 pub use halt::Halt;
 pub use resumed::{Answer, How, Resumed};
 pub use wait::{Issued, Silent, Tell, Telling, Wait};
 
 use crate::worker::{Call, FromCall, Rejection, category};
+use cursor::StepCursor;
 use leasehold_contract::{SuspendArgs, SuspendOutcome, SuspensionView, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::HandleKind;
 use leasehold_core::suspension::WaitpointBinding;
 use leasehold_core::time::TimestampMs;
-use place::Place;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -103,12 +103,12 @@ const UNTOLD_PAUSE: Duration = Duration::from_secs(5);
 
 /// The waits of one run of a handler; see the [module](self).
 pub struct Waits {
-    door: Door,
+    calls: WaitCalls,
     task: Task,
     /// Steps named in this run.
     named: BTreeSet<String>,
     /// The execution's position among the steps; read on first use.
-    place: Option<Place>,
+    cursor: Option<StepCursor>,
 }
 
 impl FromCall for Waits {
@@ -123,13 +123,13 @@ impl FromCall for Waits {
                 class: FailureClass::Permanent,
             });
         }
-        Ok(Self::new(Door(call.erased()), call.task.clone()))
+        Ok(Self::new(WaitCalls(call.erased()), call.task.clone()))
     }
 }
 
 impl Waits {
-    fn new(door: Door, task: Task) -> Self {
-        Self { door, task, named: BTreeSet::new(), place: None }
+    fn new(calls: WaitCalls, task: Task) -> Self {
+        Self { calls, task, named: BTreeSet::new(), cursor: None }
     }
 
     /// Suspends the execution until the wait ends. The handler then runs again from its first line, and this call
@@ -188,58 +188,58 @@ impl Waits {
         if !self.named.insert(step.to_owned()) {
             return Err(Halt::Misused(format!("step {step:?} is named twice in one run")));
         }
-        if self.place.is_none() {
-            self.place = Some(self.read_place().await?);
+        if self.cursor.is_none() {
+            self.cursor = Some(self.read_cursor().await?);
         }
-        let place = self.place.get_or_insert_default();
-        if let Some(kept) = place.kept(step) {
+        let cursor = self.cursor.get_or_insert_default();
+        if let Some(kept) = cursor.kept(step) {
             return kept;
         }
-        let resumed = match place.resumed(step) {
+        let resumed = match cursor.resumed(step) {
             Some(resumed) => resumed,
             None => self.begin(step, wait).await?,
         };
         let value = keep(resumed);
-        self.place.get_or_insert_default().keep(step, &value)?;
+        self.cursor.get_or_insert_default().keep(step, &value)?;
         Ok(value)
     }
 
     /// Reads the position left by an earlier run that waited, in this attempt or in one whose worker died.
-    async fn read_place(&self) -> Result<Place, Halt> {
+    async fn read_cursor(&self) -> Result<StepCursor, Halt> {
         if self.task.claimed.kind == HandleKind::Fresh {
-            return Ok(Place::default());
+            return Ok(StepCursor::default());
         }
         let last = match self.task.suspension.as_deref() {
             Some(last) => Some(last.clone()),
-            None => self.door.read_suspension().await?,
+            None => self.calls.read_suspension().await?,
         };
-        let Some(last) = last else { return Ok(Place::default()) };
+        let Some(last) = last else { return Ok(StepCursor::default()) };
         // A server of 0.1.0 also returns a suspension from before a retry or a replay.
-        if last.attempt_index != self.task.claimed.attempt_index && !self.door.still_applies(&last).await? {
-            return Ok(Place::default());
+        if last.attempt_index != self.task.claimed.attempt_index && !self.calls.still_applies(&last).await? {
+            return Ok(StepCursor::default());
         }
-        Ok(Place::after(last))
+        Ok(StepCursor::after(last))
     }
 
     /// Suspends the execution at a step. Returns only when the step is passed
     /// already.
     async fn begin<T: Tell>(&mut self, step: &str, wait: Wait<T>) -> Result<Resumed, Halt> {
-        let pointer = self.door.encode(self.place.get_or_insert_default().pointer(step)?)?;
-        let last = suspend(&self.door, step, pointer, wait).await?;
-        let resumed = last.map(Place::after).and_then(|mut place| place.resumed(step));
+        let pointer = self.calls.encode(self.cursor.get_or_insert_default().pointer(step)?)?;
+        let last = suspend(&self.calls, step, pointer, wait).await?;
+        let resumed = last.map(StepCursor::after).and_then(|mut cursor| cursor.resumed(step));
         resumed.ok_or_else(|| Halt::Misused(format!("step {step:?} was passed by signals that are gone")))
     }
 }
 
 /// Suspends the execution and ends the run. If earlier signals satisfy the wait, returns its suspension instead.
 pub(crate) async fn suspend<T: Tell>(
-    door: &Door,
+    calls: &WaitCalls,
     step: &str,
     pointer: String,
     wait: Wait<T>,
 ) -> Result<Option<SuspensionView>, Halt> {
-    let execution_id = door.0.execution_id();
-    let now = door.now().await?;
+    let execution_id = calls.0.execution_id();
+    let now = calls.now().await?;
     let shape = wait.shape(step);
     if let Some((wait::Timeout::At(at), _)) = shape.timeout {
         leasehold_input::instant_ms(at.0).map_err(|error| Halt::Misused(format!("the time of {step}: {error}")))?;
@@ -247,7 +247,7 @@ pub(crate) async fn suspend<T: Tell>(
     let mut fresh: Vec<_> = shape
         .keys
         .iter()
-        .map(|key| WaitpointBinding::Fresh { waitpoint_id: door.uuid().into(), waitpoint_key: key.clone() })
+        .map(|key| WaitpointBinding::Fresh { waitpoint_id: calls.uuid().into(), waitpoint_key: key.clone() })
         .collect();
     let mut told = None;
     let mut tell = Some(wait.tell);
@@ -256,7 +256,7 @@ pub(crate) async fn suspend<T: Tell>(
     if T::TELLS
         && let [key] = shape.keys.as_slice()
     {
-        let pending = door.create_waitpoint(key.clone(), PENDING).await?;
+        let pending = calls.create_waitpoint(key.clone(), PENDING).await?;
         let issued = Issued {
             execution_id,
             waitpoint_id: pending.waitpoint_id,
@@ -266,13 +266,13 @@ pub(crate) async fn suspend<T: Tell>(
         if let Some(tell) = tell.take()
             && let Err(error) = tell.tell(vec![issued]).await
         {
-            door.close_waitpoint(pending.waitpoint_id).await?;
+            calls.close_waitpoint(pending.waitpoint_id).await?;
             return Err(Halt::Untold(error));
         }
         fresh = vec![WaitpointBinding::UsePending { waitpoint_id: pending.waitpoint_id }];
         told = Some(pending.waitpoint_id);
     }
-    let suspension_id = door.uuid();
+    let suspension_id = calls.uuid();
     let args = SuspendArgs {
         suspension_id: suspension_id.into(),
         waitpoints: fresh,
@@ -289,10 +289,10 @@ pub(crate) async fn suspend<T: Tell>(
         idempotency_key: T::TELLS.then(|| suspension_id.to_string()),
     };
     let args = if wait.until_rejected { args.until_rejected() } else { args };
-    let SuspendOutcome::Suspended { details, .. } = door.suspend(args, wait.subject.as_deref()).await? else {
+    let SuspendOutcome::Suspended { details, .. } = calls.suspend(args, wait.subject.as_deref()).await? else {
         // Signals came first, which only a waitpoint that was there first
         // can have.
-        return door.read_suspension().await;
+        return calls.read_suspension().await;
     };
     if T::TELLS
         && told.is_none()
@@ -302,10 +302,10 @@ pub(crate) async fn suspend<T: Tell>(
         if let Err(error) = tell.tell(issued).await {
             tracing::warn!(execution = %execution_id, step, ?error,
                     "nobody could be told of a wait; it begins anew");
-            door.begin_anew(UNTOLD_PAUSE).await?;
+            calls.begin_anew(UNTOLD_PAUSE).await?;
         }
     }
-    match door.0.leave().await {}
+    match calls.0.leave().await {}
 }
 
 impl std::fmt::Debug for Waits {

@@ -9,7 +9,7 @@ use crate::report::Report;
 use crate::rig::Rig;
 use crate::{BenchResult, idle, idle_memory, stores};
 use futures::future::try_join_all;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_sdk::DurableActor;
 use leasehold_tests::harness::counted::Counter;
 use serde_json::json;
@@ -46,7 +46,7 @@ pub(crate) async fn run(args: &Args) -> BenchResult<()> {
     let began = rig.elapsed();
     tally::local_crew(&rig, WAVE as u32).await?.during(fill(&rig, &counter, count, &report)).await?;
     report.add("fill_s", rig.elapsed().saturating_sub(began).as_secs_f64(), "s", &[]);
-    let states = counter.take().written.get(&KeptKind::ActorState).copied().unwrap_or(0);
+    let states = counter.take().written.get(&RecordKind::ActorState).copied().unwrap_or(0);
     report.must("actors", states as f64, "states", count as f64..=count as f64);
 
     let (rig, counter) = Rig::counted(rig.close().await).await?;
@@ -56,7 +56,7 @@ pub(crate) async fn run(args: &Args) -> BenchResult<()> {
         idle::compare(&rig, &empty, args.seconds, &mut report).await
     };
     tally::crew(&rig, None).await?.during(tally::crew(&empty, None).await?.during(rest)).await?;
-    let (read, kinds) = (counter.take().read, [KeptKind::Mailbox, KeptKind::MailboxPage, KeptKind::ActorState]);
+    let (read, kinds) = (counter.take().read, [RecordKind::Mailbox, RecordKind::MailboxPage, RecordKind::ActorState]);
     let reads: usize = kinds.iter().filter_map(|kind| read.get(kind)).sum();
     report.must("reads_of_actors", reads as f64, "reads", ..=0.0);
     tally::verify(&rig, "0", 1).await?;

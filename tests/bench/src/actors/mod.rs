@@ -15,7 +15,7 @@ use super::summary::median;
 use super::{BenchResult, machine};
 use leasehold::RemoteClient;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_sdk::DurableActor;
 use leasehold_tests::harness::counted::{Counter, Traffic};
 use serde_json::json;
@@ -102,7 +102,7 @@ async fn hot_key(place: &dyn Place, side: &str, is_pure: bool, count: usize, rep
     let most = if is_pure { (20 + count * 38 / 1000) as f64 } else { count as f64 * 2.1 };
     report.must(&name("commits"), traffic.commits as f64, "commits", 1.0..=most);
     if is_pure {
-        let writes = traffic.written.get(&KeptKind::ActorState).copied().unwrap_or(0);
+        let writes = traffic.written.get(&RecordKind::ActorState).copied().unwrap_or(0);
         report.must(&name("state_writes"), writes as f64, "writes", 1.0..=most);
         if let Some(requests) = requests {
             report.must(&name("requests"), requests, "requests", 1.0..=most);

@@ -7,7 +7,7 @@ use leasehold_contract::{
     ListExecutionEvents, ReadExecutionPolicy, SearchExecutions, StartBulk,
 };
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::search::Place;
+use leasehold_core::search::SearchCursor;
 use leasehold_core::time::Rfc3339;
 
 impl Chooser<'_> {
@@ -18,7 +18,7 @@ impl Chooser<'_> {
             lane: dice.one_in(3).then(|| self.lane_of(id)),
             error: dice.one_in(8).then(|| self.text()),
             since: dice.one_in(6).then_some(Rfc3339(lately)),
-            cursor: dice.one_in(4).then(|| Place(lately, id).to_string()),
+            cursor: dice.one_in(4).then(|| SearchCursor(lately, id).to_string()),
             limit: Some(1 + dice.below(4) as u32),
             ..SearchExecutions::default()
         }

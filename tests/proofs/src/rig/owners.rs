@@ -1,13 +1,13 @@
 //! Reads the owners of the partitions from the store, and finds partitions that move back and forth.
 
 use crate::Fallible;
-use leasehold_actors::cluster::Card;
+use leasehold_actors::cluster::NodeInfo;
 use leasehold_backend::{Backend, Owner};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use std::collections::BTreeMap;
 
-/// The unburied nodes. Each has its seat, unless it is leaving or has no card yet.
+/// The unburied nodes. Each has its seat, unless it is leaving or has no node info yet.
 type Members = BTreeMap<NodeId, Option<usize>>;
 
 /// The members and the owners at one moment.
@@ -57,7 +57,7 @@ impl Owners {
 }
 
 fn seat(card: Option<&[u8]>) -> Option<usize> {
-    Card::decode(card?).filter(|card| !card.leaving)?.label.strip_prefix("seat-")?.parse().ok()
+    NodeInfo::decode(card?).filter(|card| !card.leaving)?.label.strip_prefix("seat-")?.parse().ok()
 }
 
 /// Follows the owners of each partition for as long as the members stay the same.

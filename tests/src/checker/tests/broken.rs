@@ -42,9 +42,9 @@ fn priority(execution_id: ExecutionId, new_priority: i32) -> ChangePriority {
 
 broken_by! {
     a_payload_that_outlives_its_execution_is_found: Remains, async |bench: &mut Workbench| {
-        use leasehold_core::retention::{Cuts, Place};
+        use leasehold_core::retention::{Cutoffs, SweepCursor};
         let (id, at) = (bench.completed().await, TimestampMs(i64::MAX));
-        let cuts = Arc::new(Cuts { at, rules: Arc::default(), places: vec![Some(Place::behind(at))] });
+        let cuts = Arc::new(Cutoffs { at, rules: Arc::default(), places: vec![Some(SweepCursor::behind(at))] });
         let removal = leasehold_core::command::RemoveExecutions { partition: id.home(), ids: vec![id], cuts };
         bench.run_but(removal, |set| set.blobs.clear()).await;
     };

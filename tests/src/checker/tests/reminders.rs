@@ -3,7 +3,7 @@
 use super::workbench::{Workbench, cancellation};
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::record::{Kinded, Record};
-use leasehold_core::retention::{Horizon, Reminded, Reminder};
+use leasehold_core::retention::{CleanupMarker, Horizon, Reminded};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ async fn only_an_execution_that_was_cut_off_excuses_a_stray_reminder() {
     let cancelled = bench.running().await.execution_id;
     bench.run(cancellation(cancelled)).await;
     for (id, expected) in [(open, (1, 0)), (completed, (2, 0)), (cancelled, (3, 1))] {
-        let reminder = Reminder { due_at: TimestampMs(2_000_000), of: Reminded::Execution(id) };
+        let reminder = CleanupMarker { due_at: TimestampMs(2_000_000), of: Reminded::Execution(id) };
         bench.write(insertion(Arc::new(reminder).into_record())).await;
         let report = bench.check().await;
         assert_eq!((report.violations.len(), report.half_removed), expected, "{report:?}");

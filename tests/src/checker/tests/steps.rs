@@ -9,8 +9,8 @@ use leasehold_core::command::schedules::{ChangeSchedule, ScheduleChange, StoreSc
 use leasehold_core::command::{AppendSteps, Claim, ClaimedExecution, MarkLeaseExpired, StopMailbox};
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::mailbox::MailboxAddress;
-use leasehold_core::record::{KeptKind, RecordKey};
-use leasehold_core::schedule::{Address, Conduct, Definition, Target, Timing};
+use leasehold_core::record::{RecordKey, RecordKind};
+use leasehold_core::schedule::{Address, Definition, RunPolicy, Target, Timing};
 
 fn write(bench: &mut Workbench, held: &ClaimedExecution, kind: EntryKind) -> AppendSteps {
     let (mut write, mut entry) = (WriteSteps::new(held.execution_id, held.fence(), 1, 0), NewEntry::named(kind, "a"));
@@ -21,12 +21,12 @@ fn write(bench: &mut Workbench, held: &ClaimedExecution, kind: EntryKind) -> App
 
 fn schedule(bench: &mut Workbench) -> StoreSchedule {
     let (timing, target) = (Timing { every_ms: Some(1000), ..Timing::default() }, ScheduledExecution::new("work"));
-    let definition = Definition::new(&timing, Conduct::default(), &Target::Execution(target)).unwrap();
+    let definition = Definition::new(&timing, RunPolicy::default(), &Target::Execution(target)).unwrap();
     let address = Address::new(1, "default".parse().unwrap(), "a".to_owned());
     StoreSchedule { address, definition, salt: bench.mint(), set_number: None, is_rollback: None }
 }
 
-fn without(kind: KeptKind) -> impl FnOnce(&mut ChangeSet) {
+fn without(kind: RecordKind) -> impl FnOnce(&mut ChangeSet) {
     move |set| set.changes.retain(|change| change.key.kept().is_none_or(|(own, _)| own != kind))
 }
 
@@ -48,7 +48,7 @@ broken_by! {
     a_lost_entry_is_found: Journal, async |bench: &mut Workbench| {
         let held = bench.running().await;
         let result = write(bench, &held, EntryKind::Result);
-        bench.run_but(result, without(KeptKind::StepEntry)).await;
+        bench.run_but(result, without(RecordKind::StepEntry)).await;
     };
     a_spawn_whose_post_is_lost_is_found: Children, async |bench: &mut Workbench| {
         let held = bench.running().await;
@@ -63,22 +63,22 @@ broken_by! {
         let (done, parent) = (completion(&bench.claimed(child).await), RecordKey::Execution(held.execution_id.uuid()));
         bench.run_but(done, |set| {
             set.changes.retain(|change| change.key != parent);
-            without(KeptKind::StepEntry)(set);
+            without(RecordKind::StepEntry)(set);
         }).await;
     };
     a_paused_mailbox_that_is_not_listed_as_stuck_is_found: Mailbox, async |bench: &mut Workbench| {
         let address = MailboxAddress::new("default".parse().unwrap(), "cart", "ann").unwrap();
-        bench.run_but(StopMailbox { address, reason: None }, without(KeptKind::StuckMailbox)).await;
+        bench.run_but(StopMailbox { address, reason: None }, without(RecordKind::StuckMailbox)).await;
     };
     a_schedule_without_its_timer_is_found: Schedule, async |bench: &mut Workbench| {
         let schedule = schedule(bench);
-        bench.run_but(schedule, without(KeptKind::Timer)).await;
+        bench.run_but(schedule, without(RecordKind::Timer)).await;
     };
     a_timer_that_outlives_its_schedule_is_found: Schedule, async |bench: &mut Workbench| {
         let schedule = schedule(bench);
         let deletion = ChangeSchedule { address: schedule.address.clone(), change: ScheduleChange::Delete };
         bench.run(schedule).await;
-        bench.run_but(deletion, without(KeptKind::Timer)).await;
+        bench.run_but(deletion, without(RecordKind::Timer)).await;
     };
 }
 

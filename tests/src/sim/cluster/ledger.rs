@@ -1,7 +1,7 @@
 //! Names the invariants of a cluster, keeps its trace, and judges the decisions and moves of its nodes.
 
 use super::{Cluster, lock};
-use leasehold_actors::sighting::{MoveStep, Sighting};
+use leasehold_actors::sighting::{MoveStep, Observation};
 use leasehold_backend::Clock;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -117,17 +117,17 @@ impl Cluster {
     }
 
     /// Judges an act of a node, and springs the trap that waits for it.
-    pub(super) fn sight(self: &Arc<Self>, sighting: Sighting) {
+    pub(super) fn sight(self: &Arc<Self>, sighting: Observation) {
         match sighting {
-            Sighting::Decided(node, partition, epoch) => {
+            Observation::Decided(node, partition, epoch) => {
                 let first = *lock(&self.ledger).deciders.entry((partition, epoch)).or_insert(Some(node));
                 if first != Some(node) {
                     let found = format!("{node} decides in epoch {epoch} of {partition}, which belongs to {first:?}");
                     self.violate(Invariant::OneDecider, &found);
                 }
             }
-            Sighting::GaveUp(partition, epoch) => _ = lock(&self.ledger).deciders.insert((partition, epoch), None),
-            Sighting::Planned(partitions, balances) => {
+            Observation::GaveUp(partition, epoch) => _ = lock(&self.ledger).deciders.insert((partition, epoch), None),
+            Observation::Planned(partitions, balances) => {
                 let mut ledger = lock(&self.ledger);
                 ledger.balancing.retain(|partition| !partitions.contains(partition));
                 for partition in partitions {
@@ -135,8 +135,8 @@ impl Cluster {
                     ledger.offers.take_if(|offers| offers.send(partition).is_err());
                 }
             }
-            Sighting::Moving { partitions, .. } if partitions.is_empty() => {}
-            Sighting::Moving { step, giver, receiver, partitions } => {
+            Observation::Moving { partitions, .. } if partitions.is_empty() => {}
+            Observation::Moving { step, giver, receiver, partitions } => {
                 let ends = [giver, receiver].map(|node| self.process_of(node));
                 let [from, to] = ends.each_ref().map(|end| end.as_ref().map_or("gone", |process| &process.address));
                 let names: Vec<_> = partitions.iter().map(ToString::to_string).collect();

@@ -19,7 +19,7 @@ pub use weather::CLUSTER_FAULTS;
 use super::audit::Audit;
 use futures::future::join_all;
 use leasehold_actors::cluster::ClusterOptions;
-use leasehold_actors::sighting::Sighting;
+use leasehold_actors::sighting::Observation;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, Entropy, ManualClock, Ownership, SeededEntropy};
 use leasehold_contract::Maintenance;
@@ -192,7 +192,7 @@ impl Cluster {
         env.stage_auditor = Some(self.audit.stage_auditor(self.store.clone()));
         env.observer = Some(Arc::new(move |sighting| {
             if let Some(cluster) = cluster.upgrade() {
-                if let Sighting::Decided(_, partition, epoch) = sighting {
+                if let Observation::Decided(_, partition, epoch) = sighting {
                     is_fenced.store(cluster.store.epoch(partition) > Some(epoch), Ordering::Relaxed);
                 }
                 cluster.sight(sighting);

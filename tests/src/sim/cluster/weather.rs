@@ -4,7 +4,7 @@ use super::process::Process;
 use super::traps::Trap;
 use super::{Cluster, NEWS_TIME, NODE_LEASE, NODES_MAX, NODES_MIN, lock};
 use futures::FutureExt;
-use leasehold_actors::cluster::Wishes;
+use leasehold_actors::cluster::PlacementOverrides;
 use leasehold_actors::cluster::placement::RULE;
 use leasehold_actors::sighting::MoveStep;
 use leasehold_backend::{Clock, Lifecycle, Membership};
@@ -262,12 +262,12 @@ impl Cluster {
     }
 
     fn wish_drained(&self, node: Option<NodeId>) {
-        let change = Wishes::change(&self.inspector, |wishes| wishes.drained = node.into_iter().collect());
+        let change = PlacementOverrides::change(&self.inspector, |wishes| wishes.drained = node.into_iter().collect());
         change.now_or_never().and_then(Result::ok).expect("nothing goes wrong here");
         self.unsettle(NEWS_TIME);
     }
 
-    /// Rewrites a node's card as a later program would: with a higher rule, and a field that nobody knows.
+    /// Rewrites a node's info as a later program would: with a higher rule, and a field that nobody knows.
     pub(super) async fn name_newer_rule(&self, process: &Process) {
         let roster = self.inspector.roster().await.expect("nothing goes wrong here");
         let Some(member) = roster.members.iter().find(|member| Some(member.row.node) == process.node()) else { return };

@@ -8,7 +8,7 @@ use leasehold_actors::EngineHandle;
 use leasehold_backend::{PAGE_MAX, Scans};
 use leasehold_contract::{CreateQuotaPolicy, Quotas};
 use leasehold_core::ids::QuotaPolicyId;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_core::record::limits::LimitId;
 use leasehold_programs::Dice;
 use leasehold_sdk::{Client, Data, HandlerError, Payload, TaskInfo, WorkerBuilder};
@@ -98,8 +98,8 @@ pub async fn judge(world: &mut World, ledger: &Ledger) {
     let (home, mut quotas) = (LimitId::Quota(QUOTA).home(&ledger.partitions), Vec::new());
     let policies = 1 + usize::from(LimitId::Quota(super::resubmits::QUOTA).home(&ledger.partitions) == home);
     for _ in 0..12 {
-        quotas = ledger.store.scan_kept(home, KeptKind::Quota.into(), None, PAGE_MAX).await.expect(CALM);
-        quotas.extend(ledger.store.scan_kept(home, KeptKind::PooledSlots.into(), None, PAGE_MAX).await.expect(CALM));
+        quotas = ledger.store.scan_kept(home, RecordKind::Quota.into(), None, PAGE_MAX).await.expect(CALM);
+        quotas.extend(ledger.store.scan_kept(home, RecordKind::PooledSlots.into(), None, PAGE_MAX).await.expect(CALM));
         if quotas.len() == policies {
             return;
         }

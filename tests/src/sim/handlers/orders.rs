@@ -9,7 +9,7 @@ use crate::sim::kept;
 use leasehold_contract::Executions;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::policy::Backoff;
-use leasehold_core::record::{KeptKind, Record, RecordKey};
+use leasehold_core::record::{Record, RecordKey, RecordKind};
 use leasehold_core::steps::{EntryKind, StoredStep};
 use leasehold_programs::Dice;
 use leasehold_sdk::steps::StepFailed;
@@ -100,7 +100,7 @@ async fn is_repeated(ledger: &Ledger, task: &TaskInfo, name: &str) -> bool {
     let id = task.claimed.execution_id;
     let stored = kept::load(&ledger.store, id.partition(), &[RecordKey::Execution(id.uuid())]).await;
     let epoch = stored.iter().flatten().find_map(Record::as_execution).and_then(|found| found.live_epoch());
-    let entries = kept::scan(&ledger.store, id.partition(), KeptKind::StepEntry).await;
+    let entries = kept::scan(&ledger.store, id.partition(), RecordKind::StepEntry).await;
     let is_own = |entry: &Arc<StoredStep>, record: &Record| record.key() == StoredStep::key_of(id, entry.seq());
     let own = entries.iter().filter_map(|record| record.named::<StoredStep>().filter(|entry| is_own(entry, record)));
     let mut own = own.map(|entry| entry.shown(&[]).expect(CALM));

@@ -4,7 +4,7 @@ use super::Executions;
 use crate::sim::kept::StoredFlow;
 use leasehold_backend::LoggedEvent;
 use leasehold_core::event::Fact;
-use leasehold_core::flow::{Interpreter, Shape, ShapeEdge, Standing};
+use leasehold_core::flow::{ExpectedState, Interpreter, Shape, ShapeEdge};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::TerminalOutcome;
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ pub fn compare(flow: &StoredFlow, executions: &Executions, log: &[LoggedEvent], 
                 .as_deref()
                 .is_some_and(|reason| reason.starts_with("sibling_quorum_"));
         if foretold.has_ended() {
-            if !foretold.agrees(Standing::Ended(outcome)) {
+            if !foretold.agrees(ExpectedState::Ended(outcome)) {
                 found.push(format!("{} ended {outcome} and must have ended {foretold:?}", event.execution_id));
             }
         } else if by_engine {
@@ -62,7 +62,7 @@ pub fn compare(flow: &StoredFlow, executions: &Executions, log: &[LoggedEvent], 
     }
     interpreter.seal();
     for (id, number) in &numbers {
-        let stood = Standing::Ended(super::outcome(executions, *id));
+        let stood = ExpectedState::Ended(super::outcome(executions, *id));
         let must = interpreter.standings()[*number as usize];
         if !must.agrees(stood) {
             found.push(format!("{id} stands at {stood:?} and must stand at {must:?}"));

@@ -5,7 +5,7 @@ use leasehold_backend::Backend;
 use leasehold_contract::{FrameId, StreamCursor, StreamFrames, StreamMode};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptId, AttemptIndex, ExecutionId};
-use leasehold_core::record::{KeptKind, Record, RecordKey};
+use leasehold_core::record::{Record, RecordKey, RecordKind};
 use leasehold_core::stream::{StreamHead, StreamId};
 use leasehold_programs::{Call, Reply};
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ impl StreamsOracle {
     pub async fn judge(&self, backend: &dyn Backend) -> Vec<String> {
         let mut found = Vec::new();
         for (stream, frames) in &self.frames {
-            let keys = [RecordKey::Execution(stream.execution_id.uuid()), stream.key(KeptKind::StreamHead)];
+            let keys = [RecordKey::Execution(stream.execution_id.uuid()), stream.key(RecordKind::StreamHead)];
             let records = kept::load(backend, stream.execution_id.partition(), &keys).await;
             let exists = records[0].as_ref().and_then(Record::as_execution).is_some_and(|it| !it.is_being_removed());
             let stored = records[1].as_ref().and_then(Record::named::<StreamHead>).map(|head| head.last_id());

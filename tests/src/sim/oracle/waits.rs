@@ -8,7 +8,7 @@ use leasehold_core::event::Fact;
 use leasehold_core::ids::{ExecutionId, SignalId, SuspensionId, WaitpointId};
 use leasehold_core::invariant::{check_waitpoint, check_waits, check_waits_of};
 use leasehold_core::record::{
-    Execution, KeptKind, RecordKey, Signal, SignalKey, SuspendDetails, WaitKey, Waitpoint, WaitpointState, Waits,
+    Execution, RecordKey, RecordKind, Signal, SignalKey, SuspendDetails, WaitKey, Waitpoint, WaitpointState, Waits,
 };
 use leasehold_core::suspension::SignalEffect;
 use leasehold_core::time::TimestampMs;
@@ -102,7 +102,7 @@ impl WaitsOracle {
             }
         }
         for partition in 0..PARTITIONS {
-            let listed = kept::scan(backend, partition, KeptKind::Suspended).await;
+            let listed = kept::scan(backend, partition, RecordKind::Suspended).await;
             found.extend(listed.iter().map(|entry| format!("all have ended and {entry:?} is listed as suspended")));
         }
         let waitpoints = self.waitpoints(backend, &mut found).await;

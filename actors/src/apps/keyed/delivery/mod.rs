@@ -5,13 +5,13 @@ mod supervisor;
 
 pub(crate) use successor::check_message;
 
+use super::adapter::{delays_move, is_inside_actor};
+use super::envelope::{Delivery, Envelope, Receipt};
 use super::handover::{self, Until};
 use super::kind::{Kind, full};
-use super::letter::{Delivery, Letter, Receipt};
-use super::parcel::{Encoded, Parcel};
-use super::shell::{delays_move, is_inside_actor};
+use super::payload::{Encoded, Payload};
 use super::{ActorContext, check_name};
-use crate::apps::tenure::{LOOK_EVERY, Tenure};
+use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::ToActor;
 use crate::engine::EngineHandle;
@@ -108,18 +108,18 @@ impl Target {
     fn forward<'a>(
         &'a self,
         engine: &'a EngineHandle,
-        tells: Vec<Letter>,
-        tenure: &'a Tenure,
-    ) -> BoxFuture<'a, Vec<Letter>> {
+        tells: Vec<Envelope>,
+        term: &'a OwnershipTerm,
+    ) -> BoxFuture<'a, Vec<Envelope>> {
         async move {
             let mut lost = 0;
             let mut failure = None;
             let mut rejected = Vec::new();
-            for Letter { message, span, is_urgent, mut receipt } in tells {
+            for Envelope { message, span, is_urgent, mut receipt } in tells {
                 // The next epoch may be on this node, and takes a permit of its own.
                 receipt.permit = None;
                 let mut unsent = Some(message);
-                let sent = self.send(engine, &mut unsent, Mode::Forward(tenure.epoch), TIMEOUT_MAX);
+                let sent = self.send(engine, &mut unsent, Mode::Forward(term.epoch), TIMEOUT_MAX);
                 let Err(error) = sent.instrument(span.clone()).await else {
                     receipt.accepted.settle();
                     continue;
@@ -127,7 +127,7 @@ impl Target {
 
                 if let Some(message) = unsent.filter(|_| error.code() == "invalid_input") {
                     receipt.permit = engine.node.kinds.get(&self.kind).and_then(|kind| kind.admit().ok());
-                    rejected.push(Letter { message, span, is_urgent, receipt });
+                    rejected.push(Envelope { message, span, is_urgent, receipt });
                     continue;
                 }
                 lost += 1;
@@ -147,10 +147,10 @@ impl Target {
     pub async fn send(
         &self,
         engine: &EngineHandle,
-        message: &mut Option<Parcel>,
+        message: &mut Option<Payload>,
         mode: Mode,
         timeout: Duration,
-    ) -> EngineResult<Option<Parcel>> {
+    ) -> EngineResult<Option<Payload>> {
         check_name("kind", &self.kind)?;
         check_name("key", &self.key)?;
         let clock = &engine.env.clock;
@@ -213,7 +213,12 @@ impl Target {
         }
     }
 
-    async fn deliver_at(&self, peer: &Peer, message: &mut Option<Parcel>, mode: Mode) -> EngineResult<Option<Parcel>> {
+    async fn deliver_at(
+        &self,
+        peer: &Peer,
+        message: &mut Option<Payload>,
+        mode: Mode,
+    ) -> EngineResult<Option<Payload>> {
         let op = mode.op();
         let mut request = ToActor {
             kind: self.kind.to_string(),
@@ -229,37 +234,37 @@ impl Target {
             // A node before 0.5.0 rejects the field, and gets an ordinary tell.
             request.forwarded_from = None;
         }
-        Ok(peer.ask_once(op, &request).await?.map(|reply| Box::new(Encoded(reply)) as Parcel))
+        Ok(peer.ask_once(op, &request).await?.map(|reply| Box::new(Encoded(reply)) as Payload))
     }
 
     /// Leaves the message in its place after any error that may be retried.
     async fn deliver_here(
         &self,
         engine: &EngineHandle,
-        message: &mut Option<Parcel>,
+        message: &mut Option<Payload>,
         mode: Mode,
-    ) -> EngineResult<Option<Parcel>> {
+    ) -> EngineResult<Option<Payload>> {
         let partition = self.partition(engine);
         let until = Until::Forwarded { after_epoch: mode.forwarded_from().unwrap_or(0) };
         loop {
-            let tenure = engine.tenure(partition).await?;
+            let term = engine.term(partition).await?;
             let kind = engine.node.kinds.get(&self.kind);
             if let Some(kind) = &kind {
                 *message = message.take().map(|message| kind.convert(message)).transpose()?;
                 if mode.forwarded_from().is_some() {
-                    tenure.departure.note_forwarding(engine.env.clock.monotonic());
+                    term.departure.note_forwarding(engine.env.clock.monotonic());
                 }
-                handover::wait(engine, &tenure, Some((&self.kind, &self.key)), until).await;
+                handover::wait(engine, &term, Some((&self.kind, &self.key)), until).await;
             }
             if engine.node.stopped.is_cancelled() || is_closed(engine, mode) {
                 return Err(crate::write::router::unserved(partition));
             }
-            if tenure.ended.is_cancelled() {
+            if term.ended.is_cancelled() {
                 continue;
             }
 
             let kind = kind.ok_or_else(|| not_registered(&self.kind))?;
-            let context = ActorContext { key: self.key.clone(), tenure };
+            let context = ActorContext { key: self.key.clone(), term };
             match post(engine, &kind, context, message, mode, self.message_span(mode)).await? {
                 Delivery::Done(reply) => return Ok(reply),
                 Delivery::Returned(returned) => *message = Some(returned),
@@ -285,32 +290,33 @@ async fn post(
     engine: &EngineHandle,
     kind: &Arc<Kind>,
     context: ActorContext,
-    unsent: &mut Option<Parcel>,
+    unsent: &mut Option<Payload>,
     mode: Mode,
     span: Span,
 ) -> EngineResult<Delivery> {
-    let take = |unsent: &mut Option<Parcel>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
+    let take = |unsent: &mut Option<Payload>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
 
-    let gate = &context.tenure.departure.gate;
+    let gate = &context.term.departure.gate;
     let name = || (kind.name.clone(), context.key.clone());
     let is_urgent = mode == Mode::Ask && delays_move();
     let ticket = if mode == Mode::Ask {
         is_urgent.then(|| gate.admit_urgent_ask(name()))
     } else {
         let admitted = gate.admit_tell(&*engine.env.clock, name(), mode != Mode::Tell || delays_move());
-        let Some(ticket) = context.tenure.ended.run_until_cancelled(admitted).await else {
+        let Some(ticket) = context.term.ended.run_until_cancelled(admitted).await else {
             return take(unsent).map(Delivery::Returned);
         };
         Some(ticket)
     };
     let permit = Some(kind.admit()?);
 
-    let letters =
-        kind.mailbox(context, |context, seat, queue| supervisor::start(engine, kind, context, seat, queue))?;
-    let Some(letters) = letters else { return take(unsent).map(Delivery::Returned) };
+    let envelopes = kind.mailbox(context, |context, actor_permit, queue| {
+        supervisor::start(engine, kind, context, actor_permit, queue)
+    })?;
+    let Some(envelopes) = envelopes else { return take(unsent).map(Delivery::Returned) };
     let room = tokio::select! {
         biased;
-        room = letters.reserve_owned() => room,
+        room = envelopes.reserve_owned() => room,
         () = async { engine.env.clock.sleep(engine.env.options.permit_wait).await } => {
             return Err(full("actor_mailbox", kind.options.mailbox));
         }
@@ -319,7 +325,7 @@ async fn post(
 
     let (port, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
     let receipt = Receipt { port, permit, ticket, accepted: engine.node.kinds.activity.accept() };
-    drop(room.send(Letter { message: take(unsent)?, span, is_urgent, receipt }));
+    drop(room.send(Envelope { message: take(unsent)?, span, is_urgent, receipt }));
     match reply {
         Some(reply) => reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?,
         None => Ok(Delivery::Done(None)),
@@ -329,7 +335,7 @@ async fn post(
 /// Delivers the message of a peer. It is never passed on: the peer finds the next owner itself.
 pub(crate) async fn answer(engine: EngineHandle, request: ToActor) -> EngineResult<Option<Bytes>> {
     let target = Target { kind: request.kind.into(), key: request.key.into() };
-    let mut message = Some(Box::new(Encoded(request.message)) as Parcel);
+    let mut message = Some(Box::new(Encoded(request.message)) as Payload);
     let mode = if request.is_ask { Mode::Ask } else { request.forwarded_from.map_or(Mode::Tell, Mode::Forward) };
     let reply = target.deliver_here(&engine, &mut message, mode).await?;
     reply.map(|reply| reply.encode()).transpose().map_err(|error| {

@@ -2,8 +2,8 @@
 
 use super::{TELL, Target, is_not_registered};
 use crate::apps::keyed::handover::OVERLAP_MAX;
-use crate::apps::keyed::parcel::Encoded;
-use crate::apps::tenure::{LOOK_EVERY, Tenure};
+use crate::apps::keyed::payload::Encoded;
+use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::{CheckMessage, ToActor};
 use crate::engine::EngineHandle;
@@ -22,11 +22,16 @@ impl Target {
     /// Returns true if this node must run its queued messages itself, and no later actor can start meanwhile.
     ///
     /// All are checked before any is forwarded, so that they keep their order. `None` means that one has no encoding.
-    pub(super) async fn must_keep(&self, engine: &EngineHandle, tenure: &Tenure, messages: Option<&[Bytes]>) -> bool {
+    pub(super) async fn must_keep(
+        &self,
+        engine: &EngineHandle,
+        term: &OwnershipTerm,
+        messages: Option<&[Bytes]>,
+    ) -> bool {
         let once = |peer: Option<Arc<Peer>>| async move {
             match peer {
-                None => engine.tenure(tenure.partition).await.map(|_| false),
-                Some(peer) if peer.awaits_actors => self.rejects_any(&peer, tenure, messages).await,
+                None => engine.term(term.partition).await.map(|_| false),
+                Some(peer) if peer.awaits_actors => self.rejects_any(&peer, term, messages).await,
                 Some(peer) if self.lacks_kind(&peer).await? => {
                     engine.env.clock.sleep(REGISTRATION_TIME).await;
                     self.lacks_kind(&peer).await
@@ -34,8 +39,8 @@ impl Target {
                 Some(_) => Ok(false),
             }
         };
-        while tenure.has_kept_lease() {
-            match engine.router.at_owner(tenure.partition, once).await {
+        while term.has_kept_lease() {
+            match engine.router.at_owner(term.partition, once).await {
                 Ok(must_keep) => return must_keep,
                 Err(error) => tracing::debug!(%error, "the next owner of a keyed actor did not check its messages"),
             }
@@ -44,10 +49,10 @@ impl Target {
         false
     }
 
-    async fn rejects_any(&self, peer: &Peer, tenure: &Tenure, messages: Option<&[Bytes]>) -> EngineResult<bool> {
+    async fn rejects_any(&self, peer: &Peer, term: &OwnershipTerm, messages: Option<&[Bytes]>) -> EngineResult<bool> {
         let Some(messages) = messages else { return Ok(true) };
         let check = |message| async move {
-            peer.ask(&CheckMessage { partition: tenure.partition, kind: self.kind.to_string(), message }).await
+            peer.ask(&CheckMessage { partition: term.partition, kind: self.kind.to_string(), message }).await
         };
         for chunk in messages.chunks(CHECKS_MAX) {
             if try_join_all(chunk.iter().cloned().map(check)).await?.contains(&false) {
@@ -73,7 +78,7 @@ impl Target {
     }
 
     /// After a move, waits until another actor of this key may have been running for [`OVERLAP_MAX`].
-    pub(super) async fn overlapped(&self, engine: &EngineHandle, tenure: &Tenure) {
+    pub(super) async fn overlapped(&self, engine: &EngineHandle, term: &OwnershipTerm) {
         let clock = &engine.env.clock;
         // The test kit has one node, and its clock would race through this loop.
         if clock.skips() {
@@ -85,7 +90,7 @@ impl Target {
             clock.sleep(LOOK_EVERY).await;
             let is_alone = tokio::select! {
                 biased;
-                is_alone = self.is_alone(engine, tenure) => is_alone,
+                is_alone = self.is_alone(engine, term) => is_alone,
                 () = clock.sleep_until(alone_at + OVERLAP_MAX) => false,
             };
             if is_alone {
@@ -95,19 +100,19 @@ impl Target {
     }
 
     /// Returns true if the key's owner cannot start an actor now: it waits for this node, or lacks the kind.
-    pub(super) async fn is_alone(&self, engine: &EngineHandle, tenure: &Tenure) -> bool {
-        match engine.env.cluster.as_ref().and_then(|cluster| cluster.owner_of(tenure.partition)) {
+    pub(super) async fn is_alone(&self, engine: &EngineHandle, term: &OwnershipTerm) -> bool {
+        match engine.env.cluster.as_ref().and_then(|cluster| cluster.owner_of(term.partition)) {
             Some(owner) if !owner.awaits_actors => self.lacks_kind(&owner).await.is_ok_and(|lacks| lacks),
             // When a whole cluster stops, the next owner may be gone before this node.
             _ if engine.node.kinds.activity.phases.begun.is_cancelled() => true,
-            owner => tenure.has_kept_lease() && owner.is_none_or(|owner| owner.is_up()),
+            owner => term.has_kept_lease() && owner.is_none_or(|owner| owner.is_up()),
         }
     }
 }
 
 /// Returns true if this node could run a message that the partition's previous owner wants to forward.
 pub(crate) async fn check_message(engine: EngineHandle, request: CheckMessage) -> EngineResult<bool> {
-    engine.tenure(request.partition).await?.departure.note_forwarding(engine.env.clock.monotonic());
+    engine.term(request.partition).await?.departure.note_forwarding(engine.env.clock.monotonic());
     let kind = engine.node.kinds.get(&request.kind);
     Ok(kind.is_some_and(|kind| kind.convert(Box::new(Encoded(request.message))).is_ok()))
 }

@@ -3,12 +3,12 @@
 use super::Target;
 use crate::apps::keyed::ActorContext;
 use crate::apps::keyed::activity::{Activity, Registration};
+use crate::apps::keyed::adapter::{Running, Served, StartFailure};
+use crate::apps::keyed::envelope::{Envelope, Receipt};
 use crate::apps::keyed::handover::{self, STOP_HOOK_MAX, Until};
 use crate::apps::keyed::inbox::Inbox;
 use crate::apps::keyed::kind::Kind;
-use crate::apps::keyed::letter::{Letter, Receipt};
-use crate::apps::keyed::shell::{Running, Served, StartFailure};
-use crate::apps::tenure::LOOK_EVERY;
+use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
 use futures::future::join;
@@ -42,16 +42,16 @@ struct Supervisor {
     is_extended: bool,
 }
 
-/// Starts the supervisor of a new mailbox. Returns false if the tenure has ended.
+/// Starts the supervisor of a new mailbox. Returns false if the ownership term has ended.
 pub(super) fn start(
     engine: &EngineHandle,
     kind: &Arc<Kind>,
     context: ActorContext,
-    seat: OwnedSemaphorePermit,
-    queue: mpsc::Receiver<Letter>,
+    actor_permit: OwnedSemaphorePermit,
+    queue: mpsc::Receiver<Envelope>,
 ) -> bool {
     let name = (kind.name.clone(), context.key.clone());
-    let Some(registration) = engine.node.kinds.activity.register(&context.tenure, name) else { return false };
+    let Some(registration) = engine.node.kinds.activity.register(&context.term, name) else { return false };
     let supervisor = Supervisor {
         engine: engine.clone(),
         kind: kind.clone(),
@@ -61,7 +61,7 @@ pub(super) fn start(
         registration,
         is_extended: false,
     };
-    engine.env.tasks.spawn(Role::KeyedActor, supervisor.run(seat));
+    engine.env.tasks.spawn(Role::KeyedActor, supervisor.run(actor_permit));
     true
 }
 
@@ -75,10 +75,10 @@ impl Supervisor {
     }
 
     /// Runs until the key is idle, the epoch ends or the node stops.
-    async fn run(mut self, seat: OwnedSemaphorePermit) {
+    async fn run(mut self, actor_permit: OwnedSemaphorePermit) {
         let stopped = self.engine.node.stopped.clone();
         let run = async {
-            let kept = self.run_tenure(Some(seat)).await;
+            let kept = self.run_term(Some(actor_permit)).await;
             if !kept.is_empty() {
                 Box::pin(self.run_kept(kept)).await;
             }
@@ -91,13 +91,13 @@ impl Supervisor {
     }
 
     /// Serves the mailbox, and then hands it over. Returns the tells if this node must run them, at most once.
-    async fn run_tenure(&self, seat: Option<OwnedSemaphorePermit>) -> Vec<Letter> {
+    async fn run_term(&self, actor_permit: Option<OwnedSemaphorePermit>) -> Vec<Envelope> {
         let progress = &self.registration.progress;
         let served = CancellationToken::new();
         let serve = async {
             self.serve().await;
-            // The forwarded messages may need this seat, if the next actor is on this node too.
-            drop(seat);
+            // The forwarded messages may need this permit, if the next actor is on this node too.
+            drop(actor_permit);
             served.cancel();
         };
 
@@ -111,7 +111,7 @@ impl Supervisor {
             }
 
             let forward = async {
-                let rejected = self.target.forward(&self.engine, tells, &self.context.tenure).await;
+                let rejected = self.target.forward(&self.engine, tells, &self.context.term).await;
                 progress.forwarded.cancel();
                 Box::pin(self.offer_again(rejected)).await;
             };
@@ -128,7 +128,7 @@ impl Supervisor {
     /// Retries rejected tells until an owner accepts them. At the end of a shutdown, the rest counts as dropped.
     ///
     /// They cannot run here: the next actor may have started, and the hooks of a second one would overwrite its state.
-    async fn offer_again(&self, mut tells: Vec<Letter>) {
+    async fn offer_again(&self, mut tells: Vec<Envelope>) {
         if tells.is_empty() {
             return;
         }
@@ -138,22 +138,22 @@ impl Supervisor {
         let expired = &self.activity().phases.expired;
         let mut pause = LOOK_EVERY;
         while !tells.is_empty() && expired.run_until_cancelled(self.clock().sleep(pause)).await.is_some() {
-            tells = self.target.forward(&self.engine, tells, &self.context.tenure).await;
+            tells = self.target.forward(&self.engine, tells, &self.context.term).await;
             pause = (pause * 2).min(OFFER_PAUSE_MAX);
         }
     }
 
     /// The borrow is mutable only because a message need not be `Sync`.
-    async fn must_keep(&self, tells: &mut [Letter]) -> bool {
+    async fn must_keep(&self, tells: &mut [Envelope]) -> bool {
         if tells.is_empty() || self.engine.env.cluster.is_none() {
             return false;
         }
         let messages: Option<Vec<_>> = tells.iter().map(|tell| tell.message.encode().ok()).collect();
-        self.target.must_keep(&self.engine, &self.context.tenure, messages.as_deref()).await
+        self.target.must_keep(&self.engine, &self.context.term, messages.as_deref()).await
     }
 
     /// Runs tells after their key has moved. If a later actor may be running, the rest is soon offered to it again.
-    async fn run_kept(&mut self, tells: Vec<Letter>) {
+    async fn run_kept(&mut self, tells: Vec<Envelope>) {
         let Target { kind, key } = &self.target;
         tracing::info!(%kind, %key, count = tells.len(), "an actor's next owner cannot read its messages, so they run here");
         let (sender, queue) = mpsc::channel(tells.len());
@@ -162,16 +162,16 @@ impl Supervisor {
         }
         drop(sender);
         self.inbox = Inbox::new(queue, self.engine.env.clock.clone(), self.kind.options.idle);
-        self.context.tenure = self.context.tenure.extended();
+        self.context.term = self.context.term.extended();
         self.is_extended = true;
 
-        let tenure = &self.context.tenure;
-        let mut run = std::pin::pin!(self.run_tenure(None));
+        let term = &self.context.term;
+        let mut run = std::pin::pin!(self.run_term(None));
         tokio::select! {
             biased;
-            _ = &mut run => tenure.ended.cancel(),
-            () = self.target.overlapped(&self.engine, tenure) => {
-                tenure.ended.cancel();
+            _ = &mut run => term.ended.cancel(),
+            () = self.target.overlapped(&self.engine, term) => {
+                term.ended.cancel();
                 run.await;
             }
         }
@@ -192,7 +192,7 @@ impl Supervisor {
         let phases = &self.activity().phases;
         let after_move = async {
             self.context.superseded().await;
-            Box::pin(self.target.overlapped(&self.engine, &self.context.tenure)).await;
+            Box::pin(self.target.overlapped(&self.engine, &self.context.term)).await;
         };
         if phases.expired.run_until_cancelled(after_move).await.is_none() {
             self.clock().sleep(AFTER_GRACE).await;
@@ -201,9 +201,9 @@ impl Supervisor {
 
     async fn serve(&self) {
         let Target { kind, key } = &self.target;
-        self.while_open(handover::wait(&self.engine, &self.context.tenure, Some((kind, key)), Until::Stopped)).await;
+        self.while_open(handover::wait(&self.engine, &self.context.term, Some((kind, key)), Until::Stopped)).await;
 
-        let gate = &self.context.tenure.departure.gate;
+        let gate = &self.context.term.departure.gate;
         while let Some(has_message) = self.while_open(self.next_message(&CancellationToken::new())).await {
             if has_message {
                 let admitted = gate.admit_actor(self.clock(), (kind.clone(), key.clone()));
@@ -230,7 +230,7 @@ impl Supervisor {
             // Later messages do not count, or a busy actor would never stop.
             if stop.is_cancelled() {
                 let left = messages_left.unwrap_or(self.inbox.len().await);
-                if left == 0 || self.context.tenure.departure.gate.skips_mailboxes() {
+                if left == 0 || self.context.term.departure.gate.skips_mailboxes() {
                     break;
                 }
                 messages_left = Some(left - usize::from(actor.is_some()));
@@ -262,9 +262,9 @@ impl Supervisor {
     /// Waits until the head holds a message that may start. Returns false if the actor is idle.
     async fn next_message(&self, stop: &CancellationToken) -> bool {
         while self.inbox.fill_head(self.stop_requested(stop)).await {
-            let abandoned = self.inbox.head().take_if(|letter| letter.receipt.is_abandoned());
+            let abandoned = self.inbox.head().take_if(|envelope| envelope.receipt.is_abandoned());
             match abandoned {
-                Some(letter) => letter.receipt.accepted.settle(),
+                Some(envelope) => envelope.receipt.accepted.settle(),
                 None if self.context.is_current() => return true,
                 // A late heartbeat may still extend the lease.
                 None => self.clock().sleep(LOOK_EVERY).await,
@@ -276,9 +276,9 @@ impl Supervisor {
     /// Removes an idle mailbox. Returns false if it has a message, or if one is on its way.
     async fn retire(&self) -> bool {
         let queue = self.inbox.queue().await;
-        // A sender queues its letter before it is dropped, so the count is read first.
+        // A sender queues its envelope before it is dropped, so the count is read first.
         let is_needed = || queue.sender_strong_count() > 1 || !queue.is_empty() || self.inbox.head().is_some();
-        self.kind.retire(&self.context.key, &self.context.tenure, is_needed)
+        self.kind.retire(&self.context.key, &self.context.term, is_needed)
     }
 
     /// Starts the actor if there is none, and otherwise runs messages: only one if `stop` is already cancelled.
@@ -310,7 +310,7 @@ impl Supervisor {
 
     /// Delays a start after a move, because the next owner may have registered the kind since it was asked.
     async fn wait_until_alone(&self) {
-        while self.is_extended && !self.target.is_alone(&self.engine, &self.context.tenure).await {
+        while self.is_extended && !self.target.is_alone(&self.engine, &self.context.term).await {
             self.clock().sleep(LOOK_EVERY).await;
         }
     }
@@ -318,8 +318,8 @@ impl Supervisor {
     /// A failed start hook fails an ask. A tell has no caller who could retry it, so it waits for another start.
     async fn start_actor(&self, failing_since: &mut Option<Duration>, stop: &CancellationToken) -> Option<Running> {
         let started = Running::start(&self.kind.construct, &self.context, self.target.span(None)).await;
-        let is_tell = self.inbox.head().as_ref().is_some_and(|letter| letter.receipt.port.is_none());
-        let take_receipt = || self.inbox.head().take().map(|letter| letter.receipt);
+        let is_tell = self.inbox.head().as_ref().is_some_and(|envelope| envelope.receipt.port.is_none());
+        let take_receipt = || self.inbox.head().take().map(|envelope| envelope.receipt);
         let error = match started {
             Ok(actor) => {
                 *failing_since = None;
@@ -338,7 +338,7 @@ impl Supervisor {
         let message = format!("the start hook of the actor {kind:?} with the key {key:?} failed: {error:#}");
         if failing_since.is_none() {
             tracing::error!(%kind, %key, error = &*error, "the start hook of a keyed actor failed");
-            self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.tenure.partition), &message);
+            self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.term.partition), &message);
         }
 
         let now = self.clock().monotonic();
@@ -358,7 +358,7 @@ impl Supervisor {
         let key = &*self.target.key;
         tracing::error!(kind, key, "a keyed actor has panicked; its next message starts a new one");
         let cause = format!("the application's actor {kind:?} of the key {key:?} has panicked");
-        self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.tenure.partition), &cause);
+        self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.term.partition), &cause);
         if let Some(receipt) = receipt {
             receipt.respond(Err(EngineError::bug(BugKind::Panic, cause)));
         }
@@ -383,10 +383,10 @@ impl Supervisor {
     }
 
     /// Closes the mailbox, and returns the tells for the next epoch.
-    async fn close_queue(&self) -> Vec<Letter> {
-        let has_moved = self.context.tenure.ended.is_cancelled();
+    async fn close_queue(&self) -> Vec<Envelope> {
+        let has_moved = self.context.term.ended.is_cancelled();
         if has_moved {
-            self.kind.retire(&self.context.key, &self.context.tenure, || false);
+            self.kind.retire(&self.context.key, &self.context.term, || false);
         }
 
         let tells = self.inbox.close().await;

@@ -1,7 +1,7 @@
 //! Finds the kinds that fail too often, and the undos that have failed lately.
 
 use super::Scope;
-use super::words::{counted, finding};
+use super::wait_messages::{counted, finding};
 use crate::services::stats::{list_errors, list_kinds};
 use leasehold_contract::{
     EngineResult, ErrorGroup, FindingPage, KindStats, LaneErrors, ListErrors, ListKinds, Severity,

@@ -1,6 +1,6 @@
 //! Finds the schedules whose last finished run has failed.
 
-use super::words::finding;
+use super::wait_messages::finding;
 use super::{OP, Scope};
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, Finding, Flows, Severity};

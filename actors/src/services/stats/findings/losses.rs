@@ -1,12 +1,12 @@
 //! Finds accepted work that did not run although nobody waits for it. Each loss is listed for a day.
 
-use super::words::{counted, finding, rough};
+use super::wait_messages::{counted, finding, rough};
 use super::{OP, Scope};
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
 use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Loss, LossCause};
+use leasehold_core::record::{Loss, LossCause, RecordKind};
 use leasehold_core::search::headline;
 use leasehold_core::time::TimestampMs;
 
@@ -16,7 +16,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     if engine.env.format.in_force() < Format::SIX {
         return Ok(page);
     }
-    let losses = engine.scan_named::<Loss>(OP, Partition::SYSTEM, KeptKind::Loss.into(), None, PAGE_MAX).await?;
+    let losses = engine.scan_named::<Loss>(OP, Partition::SYSTEM, RecordKind::Loss.into(), None, PAGE_MAX).await?;
     if losses.len() == PAGE_MAX {
         page.unchecked.push("There are too many kinds of lost work to check all.".to_owned());
     }

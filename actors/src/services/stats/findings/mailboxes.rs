@@ -1,6 +1,6 @@
 //! Finds the mailboxes that are paused, or whose front does not end. Those with one cause are one finding.
 
-use super::words::{counted, finding, rough};
+use super::wait_messages::{counted, finding, rough};
 use super::{OP, Scope, records};
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
 use leasehold_core::explain::{Cause, command_line, mailbox_pause};
@@ -8,7 +8,7 @@ use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::mailbox::{Mailbox, StuckMailbox};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptKind, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, RecordKind};
 use leasehold_core::search::{headline, shown_error};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
@@ -42,11 +42,11 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     if engine.env.format.in_force() < Format::FIVE {
         return Ok(FindingPage::default());
     }
-    let (parts, mut page) = records::scan::<StuckMailbox>(scope, KeptKind::StuckMailbox, "stuck mailboxes").await?;
+    let (parts, mut page) = records::scan::<StuckMailbox>(scope, RecordKind::StuckMailbox, "stuck mailboxes").await?;
     let mut groups = Groups::new();
     for (index, stuck) in (0..engine.partition_count()).zip(parts) {
         let own = stuck.iter().filter(|one| scope.covers(&one.address.namespace));
-        let keys: Vec<_> = own.map(|one| one.address.record_key(KeptKind::Mailbox)).collect();
+        let keys: Vec<_> = own.map(|one| one.address.record_key(RecordKind::Mailbox)).collect();
         let records = engine.read(OP, Partition::flow(index), &keys).await?;
         let mailboxes: Vec<_> = records.iter().flatten().filter_map(Record::named::<Mailbox>).collect();
         let keys: Vec<_> =

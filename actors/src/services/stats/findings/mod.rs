@@ -3,6 +3,7 @@
 //! Each check stands alone. One that fails or hangs is named as unchecked, and the others still answer.
 //! With a namespace the answer is fit for a confined caller: it names no node, store or foreign worker.
 
+mod capacity;
 mod failovers;
 mod failures;
 mod last_runs;
@@ -12,9 +13,8 @@ pub(crate) mod overdue;
 pub(crate) mod progress;
 mod records;
 mod restarts;
-mod room;
+mod wait_messages;
 pub(crate) mod waits;
-mod words;
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::lock;
@@ -26,7 +26,7 @@ use leasehold_core::search::Filter;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
-use words::{counted, finding};
+use wait_messages::{counted, finding};
 
 const OP: &str = "list_findings";
 
@@ -100,7 +100,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         in_time(engine, failovers::check(scope).boxed()),
         in_time(engine, records::schedules(scope).boxed()),
         in_time(engine, records::keys(scope).boxed()),
-        in_time(engine, room::check(scope).boxed()),
+        in_time(engine, capacity::check(scope).boxed()),
         in_time(engine, restarts::check(scope).boxed()),
         in_time(engine, progress::check(scope).boxed()),
     ];

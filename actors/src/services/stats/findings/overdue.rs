@@ -1,7 +1,7 @@
 //! Finds the runs that last far longer than their kind usually does. It reads only the nodes' memory.
 
 use super::Scope;
-use super::words::{counted, finding, rough};
+use super::wait_messages::{counted, finding, rough};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::runs::{KindKey, OpenRun, usual_ms};
 use crate::shared::meters::{Histogram, lock};
@@ -30,7 +30,7 @@ pub(crate) fn runs_here(engine: &EngineHandle, args: &ListFindings) -> Vec<OpenR
     let mut runs = Vec::new();
     for tally in engine.env.meters.tallies().values() {
         let room = RUNS_MAX - runs.len();
-        runs.extend(lock(tally).stock.runs.silent_for(OVERDUE_MIN_MS, now).filter(is_wanted).take(room));
+        runs.extend(lock(tally).inventory.runs.silent_for(OVERDUE_MIN_MS, now).filter(is_wanted).take(room));
     }
     runs
 }

@@ -1,6 +1,6 @@
 //! Finds a slow store, and work that waits beside free slots. It reads only the nodes' memory, never the store.
 
-use super::words::{counted, finding, rough};
+use super::wait_messages::{counted, finding, rough};
 use super::{Scope, waits};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::waits::{Backlog, Class};

@@ -1,6 +1,6 @@
 //! Finds the schedules and API keys that need a person.
 
-use super::words::{counted, finding, rough};
+use super::wait_messages::{counted, finding, rough};
 use super::{OP, Scope, last_runs};
 use crate::services::access::list_api_keys;
 use futures::future::try_join_all;
@@ -8,7 +8,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, FindingPage, ListApiKeys, Severity};
 use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Named};
+use leasehold_core::record::{Named, RecordKind};
 use leasehold_core::schedule::Schedule;
 use leasehold_core::time::Rfc3339;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const DAY_MS: u64 = 86_400_000;
 /// Reads the first records of a kind in each partition. Returns them with a page that says whether there are more.
 pub(super) async fn scan<T: Named>(
     scope: Scope<'_>,
-    kind: KeptKind,
+    kind: RecordKind,
     things: &str,
 ) -> EngineResult<(Vec<Vec<Arc<T>>>, FindingPage)> {
     let homes: Vec<_> = (0..scope.engine.partition_count()).map(Partition::flow).collect();
@@ -45,7 +45,7 @@ pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
     if scope.engine.env.format.in_force() < Format::FOUR {
         return Ok(FindingPage::default());
     }
-    let (parts, mut page) = scan::<Schedule>(scope, KeptKind::Schedule, "schedules").await?;
+    let (parts, mut page) = scan::<Schedule>(scope, RecordKind::Schedule, "schedules").await?;
     let now = scope.engine.env.time.now();
     for schedule in parts.iter().flatten().filter(|one| one.timer_at.is_some() && scope.covers(&one.address.namespace))
     {

@@ -1,6 +1,6 @@
 //! Judges the waiting executions of all nodes by their lanes, limits and workers, as `explain` judges one.
 
-use super::words::{self, Verdict};
+use super::wait_messages::{self, Verdict};
 use super::{OP, Scope};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::lock;
@@ -33,7 +33,7 @@ const UNDO_LATE_MS: u64 = 300_000;
 pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Vec<(Class, Backlog)> {
     let (now, mut sums) = (engine.env.time.now(), BTreeMap::<_, Backlog>::new());
     for tally in engine.env.meters.tallies().values() {
-        for (class, backlog) in lock(tally).stock.waits.classes(args.namespace.as_ref(), now) {
+        for (class, backlog) in lock(tally).inventory.waits.classes(args.namespace.as_ref(), now) {
             if sums.len() == CLASSES_MAX {
                 break;
             }
@@ -68,7 +68,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
         // A confined key must not learn the name of a foreign limit.
         let limit = verdict.limit.filter(|_| scope.namespace.is_none());
         let name = limit.and_then(|limit| facts.limits.get(&limit)?.1.as_deref());
-        page.items.push(words::of_wait(verdict, backlog, name));
+        page.items.push(wait_messages::of_wait(verdict, backlog, name));
     }
     Ok(page)
 }

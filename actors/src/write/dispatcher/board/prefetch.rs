@@ -2,7 +2,7 @@
 
 use super::{Board, Choice, Match, Worker};
 use crate::write::dispatcher::{Demand, WorkerKey};
-use crate::write::poll_room::PollRoom;
+use crate::write::poll_budget::PollBudget;
 use leasehold_contract::{PREFETCH_LEASE_MS_MIN, TIMEOUTS_CAPABILITY};
 use leasehold_core::record::band;
 use leasehold_fleet::PREFETCH_BYTES_MAX;
@@ -29,7 +29,7 @@ impl Board {
         // A poll's response is sorted by priority. So it may prefetch once its free slots have taken the urgent work.
         let may_begin = |best| (worker.room.is_some() && worker.has_opted_in()) || self.is_clear_of_tail(worker, best);
         if is_wanted && prefetch > 0 && self.prefetch_band(worker).is_some_and(may_begin) {
-            let room = worker.room.clone().unwrap_or_else(|| PollRoom::new(PREFETCH_BYTES_MAX));
+            let room = worker.room.clone().unwrap_or_else(|| PollBudget::new(PREFETCH_BYTES_MAX));
             self.prefetching.insert(key, room);
         } else {
             self.prefetching.remove(&key);
@@ -53,7 +53,7 @@ impl Board {
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
         let home = self.heads.prefetch_band(lanes, offered, self.prefetch_allows(worker))?;
-        let elsewhere = self.away.as_ref().and_then(|away| away.rank(lanes, offered, None));
+        let elsewhere = self.remote_work.as_ref().and_then(|remote_work| remote_work.rank(lanes, offered, None));
         elsewhere.is_none_or(|rank| band(rank) == home).then_some(home)
     }
 

@@ -50,10 +50,11 @@ fn a_lower_priority_joins_a_claim_elsewhere_only_if_no_other_claim_races_that_on
     };
     for (of_first, expected) in [(vec![need(9)], vec![(1, 1), (2, 1), (2, 1)]), (vec![], vec![(2, 2)])] {
         let (fetches, mut sent) = mpsc::unbounded_channel();
-        let mut away = Away { needs: BTreeMap::new(), serial: 0, fetches, news: Changes::default() };
-        away.set(node(1), Needs { serial: 1, groups: of_first }, false);
-        away.set(node(2), Needs { serial: 1, groups: vec![need(9), need(0)] }, false);
-        let mut board = Board { away: Some(away), ..Board::default() };
+        let mut remote_work =
+            RemoteWork { needs: BTreeMap::new(), serial: 0, fetches, status_changed: Changes::default() };
+        remote_work.set(node(1), Needs { serial: 1, groups: of_first }, false);
+        remote_work.set(node(2), Needs { serial: 1, groups: vec![need(9), need(0)] }, false);
+        let mut board = Board { remote_work: Some(remote_work), ..Board::default() };
         let _sink = open(&mut board, 1, 3);
         assert_eq!(matched(&mut board, 16), []);
         let claims = std::iter::from_fn(|| sent.try_recv().ok());
@@ -189,9 +190,9 @@ fn another_node_gets_only_the_credits_of_free_slots() {
         has_limit: false,
     };
     let (fetches, mut sent) = mpsc::unbounded_channel();
-    let mut away = Away { needs: BTreeMap::new(), serial: 0, fetches, news: Changes::default() };
-    away.set(NodeId::from_uuid(Uuid::from_u128(1)), Needs { serial: 1, groups: vec![need] }, false);
-    let mut board = Board { away: Some(away), ..Board::default() };
+    let mut remote_work = RemoteWork { needs: BTreeMap::new(), serial: 0, fetches, status_changed: Changes::default() };
+    remote_work.set(NodeId::from_uuid(Uuid::from_u128(1)), Needs { serial: 1, groups: vec![need] }, false);
+    let mut board = Board { remote_work: Some(remote_work), ..Board::default() };
     board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
     let _sink = open_ahead(&mut board, 1, 2);
     assert_eq!(matched(&mut board, 16), [], "the work at home is less urgent");

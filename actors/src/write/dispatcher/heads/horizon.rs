@@ -4,7 +4,7 @@
 //! the next execution of a partition may be thousands of places further back in its lane. So a claim stops at the
 //! *horizon*: the last rank that has at most [`PASSED_MAX`] executions before it.
 
-use super::{Heads, Turn};
+use super::{Heads, NextQueue};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::partition::Partition;
 use std::collections::BinaryHeap;
@@ -26,7 +26,7 @@ pub(super) struct Horizon {
 
 impl Heads {
     /// Returns the last rank that a turn may take, and charges `credits` to the cached horizon.
-    pub fn horizon(&self, turn: &Turn, offered: &CapabilitySet, credits: u32) -> i64 {
+    pub fn horizon(&self, turn: &NextQueue, offered: &CapabilitySet, credits: u32) -> i64 {
         let Some(group) = self.group(&turn.group) else { return i64::MAX };
 
         // A partition that has more executions than this claim in the same span may have thousands unread behind them.
@@ -47,7 +47,7 @@ impl Heads {
     }
 
     /// Returns `None` if the backlog is too short to need one.
-    fn find_horizon(&self, turn: &Turn, offered: &CapabilitySet) -> Option<Horizon> {
+    fn find_horizon(&self, turn: &NextQueue, offered: &CapabilitySet) -> Option<Horizon> {
         let mut oldest = OldestRuns::default();
         for group in self.fitting(&turn.group.lane_id, offered) {
             for (best, head) in group.in_order() {

@@ -88,10 +88,10 @@ impl State {
         }
         let Some((keys, blobs)) = self.generation.loads.begin(&self.env) else { return };
         let myself = self.myself.clone();
-        let life = self.generation.number;
+        let generation = self.generation.number;
         let wanted = Wanted::new(self.partition, keys, blobs);
         let done = Box::new(move |Wanted { partition, keys, blobs, .. }: Wanted, result: StoreResult<Loaded>| {
-            if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
+            if myself.cast(PartitionMsg::Loaded { keys, blobs, result, generation }).is_err() {
                 tracing::debug!(%partition, "a load ended after its partition's actor did");
             }
         });
@@ -262,7 +262,7 @@ impl State {
             Ok(Verdict::Decided(decision)) => {
                 #[cfg(any(test, feature = "chaos"))]
                 self.env.sight(|| {
-                    crate::env::observer::Sighting::Decided(self.node, self.partition, self.commit.slot.epoch())
+                    crate::env::observer::Observation::Decided(self.node, self.partition, self.commit.slot.epoch())
                 });
                 #[cfg(any(test, feature = "chaos"))]
                 if let Some(audit) = &self.env.auditor {

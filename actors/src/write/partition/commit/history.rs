@@ -60,21 +60,21 @@ impl History {
     /// Returns a change that advances the cutoff to now, at most once per round. The caller must stage it.
     pub fn renew(&mut self, env: &Env, metrics: &PendingMetrics, now: TimestampMs) -> Option<Change> {
         let mut tally = lock(&metrics.tally);
-        let own = std::mem::take(&mut tally.stock.new_ends);
+        let own = std::mem::take(&mut tally.inventory.new_ends);
         let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
         let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));
 
         if round == self.round || env.format.in_force() < Format::FIVE {
             return None;
         }
-        if !tally.stock.knows_ends() {
+        if !tally.inventory.knows_ends() {
             if !tally.is_tried {
                 env.meters.census.notify_one();
             }
             return None;
         }
 
-        let mut next = tally.stock.ended.clone();
+        let mut next = tally.inventory.ended.clone();
         for (version, by) in metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             if let Some(execution) = version {
                 next.count(execution, by);

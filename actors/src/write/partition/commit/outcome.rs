@@ -3,7 +3,7 @@
 use super::release::{self, Release, answer};
 use crate::env::failure_log;
 use crate::supervision::Role;
-use crate::write::commit_queue::Settled;
+use crate::write::commit_queue::CommitOutcome;
 use crate::write::partition::lifecycle::phase::TAKEN_BY_ANOTHER;
 use crate::write::partition::state::State;
 use leasehold_core::record::{Execution, RecordKey};
@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 impl State {
     /// Handles the committer's report on a commit.
-    pub(crate) fn settled(&mut self, commit: u64, settled: Settled) {
+    pub(crate) fn settled(&mut self, commit: u64, settled: CommitOutcome) {
         if self.is_lost() {
             return;
         }
         match settled {
-            Settled::Durable | Settled::Recovered { .. } => self.became_durable(commit),
-            Settled::Failed { error, epoch, blame } => {
+            CommitOutcome::Durable | CommitOutcome::Recovered { .. } => self.became_durable(commit),
+            CommitOutcome::Failed { error, epoch, blame } => {
                 tracing::debug!(partition = %self.partition, commit, %error, "a commit failed; reloading");
                 let waiting = self.commit.waiting.take_all();
                 let retries = release::plan_retries(waiting, &error, blame);
@@ -25,7 +25,7 @@ impl State {
                 self.retry_together(retries.together);
                 self.commit.isolation.retry(retries.alone);
             }
-            Settled::Lost => self.lose(TAKEN_BY_ANOTHER.to_owned()),
+            CommitOutcome::Lost => self.lose(TAKEN_BY_ANOTHER.to_owned()),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::env::Env;
 use crate::shared::meters::table::Metric;
-use crate::shared::meters::{CensusPlace, Note, SharedTally, Tally, lock};
+use crate::shared::meters::{CensusCursor, Note, SharedTally, Tally, lock};
 use crate::write::messages::Submit;
 use leasehold_backend::Taken;
 use leasehold_core::command::schedules::ScheduleFired;
@@ -114,13 +114,13 @@ impl PendingMetrics {
     }
 
     /// Counts a page of the census.
-    pub fn page(&self, page: Vec<Arc<Execution>>, edge: CensusPlace) {
+    pub fn page(&self, page: Vec<Arc<Execution>>, edge: CensusCursor) {
         // Iterate backwards, so that each execution ends up with the version before its first staged change.
         let mut durable = std::collections::BTreeMap::new();
         for (old, new, _) in self.changes().rev() {
             durable.extend(old.as_ref().or(new.as_ref()).map(|execution| (execution.id.uuid(), old.clone())));
         }
-        lock(&self.tally).stock.finish_page(page, edge, durable);
+        lock(&self.tally).inventory.finish_page(page, edge, durable);
     }
 }
 
@@ -130,7 +130,11 @@ impl Drop for PendingMetrics {
     }
 }
 
-fn count(env: &Env, Tally { stock, traffic, flows, history, .. }: &mut Tally, entries: impl Iterator<Item = Entry>) {
+fn count(
+    env: &Env,
+    Tally { inventory, traffic, flows, history, .. }: &mut Tally,
+    entries: impl Iterator<Item = Entry>,
+) {
     let now = env.clock.monotonic();
     let minute = env.meters.minute(now);
     let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
@@ -143,7 +147,7 @@ fn count(env: &Env, Tally { stock, traffic, flows, history, .. }: &mut Tally, en
 
         match entry {
             Entry::Change { old, new, at } => {
-                stock.change(old.as_ref(), new.as_ref());
+                inventory.change(old.as_ref(), new.as_ref());
                 if let Some(failure) = new.as_ref().and_then(|new| traffic.change(old.as_deref(), new, at, labelled)) {
                     env.meters.failures.count(&failure, at);
                 }

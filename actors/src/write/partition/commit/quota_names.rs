@@ -4,7 +4,7 @@
 //! of the generation, so the set contains every stored quota, and possibly some deleted ones.
 
 use leasehold_core::decision::Change;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
@@ -29,7 +29,7 @@ pub(crate) struct QuotaNames {
 
 fn id_of(key: &RecordKey) -> Option<Uuid> {
     match key {
-        RecordKey::Named(key) if key.kind == KeptKind::Quota => Uuid::from_slice(&key.name).ok(),
+        RecordKey::Named(key) if key.kind == RecordKind::Quota => Uuid::from_slice(&key.name).ok(),
         _ => None,
     }
 }
@@ -42,7 +42,7 @@ impl QuotaNames {
 
     /// Follows a staged change.
     pub fn follow(&mut self, change: &Change) {
-        let is_pool = matches!(&change.key, RecordKey::Named(key) if key.kind == KeptKind::PooledSlots);
+        let is_pool = matches!(&change.key, RecordKey::Named(key) if key.kind == RecordKind::PooledSlots);
         match id_of(&change.key) {
             Some(id) if change.new.is_some() => self.add([id]),
             Some(id) => _ = self.ids.remove(&id),

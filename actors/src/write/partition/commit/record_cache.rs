@@ -314,7 +314,7 @@ mod tests {
     use super::*;
     use crate::env::cache::Cache;
     use leasehold_core::decision::Change;
-    use leasehold_core::record::{AT_ONCE, KeptKind, Timer};
+    use leasehold_core::record::{AT_ONCE, RecordKind, Timer};
 
     fn key(number: u128) -> RecordKey {
         RecordKey::Execution(Uuid::from_u128(number))
@@ -344,7 +344,7 @@ mod tests {
         assert!(cache.knows(&keys[0]));
         cache.evict(1, |key| *key == keys[1]);
         assert_eq!(keys.map(|key| cache.knows(&key)), [false, true]);
-        assert!(cache.knows(&KeptKind::Horizon.key(&[])), "other kinds are still known to be absent");
+        assert!(cache.knows(&RecordKind::Horizon.key(&[])), "other kinds are still known to be absent");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! After a failed commit, [`plan_retries`] chooses which callers fail and which are retried.
 
-use crate::write::commit_queue::Blame;
+use crate::write::commit_queue::FailureCause;
 use crate::write::partition::parked::Parked;
 use crate::write::partition::{ClaimRequest, ClaimSink, Submit};
 use leasehold_contract::{Assignment, EngineResult};
@@ -70,10 +70,10 @@ pub struct Retries {
 /// Fails or retries everything that waited for a failed commit. Notifications are dropped. If the store is full, the
 /// commands that add data fail and the rest are retried together. If an unknown command caused the failure, each is
 /// retried alone. If no command caused it, all fail.
-pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: Blame) -> Retries {
+pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: FailureCause) -> Retries {
     let mut retries = Retries::default();
     let grows = |release: &Release| matches!(release, Release::Answer { submit, .. } if submit.command.grows());
-    let growth = blame == Blame::Growth && waiting.iter().any(grows);
+    let growth = blame == FailureCause::Growth && waiting.iter().any(grows);
 
     for release in waiting {
         match release {
@@ -82,7 +82,7 @@ pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: Blame) ->
             Release::Tasks { sink, request, .. } if growth => {
                 retries.together.push(Parked::Claim(request, sink, Vec::new()));
             }
-            Release::Answer { submit, .. } if blame != Blame::Nothing => retries.alone.push(*submit),
+            Release::Answer { submit, .. } if blame != FailureCause::Nothing => retries.alone.push(*submit),
             other => other.fail(error),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::release::Release;
 use crate::env::failure_log;
-use crate::write::commit_queue::{Client, CommitListener, Settled};
+use crate::write::commit_queue::{Client, CommitListener, CommitOutcome};
 use crate::write::messages::PartitionMsg;
 use crate::write::partition::state::State;
 use leasehold_core::decision::ChangeSet;
@@ -70,7 +70,7 @@ impl State {
     /// Tells the committer that something is staged.
     pub(crate) fn announce(&mut self) {
         let Some(turn) = self.generation.unannounced.take() else { return };
-        let listener = Arc::new(Listener { actor: self.myself.clone(), life: self.generation.number });
+        let listener = Arc::new(Listener { actor: self.myself.clone(), generation: self.generation.number });
         let client = Client { slot: self.commit.slot.clone(), listener, turn };
         self.commit.committer.announce(self.partition, self.env.backend.committers_of(self.partition), client);
     }
@@ -94,12 +94,12 @@ impl State {
 /// Turns the end of a commit into a message.
 struct Listener {
     actor: ActorRef<PartitionMsg>,
-    life: u64,
+    generation: u64,
 }
 
 impl CommitListener for Listener {
-    fn settled(&self, commit: u64, settled: Settled) {
-        if self.actor.cast(PartitionMsg::Settled { commit, settled, life: self.life }).is_err() {
+    fn settled(&self, commit: u64, settled: CommitOutcome) {
+        if self.actor.cast(PartitionMsg::Settled { commit, settled, generation: self.generation }).is_err() {
             tracing::debug!(commit, "a commit ended after its partition's actor did");
         }
     }

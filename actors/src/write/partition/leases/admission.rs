@@ -2,12 +2,12 @@
 //! other partitions, so they run in background tasks.
 
 use crate::supervision::Role;
-use crate::write::limits::{News, PAUSE, ask};
+use crate::write::limits::{AdmissionReply, PAUSE, ask};
 use crate::write::messages::{ClaimRequest, ClaimSink, FullKey, PartitionMsg};
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;
 use leasehold_contract::EngineResult;
-use leasehold_core::command::limits::{Admitted, HoldBack, Ruling};
+use leasehold_core::command::limits::{AdmissionResult, Admitted, HoldBack};
 use leasehold_core::command::{ClaimOutcome, Command, Operation, Reply};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::Execution;
@@ -22,28 +22,30 @@ const ADMISSION_TTL: Duration = Duration::from_secs(5);
 const REFUSALS_MAX: u64 = 4096;
 
 impl State {
-    fn start_request(&mut self, request: impl Future<Output = News> + Send + 'static) {
+    fn start_request(&mut self, request: impl Future<Output = AdmissionReply> + Send + 'static) {
         let myself = self.myself.clone();
-        let life = self.generation.number;
+        let generation = self.generation.number;
         self.generation.admissions.running += 1;
         self.generation.tasks.spawn(Role::Admission, async move {
-            let news = Box::new(request.await);
+            let reply = Box::new(request.await);
             // If the actor has stopped, its replacement starts from the stored records.
-            drop(myself.cast(PartitionMsg::Errand { news, life }));
+            drop(myself.cast(PartitionMsg::AdmissionReplied { reply, generation }));
         });
     }
 
     /// Handles the result of a background request.
-    pub(crate) fn admission_ended(&mut self, news: News) {
+    pub(crate) fn admission_ended(&mut self, reply: AdmissionReply) {
         if !self.serves() {
             return;
         }
 
         self.generation.admissions.running -= 1;
-        match news {
-            News::Ruled(number, rulings) => self.apply_admission_results(number, rulings),
-            News::Rested(candidates) => candidates.into_iter().for_each(|id| self.end_cooldown(id)),
-            News::Doubted => {}
+        match reply {
+            AdmissionReply::Decided(number, admission_results) => {
+                self.apply_admission_results(number, admission_results);
+            }
+            AdmissionReply::BackoffEnded(candidates) => candidates.into_iter().for_each(|id| self.end_cooldown(id)),
+            AdmissionReply::AuditRequested => {}
         }
     }
 
@@ -79,17 +81,23 @@ impl State {
         unadmitted: Vec<Arc<Execution>>,
         mut claim: (Box<ClaimRequest>, ClaimSink, Vec<Uuid>),
     ) {
-        let place = claim.0.place.take();
+        let position = claim.0.position.take();
         self.generation.admissions.claims_begun += 1;
         let env = self.env.clone();
         let router = self.router.clone();
         let number = self.generation.admissions.claims_begun;
         self.generation.admissions.claims.insert(number, claim);
-        self.start_request(async move { News::Ruled(number, ask::rulings(&env, &router, &unadmitted, place).await) });
+        self.start_request(async move {
+            AdmissionReply::Decided(number, ask::admission_results(&env, &router, &unadmitted, position).await)
+        });
     }
 
     /// Caches admissions, holds back refused candidates, and resumes the claim with the rest.
-    fn apply_admission_results(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
+    fn apply_admission_results(
+        &mut self,
+        number: u64,
+        admission_results: Vec<(ExecutionId, EngineResult<AdmissionResult>)>,
+    ) {
         let Some((request, sink, mut candidates)) = self.generation.admissions.claims.remove(&number) else { return };
         let ttl = ADMISSION_TTL + 2 * self.env.pace.call_time();
         let mut cooling_down = Vec::new();
@@ -97,9 +105,9 @@ impl State {
         let until = self.env.clock.monotonic() + ttl;
         let mut full_key = None;
 
-        for (execution_id, ruling) in rulings {
+        for (execution_id, admission) in admission_results {
             let id = execution_id.uuid();
-            match ruling {
+            match admission {
                 Ok(Ok(ticket)) => {
                     self.generation.admissions.cached.insert(id, (ticket, until));
                     continue;
@@ -138,7 +146,7 @@ impl State {
             let pause = self.env.clock.sleep(PAUSE);
             self.start_request(async move {
                 pause.await;
-                News::Rested(cooling_down)
+                AdmissionReply::BackoffEnded(cooling_down)
             });
         }
 
@@ -170,8 +178,8 @@ impl State {
             let env = self.env.clone();
             let router = self.router.clone();
             self.start_request(async move {
-                ask::doubt(&env, &router, quota, execution_id).await;
-                News::Doubted
+                ask::request_audit(&env, &router, quota, execution_id).await;
+                AdmissionReply::AuditRequested
             });
         }
         Tried::Decided(outcome, commit)

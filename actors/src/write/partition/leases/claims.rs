@@ -6,7 +6,7 @@ use crate::write::partition::commit::release::Release;
 use crate::write::partition::parked::{Parked, Tried};
 use crate::write::partition::state::State;
 use crate::write::partition::{ClaimRequest, ClaimSink};
-use crate::write::poll_room::PollRoom;
+use crate::write::poll_budget::PollBudget;
 use crate::write::task_steps::of_task;
 use leasehold_contract::{Assignment, Task, TaskTerms};
 use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, Operation, Reply};
@@ -80,7 +80,7 @@ impl State {
             self.claim(request, sink);
             return;
         }
-        if request.room.as_ref().is_some_and(PollRoom::is_closed) {
+        if request.room.as_ref().is_some_and(PollBudget::is_closed) {
             self.generation.ready.unreserve(&candidates, &self.generation.cache);
             return self.deliver(sink, Vec::new(), &request);
         }
@@ -105,7 +105,7 @@ impl State {
             return self.ask_limits(unadmitted, (request, sink, candidates));
         }
 
-        request.place = None;
+        request.position = None;
         self.generation.ready.unreserve(&candidates, &self.generation.cache);
         let mut tasks = Vec::with_capacity(candidates.len());
         let mut commit = 0;
@@ -135,7 +135,7 @@ impl State {
 
     /// Drops the candidates whose payloads do not fit in the poll's response. The others keep their space, even while
     /// they wait for admission.
-    fn take_room(&mut self, room: &PollRoom, candidates: &mut Vec<Uuid>) {
+    fn take_room(&mut self, room: &PollBudget, candidates: &mut Vec<Uuid>) {
         let fits = |id: &&Uuid| room.take(self.generation.cache.payload(**id).map_or(0, bytes::Bytes::len));
         let dropped = candidates.split_off(candidates.iter().take_while(fits).count());
         self.generation.ready.unreserve(&dropped, &self.generation.cache);

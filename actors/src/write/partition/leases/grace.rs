@@ -13,7 +13,7 @@ use uuid::Uuid;
 impl State {
     /// Returns true for a worker that runs or ran inside another engine.
     pub(crate) fn is_of_another_engine(&self, holder: Holder) -> bool {
-        matches!(holder, Holder::Node(node) if !self.env.lives.contains(&node))
+        matches!(holder, Holder::Node(node) if !self.env.incarnations.contains(&node))
     }
 
     /// Stages a grace period for the command's execution, if it is owed one. Returns false while records are missing.

@@ -6,13 +6,13 @@ pub(super) mod fair;
 mod full_keys;
 mod grace;
 mod lanes;
+mod ownership_term;
 pub(super) mod table;
-mod tenure;
 mod timeouts;
 
-use crate::apps::tenure::Issued;
+use crate::apps::ownership_term::Issued;
 use crate::env::Env;
-use crate::supervision::{Presence, Role};
+use crate::supervision::{Role, RunningGuard};
 use crate::write::messages::{ClaimRequest, ClaimSink};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,11 +22,11 @@ use uuid::Uuid;
 /// The state of a partition's workers that survives a reload. Workers are not linked to the actor, because their work
 /// continues when the partition moves.
 pub(super) struct Leases {
-    attempts: Presence,
+    attempts: RunningGuard,
     /// The monotonic time at which the partition was last loaded.
     pub loaded_at: Duration,
     /// The current ownership term, which is issued on first request.
-    pub tenure: Option<Issued>,
+    pub term: Option<Issued>,
 }
 
 /// The admission requests of one generation, and their results.
@@ -46,7 +46,7 @@ pub(super) struct Admissions {
 impl Leases {
     pub fn new(env: &Env) -> Self {
         let attempts = env.tree.enter(Role::Attempt, 0);
-        Self { attempts, loaded_at: Duration::ZERO, tenure: None }
+        Self { attempts, loaded_at: Duration::ZERO, term: None }
     }
 
     /// Shows the number of live leases in the supervision tree.

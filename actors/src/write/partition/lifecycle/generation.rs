@@ -88,12 +88,12 @@ impl Generation {
     /// Read-aheads, sweeps and reconcilers identify their results by their own numbers or ids instead.
     pub fn is_stale(&self, message: &PartitionMsg) -> bool {
         match message {
-            PartitionMsg::Loaded { life, .. }
-            | PartitionMsg::ReadyScanned { life, .. }
-            | PartitionMsg::DueScanned { life, .. }
-            | PartitionMsg::Recovered { life, .. }
-            | PartitionMsg::Settled { life, .. }
-            | PartitionMsg::Errand { life, .. } => *life != self.number,
+            PartitionMsg::Loaded { generation, .. }
+            | PartitionMsg::ReadyScanned { generation, .. }
+            | PartitionMsg::DueScanned { generation, .. }
+            | PartitionMsg::Recovered { generation, .. }
+            | PartitionMsg::Settled { generation, .. }
+            | PartitionMsg::AdmissionReplied { generation, .. } => *generation != self.number,
             _ => false,
         }
     }

@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, join_all};
 use leasehold_backend::{DueEntry, HeadLimits, PAGE_MAX, ReadyGroup, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionFamily};
-use leasehold_core::record::{Execution, KeptKind, LaneShares, Record};
+use leasehold_core::record::{Execution, LaneShares, Record, RecordKind};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -38,16 +38,16 @@ enum Purpose {
 }
 
 /// The kinds of records in a head, with the number of each to read.
-const KEPT: [(KeptKind, usize, Purpose); 9] = [
-    (KeptKind::Intent, ALL, Purpose::Outbound),
-    (KeptKind::Timer, 1, Purpose::Outbound),
-    (KeptKind::LimitAlarm, 1, Purpose::Limits),
-    (KeptKind::Continuation, ALL, Purpose::Flows),
-    (KeptKind::PendingCancels, ALL, Purpose::Flows),
-    (KeptKind::Build, ALL, Purpose::Flows),
-    (KeptKind::BulkRoll, 1, Purpose::Jobs),
-    (KeptKind::LaneShares, ALL, Purpose::Lanes),
-    (KeptKind::EndedCounts, 1, Purpose::History),
+const KEPT: [(RecordKind, usize, Purpose); 9] = [
+    (RecordKind::Intent, ALL, Purpose::Outbound),
+    (RecordKind::Timer, 1, Purpose::Outbound),
+    (RecordKind::LimitAlarm, 1, Purpose::Limits),
+    (RecordKind::Continuation, ALL, Purpose::Flows),
+    (RecordKind::PendingCancels, ALL, Purpose::Flows),
+    (RecordKind::Build, ALL, Purpose::Flows),
+    (RecordKind::BulkRoll, 1, Purpose::Jobs),
+    (RecordKind::LaneShares, ALL, Purpose::Lanes),
+    (RecordKind::EndedCounts, 1, Purpose::History),
 ];
 
 impl Purpose {

@@ -51,7 +51,7 @@ impl State {
         let env = self.env.clone();
         let myself = self.myself.clone();
         let partition = self.partition;
-        let life = self.generation.number;
+        let generation = self.generation.number;
         let taker = (start == Start::Retake).then_some((self.node, self.nonce));
         let head = Head::new(partition, taker, start == Start::Empty, self.generation.timers.first_page());
 
@@ -70,7 +70,7 @@ impl State {
             }
             drop(loading);
 
-            if fair.is_some() && life == 1 {
+            if fair.is_some() && generation == 1 {
                 tokio::select! {
                     biased;
                     () = env.read_order.all_loaded() => {}
@@ -78,7 +78,7 @@ impl State {
                 }
             }
 
-            if myself.cast(PartitionMsg::Recovered { result, life }).is_err() {
+            if myself.cast(PartitionMsg::Recovered { result, generation }).is_err() {
                 tracing::debug!(%partition, "a partition was loaded after its actor had gone");
             }
         });

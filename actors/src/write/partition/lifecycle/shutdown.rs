@@ -48,7 +48,7 @@ impl State {
     /// Cleans up when the actor stops.
     pub(crate) fn end(&mut self) {
         self.stop_background_work();
-        self.leases.tenure = None;
+        self.leases.term = None;
         self.commit.slot.poison();
         self.fail_everything();
         self.generation.timers.stop_alarm();

@@ -9,7 +9,7 @@ use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Idempotency, Kinded, Named, Record, StoredCommand, Timer};
-use leasehold_core::retention::{Reminded, Reminder};
+use leasehold_core::retention::{CleanupMarker, Reminded};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ impl GeneratedKeys {
         let keys = std::mem::take(&mut self.0);
         let last = keys.iter().max_by_key(|known| known.expires_at)?;
         let reminders =
-            keys.iter().map(|known| Arc::new(Reminder::at_once(Reminded::Key(known.key.clone())))).collect();
+            keys.iter().map(|known| Arc::new(CleanupMarker::at_once(Reminded::Key(known.key.clone())))).collect();
         let command = StoredCommand::of(&DismissReminders { partition, reminders })
             .inspect_err(|error| tracing::error!(%partition, %error, "generated keys stay as long as their executions"))
             .ok()?;

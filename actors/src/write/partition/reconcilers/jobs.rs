@@ -3,7 +3,7 @@
 use super::Kind;
 use crate::env::Env;
 use crate::write::limits::PAUSE;
-use crate::write::limits::upkeep::Upkeep;
+use crate::write::limits::maintenance::LimitMaintenance;
 use crate::write::messages::{PartitionMsg, Report};
 use crate::write::partition::commit::quota_names::NAMES_MAX;
 use crate::write::partition::parked::Parked;
@@ -50,14 +50,14 @@ impl Job {
 
     async fn run(self, router: &Router, home: Partition, epoch: u64) -> Report {
         let env = router.env();
-        let upkeep = Upkeep { env, router, home };
+        let upkeep = LimitMaintenance { env, router, home };
 
         match self {
             Self::Deliver(target, intents) => {
                 let sent = failover::deliver(router, (home, epoch), target, &intents).await;
                 Report::Delivered(target, paced(env, sent.map(|()| intents.len())).await)
             }
-            Self::CheckLimits(until) => Report::Tended(paced(env, upkeep.turn(until).await).await),
+            Self::CheckLimits(until) => Report::Tended(paced(env, upkeep.run_once(until).await).await),
             Self::ListQuotas => Report::Listed(paced(env, upkeep.quota_ids(NAMES_MAX).await).await),
             Self::Fire(until) => {
                 let (next, failure) = deferred::fire_due(router, home, until).await;
@@ -157,7 +157,7 @@ impl State {
         let Some((kind, reconciler)) = self.reconcilers.find(child) else { return };
         reconciler.jobs = 0;
         reconciler.child.fail();
-        if reconciler.child.is_past_bound() {
+        if reconciler.child.is_over_limit() {
             return self.lose(format!("too many failures of {cause}"));
         }
 

@@ -3,7 +3,7 @@
 //! The first three each have a linked child actor, which starts with its first job and stops with the generation. The
 //! partition keeps the pending work, so a child that fails loses nothing. The partition advances flows itself.
 
-mod agenda;
+mod due_tracker;
 pub(super) mod flows;
 pub(super) mod flows_left;
 mod generated_keys;
@@ -14,7 +14,7 @@ mod retention;
 use crate::env::Env;
 use crate::supervision::{Child, Role};
 use crate::write::deferred;
-use agenda::Agenda;
+use due_tracker::DueTracker;
 use generated_keys::GeneratedKeys;
 use leasehold_backend::Taken;
 use leasehold_core::decision::ChangeSet;
@@ -125,9 +125,9 @@ pub(super) struct PendingWork {
     /// The commit that deletes the last delivered intent.
     cleared_in: u64,
     /// The alarms of limits.
-    alarms: Agenda,
+    alarms: DueTracker,
     /// The stored timers.
-    timers: Agenda,
+    timers: DueTracker,
 }
 
 impl PendingWork {

@@ -88,14 +88,14 @@ impl State {
         }
 
         let partition = self.partition;
-        let life = self.generation.number;
+        let generation = self.generation.number;
         if let Some((after, asked)) = self.generation.timers.begin_scan() {
             let env = self.env.clone();
             let tasks = self.generation.tasks.clone();
             let myself = self.myself.clone();
             self.generation.tasks.spawn(Role::Scan, async move {
                 let result = paced(&env, &tasks, env.backend.scan_due(partition, after, asked)).await;
-                drop(myself.cast(PartitionMsg::DueScanned { asked, result, life }));
+                drop(myself.cast(PartitionMsg::DueScanned { asked, result, generation }));
             });
         }
 
@@ -117,7 +117,7 @@ impl State {
                     env.backend.scan_ready(partition, &group, after, asked)
                 };
                 let result = paced(&env, &tasks, scan).await;
-                drop(myself.cast(PartitionMsg::ReadyScanned { group, asked, result, life }));
+                drop(myself.cast(PartitionMsg::ReadyScanned { group, asked, result, generation }));
             });
         }
     }

@@ -1,6 +1,7 @@
 //! Counts stuck executions: those missing from an index, and those with an overdue timer or commit.
 //!
-//! The partition's execution counts (its *stock*) come from the records, and the windows come from the store's indexes.
+//! The partition's execution counts (its *inventory*) come from the records, and the windows come from the store's
+//! indexes.
 //! If a window holds a whole index but has fewer entries than the counts predict, the index is missing some.
 
 use crate::shared::meters::{is_leased, is_queued, lock};
@@ -40,13 +41,13 @@ impl State {
     /// Returns the number of executions missing from the ready queues, and the number missing a timer.
     fn unindexed(&self) -> (u64, u64) {
         let tally = lock(&self.commit.metrics.tally);
-        if !tally.stock.is_exact() {
+        if !tally.inventory.is_exact() {
             return (0, 0);
         }
 
         let mut depths = BTreeMap::new();
-        tally.stock.add_to(&mut depths, None);
-        let mut timed = tally.stock.timed as i64;
+        tally.inventory.add_to(&mut depths, None);
+        let mut timed = tally.inventory.timed as i64;
         let mut leased =
             depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.generation.leases.ids().count() as i64;
         let mut queued: BTreeMap<_, _> = depths.iter().map(|(lane, depth)| (lane, depth.queued as i64)).collect();

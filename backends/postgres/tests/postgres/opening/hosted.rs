@@ -1,7 +1,7 @@
 //! Servers as hosted services run them: with standbys, TLS, publications and changing passwords.
 
 use super::{by_hand, clock, prepare, refusal};
-use crate::support::{Engine, Place};
+use crate::support::{Engine, TestSchema};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{PartOutcome, StoreError, StoreResult};
 use leasehold_postgres::inspect::inspect;
@@ -14,8 +14,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Ends the store's sessions and waits for their end.
 const CUT: &str = "SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE application_name = 'leasehold'";
 
-fn at(url: impl Into<String>) -> Place {
-    Place { url: url.into(), schema: "leasehold".to_owned() }
+fn at(url: impl Into<String>) -> TestSchema {
+    TestSchema { url: url.into(), schema: "leasehold".to_owned() }
 }
 
 /// Returns the configuration of a server that can replicate and waits for no disk.
@@ -124,7 +124,7 @@ async fn published_tables_take_updates_and_deletes() {
 
 #[tokio::test]
 async fn a_session_with_a_stale_statement_is_replaced() {
-    let place = Place::fresh();
+    let place = TestSchema::fresh();
     let mut engine = Engine::at(&place).await;
     engine.created([1]).await;
     let lanes = engine.store.list_lanes(None, 10).await.unwrap();

@@ -18,7 +18,7 @@ pub const BACK_TO_8: &str = "DROP FUNCTION refuse_older_program, keep_heads CASC
     DELETE FROM migrations WHERE version > 8";
 
 /// A schema of its own on the server the tests were given.
-pub struct Place {
+pub struct TestSchema {
     pub url: String,
     pub schema: String,
 }
@@ -33,7 +33,7 @@ pub fn server() -> String {
     })
 }
 
-impl Place {
+impl TestSchema {
     /// A schema that nobody else uses.
     pub fn fresh() -> Self {
         let unique = SystemEntropy::default().uuid().simple().to_string();
@@ -60,7 +60,7 @@ impl Place {
     }
 }
 
-impl leasehold_backend_suite::Place for Place {
+impl leasehold_backend_suite::TestStore for TestSchema {
     type Store = PostgresBackend;
 
     fn fresh() -> Self {
@@ -73,12 +73,12 @@ impl leasehold_backend_suite::Place for Place {
 }
 
 /// A node that owns the partitions 0 to 7 of a fresh store.
-pub async fn engine(place: &Place) -> Engine {
+pub async fn engine(place: &TestSchema) -> Engine {
     Engine::at(place).await
 }
 
 /// A node that waits for nobody's locks.
-pub async fn engine_impatient(place: &Place) -> Engine {
+pub async fn engine_impatient(place: &TestSchema) -> Engine {
     let clock = Arc::new(ManualClock::new(START));
     let mut options = place.options(&clock);
     options.timeouts.lock = std::time::Duration::from_millis(50);

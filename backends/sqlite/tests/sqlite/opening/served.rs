@@ -4,7 +4,7 @@ use super::{by_hand, clock, refusal};
 use crate::support::{engine, engine_with, open, options, raw_options};
 use leasehold_backend::prelude::*;
 use leasehold_core::partition::Partition;
-use leasehold_sqlite::{SqliteOptions, inspect, inspect_place};
+use leasehold_sqlite::{SqliteOptions, inspect, inspect_location};
 use sqlx::{ConnectOptions, Connection, Executor};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -27,7 +27,7 @@ async fn the_lock_belongs_to_the_file_and_not_to_its_name() {
     let link = options(&elsewhere);
     fs::hard_link(options(&folder).path, &link.path).unwrap();
     assert!(refusal(open(link.clone(), &clock()).await).contains("another name"));
-    assert!(inspect_place(&link.path).warnings.iter().any(|risk| risk.what.contains("hard links")));
+    assert!(inspect_location(&link.path).warnings.iter().any(|risk| risk.what.contains("hard links")));
     fs::remove_file(folder.path().join("store.db.lock")).unwrap();
     assert!(inspect(&options(&folder).path).await.unwrap().owner.is_some());
     assert!(refusal(open(options(&folder), &clock()).await).contains("in use"));

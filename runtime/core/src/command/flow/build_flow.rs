@@ -6,7 +6,7 @@
 
 use super::add_execution_to_flow::check_home;
 use super::cascade::Cascade;
-use super::edges::{Counts, NewEdge, connect};
+use super::edges::{Applies, NewEdge, connect};
 use super::view::{FlowView, Halt, missing};
 use super::{DecideFlow, On, header, parking};
 use crate::command::{CreateExecution, CreateOutcome, Decide};
@@ -215,7 +215,7 @@ impl BuildFlow {
 
         for edge in &self.edges {
             text::optional(text::label, "data_passing_ref", edge.data_passing_ref.as_deref())?;
-            connect(view, flow_id, edge, Counts::Now, on.context.now)?;
+            connect(view, flow_id, edge, Applies::Now, on.context.now)?;
             flow.edge_count += 1;
         }
         Ok(())

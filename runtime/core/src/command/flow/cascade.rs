@@ -22,7 +22,7 @@ use super::edges::{in_page, out_page, upstreams};
 use super::view::{FlowView, Halt};
 use super::{parking, passing, replay_step};
 use crate::command::cancel_execution::CancelExecution;
-use crate::command::{CommandSource, Decide, FenceTriple, leasing, standing};
+use crate::command::{CommandSource, Decide, FenceTriple, leasing, saved_hold};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::flow::{Bucket, EdgeGroupPolicy, Resolution, SlotState};
@@ -297,7 +297,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         let now = self.context.now;
         let mut next = (*execution).clone();
         let why = Some("dependency_impossible");
-        standing::keep(&mut self.view.view, &mut next, now)?;
+        saved_hold::save(&mut self.view.view, &mut next, now)?;
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedCancelled, why, None, now);
         leasing::release(&mut self.view.view, &mut next, "skipped", now);
         leasing::terminate(&mut self.view.view, &mut next, TerminalOutcome::Skipped, false, now);

@@ -27,7 +27,7 @@ pub struct NewEdge {
 
 /// When a new dependency starts to block its downstream.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Counts {
+pub(super) enum Applies {
     /// At once.
     Now,
     /// Once it is applied.
@@ -48,7 +48,7 @@ pub(super) fn connect(
     view: &mut FlowView<'_>,
     flow_id: FlowId,
     edge: &NewEdge,
-    counts: Counts,
+    applies: Applies,
     now: TimestampMs,
 ) -> Result<(), Halt> {
     let edge_id = edge.edge_id;
@@ -59,7 +59,7 @@ pub(super) fn connect(
 
     let mut to = (*view.find_member(flow_id, downstream)?.ok_or(StateKind::ExecutionNotInFlow)?).clone();
     let slot = to.inbound.stage();
-    if counts == Counts::Now {
+    if applies == Applies::Now {
         to.inbound.apply(slot)?;
     }
     let entry = InEdge { edge_id, upstream, passes_data };

@@ -1,7 +1,7 @@
 //! Blocks and unblocks an execution according to its dependencies.
 
 use super::view::FlowView;
-use crate::command::standing;
+use crate::command::saved_hold;
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::record::Execution;
@@ -17,7 +17,7 @@ pub(super) fn block(
     context: &Context,
 ) -> Result<Option<Beneath>, EngineError> {
     let vector = execution.vector();
-    let beneath = standing::shown(execution);
+    let beneath = saved_hold::current(execution);
 
     let mut next = execution.clone();
     next.grant = None;
@@ -48,7 +48,7 @@ pub(super) fn unblock(
     }
 
     let mut next = execution.clone();
-    let park = standing::show(&mut next, beneath, context.now);
+    let park = saved_hold::apply(&mut next, beneath, context.now);
     next.count_start_from(next.delay_until, context.now)?;
     let vector = next.vector().parked(park);
     next.transition(vector, context.now);

@@ -7,7 +7,7 @@ use crate::flow::StateCounts;
 use crate::ids::FlowId;
 use crate::record::RecordKey;
 use crate::record::flow::{FlowKey, FlowSummary, PAGE_MEMBERS};
-use crate::retention::{Reminded, Reminder};
+use crate::retention::{CleanupMarker, Reminded};
 use crate::view::Need;
 
 /// Compares the counts of a flow with the states of its members. The outcome is true if they were wrong.
@@ -52,7 +52,7 @@ impl Step for RecountFlow {
             let summary = FlowSummary { counts, ..(*stored).clone() };
             if summary.ended_at().is_some() {
                 // Retention may have skipped the flow because of its wrong counts.
-                retention::remind(&mut view.view, Reminder::at_once(Reminded::FlowAgain(flow_id)));
+                retention::set_marker(&mut view.view, CleanupMarker::at_once(Reminded::FlowAgain(flow_id)));
             }
             view.put(summary);
         }

@@ -1,6 +1,6 @@
 //! `stage_dependency_edge`: adds a dependency to the graph. It blocks nothing until `apply_dependency_to_child`.
 
-use super::edges::{Counts, NewEdge, connect, data_ref, downstreams};
+use super::edges::{Applies, NewEdge, connect, data_ref, downstreams};
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
 use crate::erasure::result_erased;
@@ -94,7 +94,7 @@ impl DecideFlow for StageDependencyEdge {
         view.put(next);
         let data_passing_ref = self.data_passing_ref.clone();
         let edge = NewEdge { edge_id, upstream, downstream, data_passing_ref };
-        connect(view, flow_id, &edge, Counts::Later, now)?;
+        connect(view, flow_id, &edge, Applies::Later, now)?;
         Ok(Staged { edge_id, new_graph_revision })
     }
 }

@@ -65,32 +65,32 @@ pub(super) fn issue(view: &mut View<'_>, execution: &Execution, terms: &Terms<'_
 
 /// The state of a worker's grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum GrantStatus {
     /// A grant it may use.
     Live,
     /// An expired grant.
-    Void,
+    Expired,
     /// None, or one for another worker or purpose.
     Absent,
 }
 
 /// Returns the state of the named worker's grant for this purpose.
-pub(super) fn standing(
+pub(super) fn status(
     execution: &Execution,
     purpose: GrantPurpose,
     worker_id: &WorkerId,
     worker_instance_id: &WorkerInstanceId,
     now: TimestampMs,
-) -> Standing {
+) -> GrantStatus {
     match &execution.grant {
         Some(grant) if grant.purpose == purpose && grant.names(worker_id, worker_instance_id) => {
             if grant.is_live(now) {
-                Standing::Live
+                GrantStatus::Live
             } else {
-                Standing::Void
+                GrantStatus::Expired
             }
         }
-        _ => Standing::Absent,
+        _ => GrantStatus::Absent,
     }
 }
 
@@ -110,10 +110,10 @@ pub(super) fn require(
     worker_instance_id: &WorkerInstanceId,
     now: TimestampMs,
 ) -> Result<(), Rejection> {
-    match standing(execution, GrantPurpose::Claim, worker_id, worker_instance_id, now) {
-        Standing::Live => Ok(()),
-        Standing::Absent => Err(ContentionKind::InvalidClaimGrant.into()),
-        Standing::Void => {
+    match status(execution, GrantPurpose::Claim, worker_id, worker_instance_id, now) {
+        GrantStatus::Live => Ok(()),
+        GrantStatus::Absent => Err(ContentionKind::InvalidClaimGrant.into()),
+        GrantStatus::Expired => {
             withdraw(view, execution, now);
             Err(Rejection::keeping(ContentionKind::ClaimGrantExpired))
         }

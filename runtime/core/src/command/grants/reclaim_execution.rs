@@ -3,7 +3,7 @@
 //! An execution that kills its workers must not be reclaimed for ever: at the
 //! cap it ends as failed.
 
-use crate::command::grants::{self, Standing};
+use crate::command::grants::{self, GrantStatus};
 use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::{Decide, lanes, text};
 use crate::decision::{Context, Rejection};
@@ -87,10 +87,10 @@ impl Decide for ReclaimExecution {
         if !execution.vector().is_reclaimable() {
             return Ok(ReclaimOutcome::NotReclaimable { execution_id, detail: NOT_RECLAIMABLE.to_owned() });
         }
-        match grants::standing(&execution, GrantPurpose::Reclaim, &self.worker_id, &self.worker_instance_id, now) {
-            Standing::Live => {}
-            Standing::Absent => return Ok(ReclaimOutcome::GrantNotFound { execution_id }),
-            Standing::Void => {
+        match grants::status(&execution, GrantPurpose::Reclaim, &self.worker_id, &self.worker_instance_id, now) {
+            GrantStatus::Live => {}
+            GrantStatus::Absent => return Ok(ReclaimOutcome::GrantNotFound { execution_id }),
+            GrantStatus::Expired => {
                 grants::withdraw(view, &execution, now);
                 return Ok(ReclaimOutcome::GrantNotFound { execution_id });
             }

@@ -10,7 +10,7 @@ use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::{ExecutionId, QuotaPolicyId};
 use crate::partition::Partition;
-use crate::record::limits::{Effect, Gate, LimitId, Lingering, Slot, Waiter};
+use crate::record::limits::{AdmissionState, Effect, LimitId, Lingering, Slot, Waiter};
 use crate::record::{Execution, Record, RecordKey};
 use crate::state::PublicState;
 use crate::view::View;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// The refusal of a claim or a grant that has no valid admission. The engine obtains one and tries again.
 pub const NEEDS_ADMISSION: EngineError = EngineError::Unavailable { op: "admission" };
 
-fn set_gate(view: &mut View<'_>, execution: &Execution, gate: Gate) {
+fn set_gate(view: &mut View<'_>, execution: &Execution, gate: AdmissionState) {
     let mut next = execution.clone();
     next.extras.change(|extras| extras.gate = gate);
     view.put_execution(Arc::new(next));
@@ -82,7 +82,11 @@ impl Step for Admitted {
             if turn <= taken.gate().turn {
                 return Err(NEEDS_ADMISSION.into());
             }
-            set_gate(&mut view.view, &taken, Gate { turn, seated: self.ticket.is_some(), ..Gate::default() });
+            set_gate(
+                &mut view.view,
+                &taken,
+                AdmissionState { turn, seated: self.ticket.is_some(), ..AdmissionState::default() },
+            );
         }
         Ok(Box::new(reply))
     }
@@ -137,7 +141,11 @@ impl Step for HoldBack {
         if self.refusal.is_by_rate() && view.format() >= Format::FIVE {
             queue_again(&mut blocked, &before)?;
         }
-        set_gate(view, &blocked, Gate { turn: before.gate().turn + 1, waits_for: Some(limit), ..Gate::default() });
+        set_gate(
+            view,
+            &blocked,
+            AdmissionState { turn: before.gate().turn + 1, waits_for: Some(limit), ..AdmissionState::default() },
+        );
         Ok(())
     }
 }
@@ -172,7 +180,7 @@ impl Step for WakeWaiters {
             };
 
             let called = matches!(waiter.limit, LimitId::Quota(_));
-            set_gate(view, &found, Gate { turn: waiter.turn, called, ..Gate::default() });
+            set_gate(view, &found, AdmissionState { turn: waiter.turn, called, ..AdmissionState::default() });
             if found.vector().is_runnable() {
                 UnblockExecution { execution_id, expected_reason: None }.decide(view, on.context)?;
             }
@@ -215,7 +223,7 @@ impl Step for AuditSlots {
             let unused = execution.filter(|found| slot.ticket > found.gate().turn);
             if let Some(found) = &unused {
                 // An execution that runs under an earlier ticket takes this one over.
-                set_gate(&mut view.view, found, Gate { turn: slot.ticket, seated, ..found.gate() });
+                set_gate(&mut view.view, found, AdmissionState { turn: slot.ticket, seated, ..found.gate() });
             }
 
             // Only its own timer frees a lingering slot, because after an outage the slot first gets a grace period.

@@ -1,7 +1,7 @@
 //! Detects spending that would exceed a budget's hard limit, records the breach, and decides whether the execution is
 //! suspended or failed.
 
-use super::books::Books;
+use super::records::LimitRecords;
 use super::reservations;
 use super::spending::{SpendBudget, Spending};
 use crate::error::EngineError;
@@ -9,7 +9,7 @@ use crate::log::Notice;
 use crate::record::limits::{Amounts, Breach, Budget, Stop, StopWork, add};
 
 /// A hard breach that is not recorded yet.
-pub(super) struct Verdict {
+pub(super) struct HardBreach {
     pub dimension: String,
     /// The usage plus the reservations, before this call's amounts.
     pub taken: u64,
@@ -37,11 +37,11 @@ impl SpendBudget {
     /// Returns the hard breach that the amounts would cause, if any.
     ///
     /// For a settlement, `promised` holds the reserved amounts. Spending up to those is not a breach.
-    pub(super) fn judge(&self, books: &mut Books<'_, '_>, promised: &Amounts) -> Option<Verdict> {
+    pub(super) fn find_breach(&self, records: &mut LimitRecords<'_, '_>, promised: &Amounts) -> Option<HardBreach> {
         let budget_id = self.id;
-        let at = books.now;
-        let has_tags = books.has_tags();
-        let budget = &*books.budget(budget_id);
+        let at = records.now;
+        let has_tags = records.has_tags();
+        let budget = &*records.budget(budget_id);
         let reserves = matches!(self.spending, Spending::Reserve(_));
         let is_stopped = reserves && budget.is_stopped();
 
@@ -53,9 +53,9 @@ impl SpendBudget {
         let limit = if is_stopped { 0 } else { amount_in(&budget.terms.hard_limits, dimension) };
 
         // Waiting helps if the execution's needs would fit without the reservations of other executions.
-        let mut needs = self.execution_id.map(|id| reservations::sum(books, budget_id, id)).unwrap_or_default();
+        let mut needs = self.execution_id.map(|id| reservations::sum(records, budget_id, id)).unwrap_or_default();
         add(&mut needs, &self.amounts);
-        let budget = &*books.budget(budget_id);
+        let budget = &*records.budget(budget_id);
         let fits_alone = |name: &String| budget.fits(name, budget.used(name), amount_in(&needs, name));
         let may_wait = has_tags && reserves && (is_stopped || self.amounts.keys().all(fits_alone));
 
@@ -73,15 +73,15 @@ impl SpendBudget {
                 format!("budget {budget_id} has no room for {amount} {dimension}: {taken} of {limit} are taken")
             },
         });
-        Some(Verdict { dimension: dimension.clone(), taken, limit, stop, may_wait, needs })
+        Some(HardBreach { dimension: dimension.clone(), taken, limit, stop, may_wait, needs })
     }
 
     /// Records a hard breach.
-    pub(super) fn breach(&self, books: &mut Books<'_, '_>, verdict: &Verdict) -> Result<(), EngineError> {
-        let at = books.now;
-        let has_tags = books.has_tags();
+    pub(super) fn breach(&self, records: &mut LimitRecords<'_, '_>, verdict: &HardBreach) -> Result<(), EngineError> {
+        let at = records.now;
+        let has_tags = records.has_tags();
         let budget_id = self.id;
-        let budget = books.budget(self.id);
+        let budget = records.budget(self.id);
         let dimension = verdict.dimension.clone();
         let usage = verdict.taken;
         let limit = verdict.limit;
@@ -105,7 +105,7 @@ impl SpendBudget {
         let breach = Breach { at, dimension: dimension.clone(), limit, stop: verdict.stop.clone() };
         let earlier = budget.last_breach.replace(breach);
         if earlier.is_none_or(|earlier| earlier.dimension != dimension || earlier.limit != limit) {
-            books.view.notify(at, Notice::BudgetBreached { budget_id, dimension, hard: true, usage, limit });
+            records.view.notify(at, Notice::BudgetBreached { budget_id, dimension, hard: true, usage, limit });
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Creates, changes, resets and deletes limits.
 
-use super::books::Books;
+use super::records::LimitRecords;
 use crate::error::{EngineError, Entity, ValidationKind};
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::log::Notice;
@@ -67,13 +67,13 @@ pub(super) fn checked(terms: QuotaTerms) -> Result<QuotaTerms, EngineError> {
     Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
 }
 
-fn defined_budget<'a>(books: &'a mut Books<'_, '_>, id: BudgetId) -> Result<&'a mut Budget, EngineError> {
-    let budget = books.budget(id);
+fn defined_budget<'a>(records: &'a mut LimitRecords<'_, '_>, id: BudgetId) -> Result<&'a mut Budget, EngineError> {
+    let budget = records.budget(id);
     budget.head.created_at.map(|_| budget).ok_or(EngineError::not_found(Entity::Budget))
 }
 
-fn defined_quota<'a>(books: &'a mut Books<'_, '_>, id: QuotaPolicyId) -> Result<&'a mut Quota, EngineError> {
-    let quota = books.quota(id);
+fn defined_quota<'a>(records: &'a mut LimitRecords<'_, '_>, id: QuotaPolicyId) -> Result<&'a mut Quota, EngineError> {
+    let quota = records.quota(id);
     quota.head.created_at.map(|_| quota).ok_or(EngineError::not_found(Entity::QuotaPolicy))
 }
 
@@ -89,9 +89,9 @@ pub struct DefineBudget {
 }
 
 impl DefineBudget {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
-        let now = books.now;
-        let budget = books.budget(self.id);
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let now = records.now;
+        let budget = records.budget(self.id);
         if budget.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
@@ -121,9 +121,9 @@ pub struct AdjustBudget {
 }
 
 impl AdjustBudget {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Budget>, EngineError> {
-        let now = books.now;
-        let budget = defined_budget(books, self.id)?;
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Budget>, EngineError> {
+        let now = records.now;
+        let budget = defined_budget(records, self.id)?;
         budget.terms.hard_limits.extend(self.hard_limits.clone());
         budget.terms.soft_limits.extend(self.soft_limits.clone());
         budget.terms.stop_work = self.stop_work.unwrap_or(budget.terms.stop_work);
@@ -154,11 +154,11 @@ pub struct ResetUsage {
 }
 
 impl ResetUsage {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Budget>, EngineError> {
-        books.view.notify(books.now, Notice::BudgetReset { budget_id: self.id });
-        let now = books.now;
-        let has_tags = books.has_tags();
-        let budget = defined_budget(books, self.id)?;
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Budget>, EngineError> {
+        records.view.notify(records.now, Notice::BudgetReset { budget_id: self.id });
+        let now = records.now;
+        let has_tags = records.has_tags();
+        let budget = defined_budget(records, self.id)?;
 
         // Zero every dimension. Drop unused ones without a hard limit, so they stop counting toward the maximum.
         budget.usage.retain(|name, used| std::mem::take(used) > 0 || budget.terms.hard_limits.contains_key(name));
@@ -184,10 +184,10 @@ pub struct DefineQuota {
 }
 
 impl DefineQuota {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<LimitOutcome, EngineError> {
         let terms = checked(self.terms)?;
-        let now = books.now;
-        let quota = books.quota(self.id);
+        let now = records.now;
+        let quota = records.quota(self.id);
         if quota.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
@@ -215,8 +215,8 @@ pub struct AdjustQuota {
 }
 
 impl AdjustQuota {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Quota>, EngineError> {
-        let quota = defined_quota(books, self.id)?;
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Quota>, EngineError> {
+        let quota = defined_quota(records, self.id)?;
         quota.terms = checked(QuotaTerms {
             window_seconds: self.window_seconds.unwrap_or(quota.terms.window_seconds),
             rate: self.rate.unwrap_or(quota.terms.rate),
@@ -239,10 +239,10 @@ pub struct StopLimit {
 }
 
 impl StopLimit {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
         let extensions = match self.limit {
-            LimitId::Budget(id) => &mut defined_budget(books, id)?.extensions,
-            LimitId::Quota(id) => &mut defined_quota(books, id)?.extensions,
+            LimitId::Budget(id) => &mut defined_budget(records, id)?.extensions,
+            LimitId::Quota(id) => &mut defined_quota(records, id)?.extensions,
         };
         extensions.keep(self.stops.then_some(&StopOrder))
     }
@@ -258,11 +258,11 @@ pub struct DeleteLimit {
 }
 
 impl DeleteLimit {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
-        let mut existed = books.head(self.limit).created_at.take().is_some();
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let mut existed = records.head(self.limit).created_at.take().is_some();
         match self.limit {
             LimitId::Budget(id) => {
-                let budget = books.budget(id);
+                let budget = records.budget(id);
                 existed |= !(budget.usage.is_empty() && budget.reserved.is_empty());
                 // A new generation invalidates the budget's receipts, reservations and ledgers without a scan.
                 let generation = budget.generation + u64::from(existed);
@@ -275,11 +275,11 @@ impl DeleteLimit {
                 *budget = Budget { head, generation, kept_until, extensions, ..Budget::unused(id) };
             }
             LimitId::Quota(id) => {
-                let quota = books.quota(id);
+                let quota = records.quota(id);
                 quota.terms = QuotaTerms::default();
                 quota.window = Vec::new();
                 quota.extensions.remove::<StopOrder>();
-                books.set_total(id, QuotaTerms::default())?;
+                records.set_total(id, QuotaTerms::default())?;
             }
         }
         Ok(if existed { LimitOutcome::Deleted } else { LimitOutcome::AlreadySatisfied })

@@ -1,8 +1,8 @@
 //! Handles quota keys: admits the executions of many keys in one command, and overrides the limits of a single key.
 
-use super::books::Books;
 use super::define::checked;
-use super::slots::{Ruling, TakeSlots, next_slot};
+use super::records::LimitRecords;
+use super::slots::{AdmissionResult, TakeSlots, next_slot};
 use crate::error::{EngineError, Entity};
 use crate::partition::Partition;
 use crate::record::limits::{OwnTerms, PooledSlot, Quota, QuotaKey};
@@ -19,16 +19,16 @@ pub struct TakeKeySlots {
 }
 
 impl TakeKeySlots {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Vec<Ruling>, EngineError> {
-        if self.takes.iter().find_map(|take| take.key.as_ref()).is_some_and(|key| books.has_total(key.policy_id)) {
-            return self.rule_by_rank(books);
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Vec<AdmissionResult>, EngineError> {
+        if self.takes.iter().find_map(|take| take.key.as_ref()).is_some_and(|key| records.has_total(key.policy_id)) {
+            return self.rule_by_rank(records);
         }
 
         let mut results = Vec::new();
         for take in &self.takes {
-            let mut of_key = take_pooled(books, take)?;
+            let mut of_key = take_pooled(records, take)?;
             if of_key.len() < take.asks.len() {
-                of_key.extend(take.rule_on(books, of_key.len()..take.asks.len())?);
+                of_key.extend(take.rule_on(records, of_key.len()..take.asks.len())?);
             }
             results.extend(of_key);
         }
@@ -36,7 +36,7 @@ impl TakeKeySlots {
     }
 
     /// Admits executions in rank order across all keys, because they compete for one total. No slot is pooled.
-    fn rule_by_rank(&self, books: &mut Books<'_, '_>) -> Result<Vec<Ruling>, EngineError> {
+    fn rule_by_rank(&self, records: &mut LimitRecords<'_, '_>) -> Result<Vec<AdmissionResult>, EngineError> {
         let mut order = Vec::new();
         for take in &self.takes {
             for at in 0..take.asks.len() {
@@ -47,7 +47,7 @@ impl TakeKeySlots {
 
         let mut results = vec![Vec::new(); order.len()];
         for (_, position, take, at) in order {
-            results[position] = take.rule_on(books, at..at + 1)?;
+            results[position] = take.rule_on(records, at..at + 1)?;
         }
         Ok(results.concat())
     }
@@ -56,23 +56,23 @@ impl TakeKeySlots {
 /// Admits a key's executions into the pool while a count of slots is enough to decide.
 ///
 /// Returns results for a prefix of `take.asks`. The rest needs the key's own record, as any rate limit or refusal does.
-fn take_pooled(books: &mut Books<'_, '_>, take: &TakeSlots) -> Result<Vec<Ruling>, EngineError> {
+fn take_pooled(records: &mut LimitRecords<'_, '_>, take: &TakeSlots) -> Result<Vec<AdmissionResult>, EngineError> {
     let mut results = Vec::new();
-    let Some(key) = take.key.as_ref().filter(|_| !books.has_quota(take.id)) else { return Ok(results) };
-    let policy = books.quota(key.policy_id);
+    let Some(key) = take.key.as_ref().filter(|_| !records.has_quota(take.id)) else { return Ok(results) };
+    let policy = records.quota(key.policy_id);
     if policy.head.created_at.is_none() || policy.terms.rate > 0 {
         return Ok(results);
     }
 
     let cap = policy.cap();
-    let range = books.pool.open(books.view, key.policy_id)?;
-    for (active, &(execution_id, gate)) in (books.pool.count(range, take.id) + 1..=cap).zip(&take.asks) {
-        let slot = next_slot(gate, books.now);
+    let range = records.pool.open(records.view, key.policy_id)?;
+    for (active, &(execution_id, gate)) in (records.pool.count(range, take.id) + 1..=cap).zip(&take.asks) {
+        let slot = next_slot(gate, records.now);
         let new = PooledSlot { quota_id: take.id, name: key.name.clone(), execution_id, slot, active, cap };
-        if !books.pool.add(books.view, key.policy_id, new) {
+        if !records.pool.add(records.view, key.policy_id, new) {
             break;
         }
-        books.quota(key.policy_id).audit_by(slot.audit_at);
+        records.quota(key.policy_id).audit_by(slot.audit_at);
         results.push(Ok(Some(slot.ticket)));
     }
     Ok(results)
@@ -90,9 +90,9 @@ pub struct AdjustKey {
 }
 
 impl AdjustKey {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Quota>, EngineError> {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Quota>, EngineError> {
         let id = self.key.id();
-        let quota = books.key(id, &self.key)?;
+        let quota = records.key(id, &self.key)?;
         quota.head.created_at.ok_or(EngineError::not_found(Entity::QuotaPolicy))?;
 
         let own = quota.own_terms()?;
@@ -104,7 +104,7 @@ impl AdjustKey {
         quota.extensions.keep(own.as_ref())?;
 
         // Open the key again to merge the new overrides with the policy's terms.
-        let quota = books.key(id, &self.key)?;
+        let quota = records.key(id, &self.key)?;
         checked(quota.terms)?;
         Ok(Box::new(quota.clone()))
     }

@@ -12,12 +12,13 @@
 //! A slot is stored before its lease and freed after it. An audit voids the ticket of a slot before it frees the slot.
 
 mod admission;
-mod books;
 mod breach;
 mod define;
 mod keys;
 mod linger;
+mod maintenance;
 mod pool;
+mod records;
 mod reservations;
 mod reset_calendar;
 mod slots;
@@ -25,8 +26,7 @@ mod spend;
 mod spending;
 mod stop;
 mod total;
-mod total_books;
-mod upkeep;
+mod total_records;
 
 #[doc(hidden)]
 pub use admission::{Admitted, AuditSlots, HoldBack, NEEDS_ADMISSION, WakeWaiters};
@@ -39,10 +39,12 @@ pub use keys::{AdjustKey, TakeKeySlots};
 pub use linger::FreeSlot;
 pub(super) use linger::{follow_answer, keep_slots, prolong_slot};
 #[doc(hidden)]
+pub use maintenance::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
+#[doc(hidden)]
 pub use reservations::{EndReservations, TieLease};
 #[doc(hidden)]
 pub use reset_calendar::{BudgetChange, SetResetCalendar};
-pub use slots::{AdmissionOutcome, Ask, CheckBudget, Refusal, Ruling, TakeGuard, TakeSlots};
+pub use slots::{AdmissionOutcome, AdmissionResult, Ask, CheckBudget, Refusal, TakeGuard, TakeSlots};
 #[doc(hidden)]
 pub use spending::{CountAmounts, Counted};
 pub use spending::{SpendBudget, Spending, Spent, UsageOutcome};
@@ -50,8 +52,6 @@ pub use spending::{SpendBudget, Spending, Spent, UsageOutcome};
 pub use stop::StopLease;
 #[doc(hidden)]
 pub use total::{QuotaChange, RecountTotal, SetTotal, TendTotal};
-#[doc(hidden)]
-pub use upkeep::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject};
@@ -64,7 +64,7 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     reservations::follow(view)
 }
 
-/// Implements `Step` for commands that run in a limit's partition, by calling their `rule` with a fresh `Books`.
+/// Implements `Step` for commands that run in a limit's partition, by calling their `rule` with a fresh `LimitRecords`.
 macro_rules! steps {
     ($($step:ident),*) => {$(
         impl Step for $step {
@@ -73,9 +73,9 @@ macro_rules! steps {
             }
 
             fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Self::Outcome, Halt> {
-                let mut books = books::Books::open(&mut view.view, on.context);
-                let outcome = self.rule(&mut books)?;
-                books.close()?;
+                let mut records = records::LimitRecords::open(&mut view.view, on.context);
+                let outcome = self.rule(&mut records)?;
+                records.close()?;
                 Ok(outcome)
             }
         }

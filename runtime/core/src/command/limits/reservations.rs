@@ -6,7 +6,7 @@
 //!   they are removed  ◀── intent EndReservations ──  that lease ends, or has already ended
 //! ```
 
-use super::books::{Books, replace};
+use super::records::{LimitRecords, replace};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
@@ -29,42 +29,47 @@ fn store(view: &mut View<'_>, holdings: Holdings) {
 
 /// Stores a new reservation. With an `owner`, it is removed when that lease ends or that execution is refunded.
 pub(super) fn insert(
-    books: &mut Books<'_, '_>,
+    records: &mut LimitRecords<'_, '_>,
     home: Partition,
     mut reservation: Reservation,
     owner: Option<(ExecutionId, Option<LeaseEpoch>)>,
 ) -> Result<(), EngineError> {
     let id = reservation.budget_id;
     if let Some((execution_id, lease)) = owner {
-        let mut holdings = holdings(books.view, id, execution_id);
+        let mut holdings = holdings(records.view, id, execution_id);
         if holdings.held.len() < LINKS_MAX {
             // One `TieLease` covers all reservations of a lease, so send it only for the first.
             if let Some(lease_epoch) = lease.filter(|_| holdings.held.values().all(|tied| *tied != lease)) {
-                books.view.send(StoredCommand::of(&TieLease(EndReservations { home, id, execution_id, lease_epoch }))?);
+                records.view.send(StoredCommand::of(&TieLease(EndReservations {
+                    home,
+                    id,
+                    execution_id,
+                    lease_epoch,
+                }))?);
             }
             reservation.extensions.set(&Owner(execution_id))?;
             holdings.held.insert(reservation.name.clone(), lease);
-            store(books.view, holdings);
+            store(records.view, holdings);
         }
     }
 
-    let budget = books.budget(id);
+    let budget = records.budget(id);
     add(&mut budget.reserved, &reservation.amounts);
     budget.note_reservation()?;
-    replace(books.view, reservation.key(), Some(reservation));
+    replace(records.view, reservation.key(), Some(reservation));
     Ok(())
 }
 
 /// Removes a reservation, and returns its amounts to the budget.
-pub(super) fn remove(books: &mut Books<'_, '_>, reservation: &Reservation) -> Result<(), EngineError> {
-    replace::<Reservation>(books.view, reservation.key(), None);
+pub(super) fn remove(records: &mut LimitRecords<'_, '_>, reservation: &Reservation) -> Result<(), EngineError> {
+    replace::<Reservation>(records.view, reservation.key(), None);
     if let Some(Owner(execution_id)) = reservation.extensions.get()? {
-        let mut holdings = holdings(books.view, reservation.budget_id, execution_id);
+        let mut holdings = holdings(records.view, reservation.budget_id, execution_id);
         holdings.held.remove(&reservation.name);
-        store(books.view, holdings);
+        store(records.view, holdings);
     }
 
-    let budget = books.budget(reservation.budget_id);
+    let budget = records.budget(reservation.budget_id);
     if budget.generation == reservation.generation {
         budget.unreserve(&reservation.amounts);
     }
@@ -73,24 +78,24 @@ pub(super) fn remove(books: &mut Books<'_, '_>, reservation: &Reservation) -> Re
 
 /// Returns the execution's reservations whose lease passes `lease_filter`.
 fn held_by(
-    books: &mut Books<'_, '_>,
+    records: &mut LimitRecords<'_, '_>,
     id: BudgetId,
     execution_id: ExecutionId,
     lease_filter: &dyn Fn(Option<LeaseEpoch>) -> bool,
 ) -> Vec<Arc<Reservation>> {
     // Most budgets have none, and so need no further read.
-    if books.budget(id).reserved.is_empty() {
+    if records.budget(id).reserved.is_empty() {
         return Vec::new();
     }
-    let names = holdings(books.view, id, execution_id).held.into_iter().filter(|(_, lease)| lease_filter(*lease));
-    names.filter_map(|(name, _)| books.view.named(&About::Reservation(name).key(LimitId::Budget(id)))).collect()
+    let names = holdings(records.view, id, execution_id).held.into_iter().filter(|(_, lease)| lease_filter(*lease));
+    names.filter_map(|(name, _)| records.view.named(&About::Reservation(name).key(LimitId::Budget(id)))).collect()
 }
 
 /// Returns the sum that an execution has reserved.
-pub(super) fn sum(books: &mut Books<'_, '_>, id: BudgetId, execution_id: ExecutionId) -> Amounts {
-    let generation = books.budget(id).generation;
+pub(super) fn sum(records: &mut LimitRecords<'_, '_>, id: BudgetId, execution_id: ExecutionId) -> Amounts {
+    let generation = records.budget(id).generation;
     let mut sum = Amounts::new();
-    for held in held_by(books, id, execution_id, &|_| true).iter().filter(|held| held.generation == generation) {
+    for held in held_by(records, id, execution_id, &|_| true).iter().filter(|held| held.generation == generation) {
         add(&mut sum, &held.amounts);
     }
     sum
@@ -98,12 +103,12 @@ pub(super) fn sum(books: &mut Books<'_, '_>, id: BudgetId, execution_id: Executi
 
 /// Removes the execution's reservations whose lease passes `lease_filter`.
 pub(super) fn end(
-    books: &mut Books<'_, '_>,
+    records: &mut LimitRecords<'_, '_>,
     id: BudgetId,
     execution_id: ExecutionId,
     lease_filter: &dyn Fn(Option<LeaseEpoch>) -> bool,
 ) -> Result<(), EngineError> {
-    held_by(books, id, execution_id, lease_filter).iter().try_for_each(|held| remove(books, held))
+    held_by(records, id, execution_id, lease_filter).iter().try_for_each(|held| remove(records, held))
 }
 
 /// Removes the reservations of a lease that has ended, and of earlier ones.
@@ -120,8 +125,8 @@ pub struct EndReservations {
 }
 
 impl EndReservations {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
-        end(books, self.id, self.execution_id, &|lease| lease.is_some_and(|epoch| epoch <= self.lease_epoch))
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
+        end(records, self.id, self.execution_id, &|lease| lease.is_some_and(|epoch| epoch <= self.lease_epoch))
     }
 }
 

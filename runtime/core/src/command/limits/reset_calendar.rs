@@ -1,7 +1,7 @@
 //! Sets the options of a budget that lie outside its terms: a calendar for its resets, and `finish_started`.
 
-use super::books::Books;
 use super::define::{AdjustBudget, DefineBudget, LimitOutcome};
+use super::records::LimitRecords;
 use crate::calendar::{Calendar, names_zone};
 use crate::error::EngineError;
 use crate::format::Format;
@@ -62,37 +62,37 @@ impl SetResetCalendar {
         self.cron.is_some() || self.time_zone.is_some()
     }
 
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
-        let Some(finishes) = self.finish_started else { return self.set_calendar(books) };
-        books.view.format().require(Format::SIX, "finish_started")?;
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<bool, EngineError> {
+        let Some(finishes) = self.finish_started else { return self.set_calendar(records) };
+        records.view.format().require(Format::SIX, "finish_started")?;
 
         let is_created = match &self.change {
-            _ if self.has_calendar() => self.set_calendar(books)?,
-            BudgetChange::Define(define) => define.rule(books)? == LimitOutcome::Created,
-            BudgetChange::Adjust(adjust) => adjust.rule(books).map(|_| false)?,
+            _ if self.has_calendar() => self.set_calendar(records)?,
+            BudgetChange::Define(define) => define.rule(records)? == LimitOutcome::Created,
+            BudgetChange::Adjust(adjust) => adjust.rule(records).map(|_| false)?,
         };
 
         match &self.change {
             BudgetChange::Define(_) if !is_created => {}
             BudgetChange::Define(DefineBudget { id, .. }) | BudgetChange::Adjust(AdjustBudget { id, .. }) => {
-                books.budget(*id).finish_started(finishes)?;
+                records.budget(*id).finish_started(finishes)?;
             }
         }
         Ok(is_created)
     }
 
     /// Applies the change with its calendar. Returns true if it created the budget.
-    fn set_calendar(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
+    fn set_calendar(&self, records: &mut LimitRecords<'_, '_>) -> Result<bool, EngineError> {
         let (id, calendar) = match &self.change {
             BudgetChange::Define(define) => {
                 let calendar = self.calendar(None)?;
-                if define.rule(books)? != LimitOutcome::Created {
+                if define.rule(records)? != LimitOutcome::Created {
                     return Ok(false);
                 }
                 (define.id, calendar)
             }
             BudgetChange::Adjust(adjust) => {
-                let budget = AdjustBudget { reset_interval_ms: None, ..adjust.clone() }.rule(books)?;
+                let budget = AdjustBudget { reset_interval_ms: None, ..adjust.clone() }.rule(records)?;
                 let present = budget.reset_calendar()?;
                 let calendar = self.calendar(present.as_ref())?;
                 if present.as_ref() == Some(&calendar) {
@@ -103,8 +103,8 @@ impl SetResetCalendar {
             }
         };
 
-        let now = books.now;
-        let budget = books.budget(id);
+        let now = records.now;
+        let budget = records.budget(id);
         budget.terms.reset_interval_ms = 0;
         budget.extensions.set(&calendar)?;
         budget.schedule(now)?;

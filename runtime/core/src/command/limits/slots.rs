@@ -3,14 +3,14 @@
 //! A quota admits an execution by storing a slot and returning the slot's ticket, which the claim then presents (see
 //! `admission`). Capacity is held back for waiters that rank ahead, so new work cannot overtake them.
 
-use super::books::Books;
 use super::define::checked;
-use super::upkeep::apply;
+use super::maintenance::apply;
+use super::records::LimitRecords;
 use crate::error::EngineError;
 use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use crate::partition::Partition;
 use crate::record::limits::{
-    AUDIT_MS, Budget, Contenders, Effect, Gate, LimitId, Quota, QuotaKey, QuotaTerms, Slot, Waiter,
+    AUDIT_MS, AdmissionState, Budget, Contenders, Effect, LimitId, Quota, QuotaKey, QuotaTerms, Slot, Waiter,
 };
 use crate::time::TimestampMs;
 use std::ops::Range;
@@ -57,10 +57,10 @@ impl Refusal {
 }
 
 /// An admission, with the ticket of its slot if it has one, or a refusal.
-pub type Ruling = Result<Option<u64>, Refusal>;
+pub type AdmissionResult = Result<Option<u64>, Refusal>;
 
 /// An execution that a worker wants to claim, with its admission state.
-pub type Ask = (ExecutionId, Gate);
+pub type Ask = (ExecutionId, AdmissionState);
 
 /// Returns the refusal of a spent or stopped budget. It changes nothing.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -72,23 +72,28 @@ pub struct CheckBudget {
 }
 
 impl CheckBudget {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Option<Refusal>, EngineError> {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Option<Refusal>, EngineError> {
         let limit = LimitId::Budget(self.id);
-        let budget = books.view.named::<Budget>(&limit.key()).filter(|budget| !budget.admits());
+        let budget = records.view.named::<Budget>(&limit.key()).filter(|budget| !budget.admits());
         Ok(budget.map(|budget| Refusal { limit, cause: budget.spent().cloned().unwrap_or_default() }))
     }
 }
 
 /// Returns a slot with the execution's next valid ticket.
-pub(super) fn next_slot(gate: Gate, now: TimestampMs) -> Slot {
+pub(super) fn next_slot(gate: AdmissionState, now: TimestampMs) -> Slot {
     Slot { ticket: gate.turn + 1, at: now, audit_at: now.plus(AUDIT_MS) }
 }
 
 /// Counts an admission in a quota and in its total.
-fn admit(books: &mut Books<'_, '_>, quota_id: QuotaPolicyId, id: ExecutionId, slot: Slot) -> Result<(), EngineError> {
-    books.quota(quota_id).enter(slot.at);
-    books.seat(quota_id, id, slot);
-    if let Some(total) = books.total_over(quota_id)? {
+fn admit(
+    records: &mut LimitRecords<'_, '_>,
+    quota_id: QuotaPolicyId,
+    id: ExecutionId,
+    slot: Slot,
+) -> Result<(), EngineError> {
+    records.quota(quota_id).enter(slot.at);
+    records.seat(quota_id, id, slot);
+    if let Some(total) = records.total_over(quota_id)? {
         total.load.enter(slot.at);
     }
     Ok(())
@@ -144,8 +149,8 @@ pub struct TakeSlots {
 }
 
 impl TakeSlots {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Vec<Ruling>, EngineError> {
-        self.rule_on(books, 0..self.asks.len())
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Vec<AdmissionResult>, EngineError> {
+        self.rule_on(records, 0..self.asks.len())
     }
 
     /// Returns the rank of `asks[at]`.
@@ -154,68 +159,77 @@ impl TakeSlots {
     }
 
     /// Admits or refuses each execution in `asks[indexes]`.
-    pub(super) fn rule_on(&self, books: &mut Books<'_, '_>, indexes: Range<usize>) -> Result<Vec<Ruling>, EngineError> {
+    pub(super) fn rule_on(
+        &self,
+        records: &mut LimitRecords<'_, '_>,
+        indexes: Range<usize>,
+    ) -> Result<Vec<AdmissionResult>, EngineError> {
         if let Some(key) = &self.key {
-            let now = books.now;
-            let quota = books.key(self.id, key)?;
+            let now = records.now;
+            let quota = records.key(self.id, key)?;
             if quota.is_stopped() {
                 quota.await_waiters(now)?;
             }
         }
 
-        if books.quota(self.id).is_stopped() {
+        if records.quota(self.id).is_stopped() {
             return Ok(vec![Err(Refusal { limit: LimitId::Quota(self.id), cause: String::new() }); indexes.len()]);
         }
-        if books.quota(self.id).head.created_at.is_none() {
+        if records.quota(self.id).head.created_at.is_none() {
             // An undefined policy limits nothing, so no slot is needed.
             return Ok(vec![Ok(None); indexes.len()]);
         }
-        indexes.map(|at| self.take(books, self.asks[at], self.rank(at))).collect()
+        indexes.map(|at| self.take(records, self.asks[at], self.rank(at))).collect()
     }
 
     /// Returns the cause for which the quota or the total refuses an execution.
-    fn refusal(&self, books: &mut Books<'_, '_>, candidate: Candidate) -> Result<Option<String>, EngineError> {
-        let now = books.now;
-        let (quota, contenders) = books.contenders(self.id)?;
+    fn refusal(&self, records: &mut LimitRecords<'_, '_>, candidate: Candidate) -> Result<Option<String>, EngineError> {
+        let now = records.now;
+        let (quota, contenders) = records.contenders(self.id)?;
         let own = candidate.ask(quota, contenders, now);
         // Ask the total even if the key refuses, so capacity held for this execution passes to the next key.
         let of_total =
-            books.total_over(self.id)?.and_then(|total| candidate.ask(&mut total.load, &mut total.contenders, now));
+            records.total_over(self.id)?.and_then(|total| candidate.ask(&mut total.load, &mut total.contenders, now));
 
         // If the key has capacity, it refused only because of its waiters, which wait for the total. So report the
         // total as the cause.
-        let Some(cause) = of_total.filter(|_| own.is_none() || books.quota(self.id).room(now) > 0) else {
+        let Some(cause) = of_total.filter(|_| own.is_none() || records.quota(self.id).room(now) > 0) else {
             return Ok(own.map(str::to_owned));
         };
         if self.key.is_some() {
-            books.quota(self.id).await_waiters(now)?;
+            records.quota(self.id).await_waiters(now)?;
         }
         Ok(Some(format!("{TOTAL}{cause}")))
     }
 
-    fn take(&self, books: &mut Books<'_, '_>, (id, gate): Ask, rank: Option<i64>) -> Result<Ruling, EngineError> {
-        let held = books.slots(self.id, id.partition()).1.held.get(&id).copied();
-        let mut slot = next_slot(gate, books.now);
+    fn take(
+        &self,
+        records: &mut LimitRecords<'_, '_>,
+        (id, gate): Ask,
+        rank: Option<i64>,
+    ) -> Result<AdmissionResult, EngineError> {
+        let held = records.slots(self.id, id.partition()).1.held.get(&id).copied();
+        let mut slot = next_slot(gate, records.now);
         let candidate = Candidate { rank, is_called: gate.called, returning: u64::from(held.is_some()) };
 
         if let Some(unused) = held.filter(|held| held.ticket == 0 || held.ticket > gate.turn) {
             // An earlier request or `check_admission` took this slot. Reuse it without counting a second admission.
             slot.ticket = slot.ticket.max(unused.ticket);
             slot.at = unused.at;
-            books.seat(self.id, id, slot);
-        } else if let Some(cause) = self.refusal(books, candidate)? {
+            records.seat(self.id, id, slot);
+        } else if let Some(cause) = self.refusal(records, candidate)? {
             return Ok(Err(Refusal { limit: LimitId::Quota(self.id), cause }));
         } else {
-            admit(books, self.id, id, slot)?;
+            admit(records, self.id, id, slot)?;
         }
 
         if let Some(rank) = rank.filter(|_| gate.called)
-            && books.contenders(self.id)?.1.is_mixed()
+            && records.contenders(self.id)?.1.is_mixed()
         {
             // Remove the waiter now, or it could hold up lower priorities twice: as a waiter and with its slot. This is
             // safe only once it has a slot: if its wake-up is lost, the slot's audit makes it wait again.
             let waiter = Waiter { limit: LimitId::Quota(self.id), rank, execution_id: id, turn: gate.turn };
-            apply(books, &Effect::Leave(waiter))?;
+            apply(records, &Effect::Leave(waiter))?;
         }
         Ok(Ok(Some(slot.ticket)))
     }
@@ -252,14 +266,14 @@ pub struct TakeGuard {
 }
 
 impl TakeGuard {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<AdmissionOutcome, EngineError> {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<AdmissionOutcome, EngineError> {
         let terms = checked(self.terms)?;
-        let now = books.now;
-        let random = books.random;
-        let total = books.total_over(self.id)?.map(|total| &total.load);
+        let now = records.now;
+        let random = records.random;
+        let total = records.total_over(self.id)?.map(|total| &total.load);
         let total_frees_at = total.and_then(|total| total.rate_frees_at(now));
         let is_total_full = total.is_some_and(|total| total.room(now) == 0);
-        let (quota, slots) = books.slots(self.id, self.execution_id.partition());
+        let (quota, slots) = records.slots(self.id, self.execution_id.partition());
         if quota.head.created_at.is_none() {
             quota.terms = terms;
         }
@@ -273,7 +287,7 @@ impl TakeGuard {
             AdmissionOutcome::ConcurrencyExceeded
         } else {
             let slot = Slot { ticket: 0, at: now, audit_at: now.plus(quota.window_ms()) };
-            admit(books, self.id, self.execution_id, slot)?;
+            admit(records, self.id, self.execution_id, slot)?;
             AdmissionOutcome::Admitted
         })
     }

@@ -3,9 +3,9 @@
 //! A call reports usage, reserves an amount, or settles a reservation. A counted call with a key leaves a receipt for a
 //! day, which makes retries idempotent. A ledger records what one execution spent, so that it can be refunded.
 
-use super::books::{Books, replace};
-use super::breach::Verdict;
+use super::breach::HardBreach;
 use super::define::check_dimensions;
+use super::records::{LimitRecords, replace};
 use super::reservations;
 use super::spending::{CountAmounts, Counted, SpendBudget, Spending, Spent, UsageOutcome};
 use crate::error::EngineError;
@@ -31,9 +31,9 @@ const RETRY_MS: u64 = 1000;
 const LEDGER_DAYS: u64 = 30;
 
 impl CountAmounts {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Counted>, EngineError> {
-        let counted = self.spend.apply(books)?;
-        Ok(Box::new(Counted { warnings: warnings(books.budget(self.spend.id), &self.spend.amounts), ..counted }))
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Counted>, EngineError> {
+        let counted = self.spend.apply(records)?;
+        Ok(Box::new(Counted { warnings: warnings(records.budget(self.spend.id), &self.spend.amounts), ..counted }))
     }
 }
 
@@ -50,13 +50,13 @@ fn warnings(budget: &Budget, amounts: &Amounts) -> Vec<String> {
 }
 
 impl SpendBudget {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Spent, EngineError> {
-        self.apply(books).map(|counted| Box::new((counted.outcome, counted.stop)))
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Spent, EngineError> {
+        self.apply(records).map(|counted| Box::new((counted.outcome, counted.stop)))
     }
 
-    fn apply(&self, books: &mut Books<'_, '_>) -> Result<Counted, EngineError> {
+    fn apply(&self, records: &mut LimitRecords<'_, '_>) -> Result<Counted, EngineError> {
         let id = self.id;
-        let now = books.now;
+        let now = records.now;
         let settles = self.spending == Spending::Settle;
         let uses_reservation = settles || matches!(self.spending, Spending::Reserve(_));
         if uses_reservation { text::name("key", &self.key) } else { text::label("key", &self.key) }?;
@@ -69,19 +69,19 @@ impl SpendBudget {
             && let Some(epoch) = self.lease_epoch
         {
             // The `EndReservations` of an earlier lease may not have arrived yet.
-            reservations::end(books, id, execution_id, &|lease| lease.is_some_and(|earlier| earlier < epoch))?;
+            reservations::end(records, id, execution_id, &|lease| lease.is_some_and(|earlier| earlier < epoch))?;
         }
 
         let receipt_kind = if uses_reservation { SETTLEMENT_RECEIPT } else { REPORT_RECEIPT };
         let key = About::Reservation(self.key.clone()).key(LimitId::Budget(id));
-        let stored = if uses_reservation { books.view.named::<Reservation>(&key) } else { None };
-        let held = stored.as_ref().filter(|held| held.generation == books.budget(id).generation);
+        let stored = if uses_reservation { records.view.named::<Reservation>(&key) } else { None };
+        let held = stored.as_ref().filter(|held| held.generation == records.budget(id).generation);
 
         // A retry counts nothing.
-        if self.has_receipt(books, receipt_kind) {
+        if self.has_receipt(records, receipt_kind) {
             // The first response to a settlement may have been lost, so report its breach again.
-            let breached = settles && self.has_receipt(books, BREACH_RECEIPT);
-            let Some(mut verdict) = breached.then(|| self.judge(books, &Amounts::new())).flatten() else {
+            let breached = settles && self.has_receipt(records, BREACH_RECEIPT);
+            let Some(mut verdict) = breached.then(|| self.find_breach(records, &Amounts::new())).flatten() else {
                 return Ok(UsageOutcome::AlreadyApplied.into());
             };
             // Without an epoch, the stop order could end a later lease.
@@ -94,38 +94,38 @@ impl SpendBudget {
 
         // The stored reservation is being settled or is stale. Release it first, so it does not count twice.
         if let Some(stored) = &stored {
-            reservations::remove(books, stored)?;
+            reservations::remove(records, stored)?;
         }
-        check_dimensions(books.budget(id), &self.amounts)?;
-        let verdict = self.judge(books, &held.map(|held| held.amounts.clone()).unwrap_or_default());
+        check_dimensions(records.budget(id), &self.amounts)?;
+        let verdict = self.find_breach(records, &held.map(|held| held.amounts.clone()).unwrap_or_default());
         if let Some(verdict) = &verdict {
-            self.breach(books, verdict)?;
+            self.breach(records, verdict)?;
         }
 
         // Round to whole days, so the expiry alarm does not move with every entry.
         let kept_until = TimestampMs(now.0 - now.0 % DAY_MS as i64).plus((LEDGER_DAYS + 1) * DAY_MS);
-        let budget = books.budget(id);
+        let budget = records.budget(id);
         budget.kept_until = budget.kept_until.max(kept_until);
 
         match (self.spending, verdict) {
             (Spending::Reserve(_), Some(verdict)) => Ok(breach_response(verdict, now)),
-            (Spending::Reserve(ttl_ms), None) => self.reserve(books, ttl_ms).map(|()| UsageOutcome::Ok.into()),
+            (Spending::Reserve(ttl_ms), None) => self.reserve(records, ttl_ms).map(|()| UsageOutcome::Ok.into()),
             (Spending::Report | Spending::Record, Some(verdict)) => {
-                self.track_refusal(books, true)?;
+                self.track_refusal(records, true)?;
                 Ok(breach_response(verdict, now))
             }
             // A settlement reports spending that has happened, so it counts as far as it can.
             (_, verdict) => {
-                let outcome = self.count(books)?;
-                self.set_receipt(books, receipt_kind, true);
+                let outcome = self.count(records)?;
+                self.set_receipt(records, receipt_kind, true);
                 if verdict.is_some() {
-                    self.set_receipt(books, BREACH_RECEIPT, true);
+                    self.set_receipt(records, BREACH_RECEIPT, true);
                 }
                 if !settles {
-                    self.track_refusal(books, false)?;
+                    self.track_refusal(records, false)?;
                 }
                 if let (Spending::Record, Some(execution_id)) = (self.spending, self.execution_id) {
-                    self.record(books, execution_id, kept_until)?;
+                    self.record(records, execution_id, kept_until)?;
                 }
                 Ok(verdict.map_or_else(|| outcome.into(), |verdict| breach_response(verdict, now)))
             }
@@ -133,61 +133,66 @@ impl SpendBudget {
     }
 
     /// Returns true if the key has a receipt of this kind.
-    fn has_receipt(&self, books: &mut Books<'_, '_>, kind: &str) -> bool {
+    fn has_receipt(&self, records: &mut LimitRecords<'_, '_>, kind: &str) -> bool {
         let key = About::Receipt(format!("{kind}{}", self.key)).key(LimitId::Budget(self.id));
-        let now = books.now;
-        let generation = books.budget(self.id).generation;
-        let receipt = if self.key.is_empty() { None } else { books.view.named::<Receipt>(&key) };
+        let now = records.now;
+        let generation = records.budget(self.id).generation;
+        let receipt = if self.key.is_empty() { None } else { records.view.named::<Receipt>(&key) };
         receipt.is_some_and(|receipt| receipt.generation == generation && receipt.expires_at > now)
     }
 
-    fn set_receipt(&self, books: &mut Books<'_, '_>, kind: &str, exists: bool) {
+    fn set_receipt(&self, records: &mut LimitRecords<'_, '_>, kind: &str, exists: bool) {
         if !self.key.is_empty() {
             let budget_id = self.id;
             let name = format!("{kind}{}", self.key);
-            let generation = books.budget(budget_id).generation;
-            let expires_at = books.now.plus(DAY_MS);
+            let generation = records.budget(budget_id).generation;
+            let expires_at = records.now.plus(DAY_MS);
             let key = About::Receipt(name.clone()).key(LimitId::Budget(budget_id));
-            replace(books.view, key, exists.then_some(Receipt { budget_id, name, generation, expires_at }));
+            replace(records.view, key, exists.then_some(Receipt { budget_id, name, generation, expires_at }));
         }
     }
 
     /// Adds a refused report to the budget's refused amounts, once per key. Subtracts it again when a retry is
     /// accepted.
-    fn track_refusal(&self, books: &mut Books<'_, '_>, is_refused: bool) -> Result<(), EngineError> {
-        if !books.has_tags() || (!is_refused && books.budget(self.id).refused()?.is_empty()) {
+    fn track_refusal(&self, records: &mut LimitRecords<'_, '_>, is_refused: bool) -> Result<(), EngineError> {
+        if !records.has_tags() || (!is_refused && records.budget(self.id).refused()?.is_empty()) {
             return Ok(());
         }
-        let kind = format!("f{}:", books.budget(self.id).reset_count);
-        if self.has_receipt(books, &kind) == is_refused {
+        let kind = format!("f{}:", records.budget(self.id).reset_count);
+        if self.has_receipt(records, &kind) == is_refused {
             return Ok(());
         }
 
-        self.set_receipt(books, &kind, is_refused);
+        self.set_receipt(records, &kind, is_refused);
         let by: fn(u64, u64) -> u64 = if is_refused { u64::saturating_add } else { u64::saturating_sub };
-        books.budget(self.id).change_refused(&self.amounts, by)
+        records.budget(self.id).change_refused(&self.amounts, by)
     }
 
-    fn reserve(&self, books: &mut Books<'_, '_>, ttl_ms: Option<u64>) -> Result<(), EngineError> {
+    fn reserve(&self, records: &mut LimitRecords<'_, '_>, ttl_ms: Option<u64>) -> Result<(), EngineError> {
         let mut amounts = self.amounts.clone();
         amounts.retain(|_, amount| *amount > 0);
-        let owner = self.execution_id.filter(|_| books.has_tags() && !amounts.is_empty());
+        let owner = self.execution_id.filter(|_| records.has_tags() && !amounts.is_empty());
         let reservation = Reservation {
             budget_id: self.id,
             name: self.key.clone(),
-            generation: books.budget(self.id).generation,
-            expires_at: books.now.plus(ttl_ms.unwrap_or(RESERVATION_MS)),
+            generation: records.budget(self.id).generation,
+            expires_at: records.now.plus(ttl_ms.unwrap_or(RESERVATION_MS)),
             amounts,
             extensions: Extensions::default(),
         };
-        reservations::insert(books, self.home, reservation, owner.map(|id| (id, self.lease_epoch)))
+        reservations::insert(records, self.home, reservation, owner.map(|id| (id, self.lease_epoch)))
     }
 
     /// Adds the amounts to the ledger of an execution. A ledger from before the last reset starts anew.
-    fn record(&self, books: &mut Books<'_, '_>, name: ExecutionId, expires_at: TimestampMs) -> Result<(), EngineError> {
+    fn record(
+        &self,
+        records: &mut LimitRecords<'_, '_>,
+        name: ExecutionId,
+        expires_at: TimestampMs,
+    ) -> Result<(), EngineError> {
         let key = About::Ledger(name).key(LimitId::Budget(self.id));
-        let earlier = books.view.named::<Ledger>(&key);
-        let budget = books.budget(self.id);
+        let earlier = records.view.named::<Ledger>(&key);
+        let budget = records.budget(self.id);
         let (mut amounts, mut extensions) = match earlier {
             Some(ledger) if budget.includes(&ledger)? => (ledger.amounts.clone(), ledger.extensions.clone()),
             _ => (Amounts::new(), Extensions::default()),
@@ -197,18 +202,18 @@ impl SpendBudget {
         extensions.keep(budget.extensions.get::<Period>()?.as_ref())?;
         let budget_id = self.id;
         let generation = budget.generation;
-        replace(books.view, key, Some(Ledger { budget_id, name, generation, expires_at, amounts, extensions }));
+        replace(records.view, key, Some(Ledger { budget_id, name, generation, expires_at, amounts, extensions }));
         Ok(())
     }
 
     /// Adds the amounts to the usage as far as they fit, and records a soft breach.
-    fn count(&self, books: &mut Books<'_, '_>) -> Result<UsageOutcome, EngineError> {
+    fn count(&self, records: &mut LimitRecords<'_, '_>) -> Result<UsageOutcome, EngineError> {
         let mut outcome = UsageOutcome::Ok;
         let mut excess = Amounts::new();
-        let has_tags = books.has_tags();
+        let has_tags = records.has_tags();
         for (dimension, amount) in &self.amounts {
             let budget_id = self.id;
-            let budget = books.budget(self.id);
+            let budget = records.budget(self.id);
             let before = budget.used(dimension);
             let base = self.base(budget, dimension, has_tags);
             let hard_limit = budget.terms.hard_limits.get(dimension);
@@ -229,14 +234,14 @@ impl SpendBudget {
                     UsageOutcome::SoftBreach { dimension: dimension.clone(), current_usage: usage, soft_limit: limit };
             }
             if before <= limit {
-                books
+                records
                     .view
-                    .notify(books.now, Notice::BudgetBreached { budget_id, dimension, hard: false, usage, limit });
+                    .notify(records.now, Notice::BudgetBreached { budget_id, dimension, hard: false, usage, limit });
             }
         }
 
         if has_tags && !excess.is_empty() {
-            let budget = books.budget(self.id);
+            let budget = records.budget(self.id);
             budget.change_refused(&excess, u64::saturating_add)?;
             budget.close(&excess)?;
         }
@@ -244,8 +249,8 @@ impl SpendBudget {
     }
 }
 
-fn breach_response(verdict: Verdict, now: TimestampMs) -> Counted {
-    let Verdict { dimension, taken: current_usage, limit: hard_limit, stop, may_wait, .. } = verdict;
+fn breach_response(breach: HardBreach, now: TimestampMs) -> Counted {
+    let HardBreach { dimension, taken: current_usage, limit: hard_limit, stop, may_wait, .. } = breach;
     let retry_at = (may_wait && stop.is_none()).then(|| now.plus(RETRY_MS));
     Counted { stop, retry_at, ..UsageOutcome::HardBreach { dimension, current_usage, hard_limit }.into() }
 }

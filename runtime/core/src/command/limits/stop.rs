@@ -4,7 +4,7 @@ use crate::command::flow::{FlowView, Halt, On, member_step};
 use crate::command::{Decide, Step, Subject, leasing};
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
-use crate::record::limits::{Gate, LimitId, Stop};
+use crate::record::limits::{AdmissionState, LimitId, Stop};
 use crate::record::{Lease, RecordKey};
 use crate::state::{AttemptLifecycle, BlockedBy, OwnershipState, Park, TerminalOutcome};
 use crate::view::View;
@@ -58,7 +58,7 @@ impl Decide for StopLease {
             next.blocking_detail = Some(stop.detail.clone());
             let turn = found.gate().turn + 1;
             let waits_for = Some(LimitId::Budget(stop.budget_id));
-            next.extras.change(|extras| extras.gate = Gate { turn, waits_for, ..Gate::default() });
+            next.extras.change(|extras| extras.gate = AdmissionState { turn, waits_for, ..AdmissionState::default() });
         }
         view.put_execution(Arc::new(next));
         Ok(())

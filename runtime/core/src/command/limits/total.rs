@@ -2,9 +2,9 @@
 //!
 //! Executions wait at their key. A key that could wake a waiter joins the total's queue, so keys take turns.
 
-use super::books::Books;
 use super::define::{AdjustQuota, DefineQuota, LimitOutcome, WINDOW_SECONDS_MAX};
-use super::upkeep::TendLimit;
+use super::maintenance::TendLimit;
+use super::records::LimitRecords;
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::QuotaPolicyId;
 use crate::partition::Partition;
@@ -32,20 +32,20 @@ pub struct SetTotal {
 }
 
 impl SetTotal {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<bool, EngineError> {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<bool, EngineError> {
         match &self.change {
             QuotaChange::Define(define) => {
                 let terms = self.applied_to(QuotaTerms::default())?;
-                let is_created = define.rule(books)? == LimitOutcome::Created;
+                let is_created = define.rule(records)? == LimitOutcome::Created;
                 if is_created {
-                    books.set_total(define.id, terms)?;
+                    records.set_total(define.id, terms)?;
                 }
                 Ok(is_created)
             }
             QuotaChange::Adjust(adjust) => {
-                adjust.rule(books)?;
-                let terms = self.applied_to(books.total(adjust.id)?.terms)?;
-                books.set_total(adjust.id, terms).map(|()| false)
+                adjust.rule(records)?;
+                let terms = self.applied_to(records.total(adjust.id)?.terms)?;
+                records.set_total(adjust.id, terms).map(|()| false)
             }
         }
     }
@@ -89,22 +89,22 @@ pub struct TendTotal {
 }
 
 impl TendTotal {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
-        if self.emptied == Some(books.quota(self.id).head.version) {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
+        if self.emptied == Some(records.quota(self.id).head.version) {
             // A count that is too high would keep the alarm due for ever.
-            books.total(self.id)?.load.head.waiting = 0;
+            records.total(self.id)?.load.head.waiting = 0;
         }
 
         for key in &self.keys {
-            key.rule(books)?;
+            key.rule(records)?;
         }
         for place in &self.places {
-            self.vacate(books, *place)?;
+            self.vacate(records, *place)?;
         }
 
-        books.quota(self.id).head.version += 1;
-        let now = books.now;
-        let total = books.total(self.id)?;
+        records.quota(self.id).head.version += 1;
+        let now = records.now;
+        let total = records.total(self.id)?;
         total.contenders.count_wakings(self.keys.iter().flat_map(TendLimit::woken_ranks), self.absent > 0);
         total.load.count_calls(self.keys.iter().map(|key| key.woken).sum(), self.absent, now);
         total.counting = total.counting.filter(|scan| Some(*scan) != self.counted);
@@ -112,17 +112,17 @@ impl TendTotal {
     }
 
     /// Removes a served entry from the total's queue.
-    fn vacate(&self, books: &mut Books<'_, '_>, place: WaitingKey) -> Result<(), EngineError> {
+    fn vacate(&self, records: &mut LimitRecords<'_, '_>, place: WaitingKey) -> Result<(), EngineError> {
         if self.keys.iter().any(|key| key.limit == LimitId::Quota(place.quota_id)) {
-            let part = books.quota(place.quota_id).total_part()?;
+            let part = records.quota(place.quota_id).total_part()?;
             if part.place == Some(place) {
-                return books.set_part(self.id, place.quota_id, Some(TotalPart { place: None, ..part }));
+                return records.set_part(self.id, place.quota_id, Some(TotalPart { place: None, ..part }));
             }
         }
 
         // The key no longer refers to this entry, or its record is damaged. Remove it so it blocks no other key.
-        let stored = books.view.named::<WaitingKey>(&place.key());
-        books.replace_place(stored.map(|stored| *stored).filter(|stored| *stored == place), None)
+        let stored = records.view.named::<WaitingKey>(&place.key());
+        records.replace_place(stored.map(|stored| *stored).filter(|stored| *stored == place), None)
     }
 }
 
@@ -146,12 +146,12 @@ pub struct RecountTotal {
 }
 
 impl RecountTotal {
-    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Option<bool>, EngineError> {
-        if books.quota(self.id).head.version != self.version {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Option<bool>, EngineError> {
+        if records.quota(self.id).head.version != self.version {
             return Ok(None);
         }
 
-        let load = &mut books.total(self.id)?.load;
+        let load = &mut records.total(self.id)?.load;
         let is_wrong = (load.active, load.head.waiting) != (self.active, self.waiting);
         if self.mends {
             load.active = self.active;

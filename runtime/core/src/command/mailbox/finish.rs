@@ -7,7 +7,7 @@
 use super::ending::{begin, end};
 use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
-use crate::command::fencing::{self, OnLapse, Override};
+use crate::command::fencing::{self, OnExpiry, Override};
 use crate::command::{CommandSource, CreateExecution, CreateOutcome, Decide, posts, seeds};
 use crate::decision::{Context, Rejection};
 use crate::erasure::tell_uuid;
@@ -162,8 +162,15 @@ impl Decide for FinishMessages {
         if has_finished && fencing::ended_under(&front, &fence) {
             return Ok(finished);
         }
-        let held =
-            fencing::validate(view, context, id, &fence, &CommandSource::LeaseHolder, Override::Nobody, OnLapse::Mark)?;
+        let held = fencing::validate(
+            view,
+            context,
+            id,
+            &fence,
+            &CommandSource::LeaseHolder,
+            Override::Nobody,
+            OnExpiry::Mark,
+        )?;
 
         // An operator may have edited the state, or a follower may have been cancelled, while the worker ran.
         let mut mailbox = open(view, &address);

@@ -1,7 +1,7 @@
 //! Completes a [yield](super::yields): moves the asks that a deadlocked message blocked ahead of it, and replays it.
 
-use super::kept::keeps_result;
 use super::open;
+use super::step_results::keeps_result;
 use crate::command::ReplayExecution;
 use crate::command::replay_choice::Selection;
 use crate::decision::{Context, Rejection};

@@ -10,7 +10,7 @@ use crate::log::Notice;
 use crate::mailbox::{
     ActorSnapshot, ActorState, Mailbox, MailboxAddress, MailboxPolicy, STATE_BYTES_MAX, StateChangedAt,
 };
-use crate::record::KeptKind;
+use crate::record::RecordKind;
 use crate::steps::JsonText;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 pub(super) fn read(view: &mut View<'_>, address: &MailboxAddress) -> ActorSnapshot {
-    ActorSnapshot::of(view.named(&address.record_key(KeptKind::ActorState)).as_deref())
+    ActorSnapshot::of(view.named(&address.record_key(RecordKind::ActorState)).as_deref())
 }
 
 impl Mailbox {
@@ -44,7 +44,7 @@ impl Mailbox {
             return Err(EngineError::invalid_input("state: expected a JSON object, with a schema from 1"));
         }
 
-        let old = view.named::<ActorState>(&address.record_key(KeptKind::ActorState));
+        let old = view.named::<ActorState>(&address.record_key(RecordKind::ActorState));
         let old_bytes = old.as_ref().map_or(0, |old| old.json.bytes().len());
         if (old_bytes..bytes).contains(&(STATE_BYTES_MAX / 2)) {
             let MailboxAddress { namespace, name, key } = address.clone();
@@ -61,7 +61,7 @@ impl Mailbox {
 
     pub(super) fn remove_state(&mut self, view: &mut View<'_>) {
         if std::mem::take(&mut self.has_state) {
-            view.set(self.address.record_key(KeptKind::ActorState), None);
+            view.set(self.address.record_key(RecordKind::ActorState), None);
         }
     }
 }
@@ -104,7 +104,7 @@ impl Step for ReadMailbox {
 
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<ActorRecords, Halt> {
         let view = &mut view.view;
-        let key = self.address.record_key(KeptKind::ActorState);
+        let key = self.address.record_key(RecordKind::ActorState);
         let state = self.with_state.then(|| view.named::<ActorState>(&key)).flatten();
         Ok(ActorRecords {
             mailbox: Arc::new(open(view, &self.address)),

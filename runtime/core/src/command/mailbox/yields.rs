@@ -28,7 +28,7 @@ const FUTILE_MAX: u32 = 4;
 
 impl Mailbox {
     /// Returns true for the message of a periodic reminder.
-    pub(in crate::command) fn is_period(&self, id: ExecutionId) -> bool {
+    pub(in crate::command) fn is_periodic_reminder(&self, id: ExecutionId) -> bool {
         self.reminders.iter().any(|reminder| reminder.message == Some(id) && reminder.every_ms.is_some())
     }
 }
@@ -36,14 +36,14 @@ impl Mailbox {
 /// Returns true for a message whose failure would reach nobody.
 fn may_yield(view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
     let Some(message) = execution.message()?.filter(|_| view.format() >= Format::SIX) else { return Ok(false) };
-    Ok(message.on_failure == OnFailure::Pause || open(view, &message.address).is_period(execution.id))
+    Ok(message.on_failure == OnFailure::Pause || open(view, &message.address).is_periodic_reminder(execution.id))
 }
 
 /// Ranks a message as the victim of a deadlock. The ask sent by the highest-ranked message in the cycle fails.
 ///
 /// A client's ask ranks highest, because the client can handle the error. Next comes the youngest message that can
 /// yield, so the oldest always finishes.
-pub(in crate::command) fn stake(view: &mut View<'_>, front: &Execution) -> Result<i64, EngineError> {
+pub(in crate::command) fn victim_rank(view: &mut View<'_>, front: &Execution) -> Result<i64, EngineError> {
     Ok(match may_yield(view, front)? {
         true => front.spec.created_at.0,
         false if front.has_parent() => i64::MIN,

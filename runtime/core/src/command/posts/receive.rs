@@ -12,7 +12,7 @@ use crate::erasure::ToldBy;
 use crate::error::EngineError;
 use crate::log::Notice;
 use crate::partition::Partition;
-use crate::record::{Extensions, Post, PostBody, PostMark, PostPlace, RecordKey};
+use crate::record::{Extensions, Post, PostBody, PostMark, PostPosition, RecordKey};
 use crate::steps::StoredStep;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -27,7 +27,7 @@ pub struct ReceivePosts {
     /// The partition that has stored them.
     pub sender: Partition,
     /// The posts, in order.
-    pub posts: Vec<(PostPlace, Arc<Post>)>,
+    pub posts: Vec<(PostPosition, Arc<Post>)>,
 }
 
 fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> {
@@ -85,7 +85,7 @@ fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampM
 }
 
 /// Applies as many posts as fit into one decision, and returns their number.
-fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPlace, Arc<Post>)]) -> Result<usize, Halt> {
+fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPosition, Arc<Post>)]) -> Result<usize, Halt> {
     let mut reached = BTreeMap::new();
     for (index, (_, post)) in posts.iter().enumerate() {
         // An execution may change state only once per decision, so stop at a second post to it. `Ended` posts only

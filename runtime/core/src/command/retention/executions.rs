@@ -3,7 +3,7 @@
 //! A small execution is deleted in one step. A larger one is hidden first, and `PurgeExecution` then deletes its
 //! records in batches. If an execution must stay longer, a cleanup marker brings the sweep back to it.
 
-use super::reminders::{discard, free_key, remind};
+use super::markers::{discard, free_key, set_marker};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::step::Step;
 use crate::command::{Subject, mailbox};
@@ -13,7 +13,7 @@ use crate::partition::Partition;
 use crate::record::{
     AttemptKey, BlobKey, BlobKind, Execution, Named, Record, RecordKey, ResultRef, WaitKey, WaitRecord,
 };
-use crate::retention::{Cuts, Horizon, KeptFailures, Reminded, Reminder};
+use crate::retention::{CleanupMarker, Cutoffs, Horizon, KeptFailures, Reminded};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::collections::BTreeSet;
@@ -33,7 +33,7 @@ pub struct RemoveExecutions {
     /// The candidates.
     pub ids: Vec<ExecutionId>,
     /// The retention rules, with the cut-offs of this sweep.
-    pub cuts: Arc<Cuts>,
+    pub cuts: Arc<Cutoffs>,
 }
 
 /// The outcome of [`RemoveExecutions`].
@@ -67,8 +67,8 @@ impl Step for RemoveExecutions {
                 continue;
             }
 
-            let given_up = is_given_up(view, &execution, &self.cuts, &failures, now);
-            if is_due(view, &execution, given_up, now) && is_at_rest(view, &execution, &self.cuts)? {
+            let given_up = is_past_retention(view, &execution, &self.cuts, &failures, now);
+            if is_due(view, &execution, given_up, now) && is_idle(view, &execution, &self.cuts)? {
                 remove(view, &execution, now);
                 swept.executions += 1;
             }
@@ -80,10 +80,10 @@ impl Step for RemoveExecutions {
 /// Returns true if the retention rule of its lane no longer keeps the execution.
 ///
 /// Leaves a cleanup marker if only the longer retention of failures keeps it.
-pub(super) fn is_given_up(
+pub(super) fn is_past_retention(
     view: &mut View<'_>,
     execution: &Execution,
-    cuts: &Cuts,
+    cuts: &Cutoffs,
     failures: &KeptFailures,
     now: TimestampMs,
 ) -> bool {
@@ -103,7 +103,7 @@ pub(super) fn is_given_up(
     let Some(due_at) = failures.until(&cuts.rules, execution).filter(|until| now.max(cuts.at) < *until) else {
         return true;
     };
-    remind(view, Reminder { due_at, of: Reminded::Failure(execution.id) });
+    set_marker(view, CleanupMarker { due_at, of: Reminded::Failure(execution.id) });
     false
 }
 
@@ -132,18 +132,18 @@ pub(super) fn is_due(view: &mut View<'_>, execution: &Execution, given_up: bool,
     }
     let Some(due_at) = execution.kept_until().filter(|until| now < *until) else { return true };
     // An execution that finished before format 3 has no cleanup marker yet.
-    remind(view, Reminder { due_at, of: Reminded::Execution(execution.id) });
+    set_marker(view, CleanupMarker { due_at, of: Reminded::Execution(execution.id) });
     false
 }
 
 /// Returns false, and leaves a cleanup marker, while an execution is settling, trimming its journal or pausing a
 /// mailbox.
-pub(super) fn is_at_rest(view: &mut View<'_>, execution: &Execution, cuts: &Cuts) -> Result<bool, EngineError> {
+pub(super) fn is_idle(view: &mut View<'_>, execution: &Execution, cuts: &Cutoffs) -> Result<bool, EngineError> {
     let is_busy = (execution.vector().is_terminal() && !execution.is_settled()?)
         || execution.journal()?.is_some_and(|journal| journal.has_timer)
         || mailbox::is_poison(view, execution)?;
     if is_busy {
-        remind(view, Reminder { due_at: cuts.at.plus(BUSY_MS), of: Reminded::Execution(execution.id) });
+        set_marker(view, CleanupMarker { due_at: cuts.at.plus(BUSY_MS), of: Reminded::Execution(execution.id) });
     }
     Ok(!is_busy)
 }
@@ -207,7 +207,7 @@ impl Step for PurgeExecution {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         let view = &mut view.view;
         let Some(execution) = view.find_execution(self.execution_id).filter(|found| found.is_being_removed()) else {
-            discard(view, Reminder::at_once(Reminded::Remains(self.execution_id)).key());
+            discard(view, CleanupMarker::at_once(Reminded::Remains(self.execution_id)).key());
             return Ok(());
         };
         if execution.ended_at() != self.ended_at {

@@ -3,8 +3,8 @@
 //! The first steps check, one page at a time, that every member may be removed. Then the header is deleted, which hides
 //! the flow, followed by the members in order. The summary stores the progress, so it is deleted last.
 
-use super::executions::{is_at_rest, is_due, is_given_up, raise_horizon, remove};
-use super::reminders::{discard, remind};
+use super::executions::{is_due, is_idle, is_past_retention, raise_horizon, remove};
+use super::markers::{discard, set_marker};
 use crate::command::Subject;
 use crate::command::create_execution::DEDUP_WINDOW_MS;
 use crate::command::flow::{FlowCommand, FlowView, Halt, On};
@@ -14,7 +14,7 @@ use crate::format::Format;
 use crate::ids::{ExecutionId, FlowId};
 use crate::record::flow::{Flow, FlowKey, FlowRecord, FlowSummary, PAGE_MEMBERS};
 use crate::record::{Execution, Named, Record, RecordKey};
-use crate::retention::{Cuts, FlowRemoval, Reminded, Reminder, RemovedFlow, check_age};
+use crate::retention::{CleanupMarker, Cutoffs, FlowRemoval, Reminded, RemovedFlow, check_age};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -84,7 +84,7 @@ impl Step for KeepFlow {
         let mut next = before.ok_or(EngineError::not_found(Entity::Flow))?;
 
         if next.kept_until().is_some() && self.retention_ms.is_none() {
-            remind(view, Reminder::at_once(Reminded::FlowAgain(self.flow_id)));
+            set_marker(view, CleanupMarker::at_once(Reminded::FlowAgain(self.flow_id)));
         }
         Arc::make_mut(&mut next).retention.change(|own| own.retention_ms = self.retention_ms);
         view.put(Record::Flow(FlowRecord::Summary(next.clone())));
@@ -98,7 +98,7 @@ pub struct RemoveFlow {
     /// The flow.
     pub flow_id: FlowId,
     /// The retention rules, with the cut-offs of this sweep.
-    pub cuts: Arc<Cuts>,
+    pub cuts: Arc<Cutoffs>,
     /// The outcome of the previous step.
     pub checked: Option<FlowChecked>,
 }
@@ -147,7 +147,7 @@ impl Step for RemoveFlow {
         }
 
         let Some(summary) = summary(view, flow_id) else {
-            discard(view, Reminder::at_once(Reminded::FlowRemains(flow_id)).key());
+            discard(view, CleanupMarker::at_once(Reminded::FlowRemains(flow_id)).key());
             return Ok(unchanged);
         };
         if summary.removal().is_some() {
@@ -160,7 +160,7 @@ impl Step for RemoveFlow {
             return Ok(unchanged);
         }
         if summary.work_left || summary.cancels_pending || !(flow.sealed || flow.cancelled.is_some()) {
-            remind(view, Reminder { due_at: self.cuts.at.plus(AGAIN_MS), of: Reminded::FlowAgain(flow_id) });
+            set_marker(view, CleanupMarker { due_at: self.cuts.at.plus(AGAIN_MS), of: Reminded::FlowAgain(flow_id) });
             return Ok(unchanged);
         }
 
@@ -174,14 +174,14 @@ impl Step for RemoveFlow {
 
         let failures = self.cuts.rules.kept_failures()?;
         let is_removable = |member: &Arc<Execution>| {
-            let given_up = kept_until.is_some() || is_given_up(view, member, &self.cuts, &failures, now);
+            let given_up = kept_until.is_some() || is_past_retention(view, member, &self.cuts, &failures, now);
             is_due(view, member, given_up, now)
         };
         if !found.iter().flatten().all(is_removable) {
             return Ok(unchanged);
         }
         for member in found.iter().flatten() {
-            if !is_at_rest(view, member, &self.cuts)? {
+            if !is_idle(view, member, &self.cuts)? {
                 return Ok(unchanged);
             }
         }
@@ -204,7 +204,7 @@ fn reserve_id(view: &mut View<'_>, flow: &Flow, first: Option<&Arc<Execution>>, 
     if let Some(digest) = flow.digest.filter(|_| now < expires_at && view.format() >= Format::FOUR) {
         let is_cancelled = flow.cancelled.is_some();
         view.put_named(RemovedFlow { flow_id, digest, node_count, edge_count, is_cancelled, expires_at });
-        remind(view, Reminder { due_at: expires_at, of: Reminded::FlowAgain(flow_id) });
+        set_marker(view, CleanupMarker { due_at: expires_at, of: Reminded::FlowAgain(flow_id) });
     }
 }
 

@@ -6,12 +6,12 @@
 
 mod executions;
 mod flows;
-mod reminders;
+mod markers;
 mod settings;
 
 pub use executions::{PurgeExecution, RemoveExecutions, Swept};
 pub(super) use flows::refuse_removed;
 pub use flows::{FlowChecked, FlowSwept, KeepFlow, RemoveFlow};
-pub use reminders::DismissReminders;
-pub(super) use reminders::{follow, remind};
+pub use markers::DismissReminders;
+pub(super) use markers::{follow, set_marker};
 pub use settings::{ChangeRetention, RuleChange, SaveSweep};

@@ -1,7 +1,7 @@
 //! `put_schedule` stores a definition. `change_schedule` pauses, resumes, retires, deletes or checks a schedule.
 
 use super::fire::{arm, next_due};
-use super::{find, home, loaded, owed};
+use super::{find, home, loaded, overdue};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
@@ -155,8 +155,8 @@ impl Step for StoreSchedule {
         }
 
         if next.timing != stored.timing || stored.is_retired {
-            let from = if self.is_rollback == Some(true) { owed::rolled_back_to(&stored, now) } else { now };
-            owed::carry(view, &stored, &mut next, from, now)?;
+            let from = if self.is_rollback == Some(true) { overdue::rolled_back_to(&stored, now) } else { now };
+            overdue::carry(view, &stored, &mut next, from, now)?;
         }
         Ok(response(ScheduleOutcome::Updated, Some(save(view, next, "updated", now)?)))
     }
@@ -220,7 +220,7 @@ impl Step for ChangeSchedule {
             }
             ScheduleChange::Resume if stored.is_paused || stored.ahead(now).is_some() => {
                 next.is_paused = false;
-                owed::carry(view, &stored, &mut next, now, now)?;
+                overdue::carry(view, &stored, &mut next, now, now)?;
                 (ScheduleOutcome::Resumed, "resumed")
             }
             ScheduleChange::Retire(number) => {
@@ -236,7 +236,7 @@ impl Step for ChangeSchedule {
         };
 
         if stored.is_active() {
-            owed::mark_rest(view, &mut next, now)?;
+            overdue::mark_inactive(view, &mut next, now)?;
         }
         Ok(response(outcome, Some(save(view, next, change, now)?)))
     }

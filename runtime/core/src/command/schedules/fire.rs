@@ -5,7 +5,7 @@
 
 use super::overlap::LastRun;
 use super::runs::{self, Run};
-use super::{find, home, loaded, log_dropped, owed};
+use super::{find, home, loaded, log_dropped, overdue};
 use crate::command::deferred::is_fault;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
@@ -158,7 +158,7 @@ impl Due {
             schedule.extensions.set(&DroppedInARow(stored.dropped_in_a_row()? + new.skipped + new.missed))?;
         }
 
-        owed::trim(&mut schedule)?;
+        overdue::trim(&mut schedule)?;
         if schedule != *stored {
             view.put_named(schedule);
         }

@@ -4,8 +4,8 @@
 
 mod change;
 mod fire;
+mod overdue;
 mod overlap;
-mod owed;
 mod runs;
 mod set;
 mod start;

@@ -1,11 +1,11 @@
 //! Runs an earlier child or undo again under a new spawn, so that it keeps its finished steps and its keys.
 
 use super::follow;
-use super::ledger::Ledger;
+use super::writer::JournalWriter;
 use crate::command::replay_choice::{Selection, StepChoice};
 use crate::command::{CreateExecution, ReplayExecution, groups, mailbox};
 use crate::decision::{Context, Rejection};
-use crate::envelope::{Likeness, compare};
+use crate::envelope::{PayloadComparison, compare};
 use crate::error::EngineError;
 use crate::format::Format;
 use crate::full_policy::Policy;
@@ -30,10 +30,10 @@ const fn obstacle_after_end(remains: Remains, failed_with_other_options: bool) -
 }
 
 /// Returns the reason why a spawn cannot adopt the posted child of an earlier one.
-fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, likeness: Likeness) -> Option<&'static str> {
+fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, likeness: PayloadComparison) -> Option<&'static str> {
     match earlier.end {
         _ if earlier.is_superseded => Some("was undone or has a later spawn"),
-        _ if likeness == Likeness::Different => Some("had another kind, payload or mailbox"),
+        _ if likeness == PayloadComparison::Different => Some("had another kind, payload or mailbox"),
         Some((outcome, remains)) => {
             obstacle_after_end(remains, outcome != PublicState::Completed && earlier.options != wanted.options)
         }
@@ -66,7 +66,7 @@ pub(in crate::command) fn report_erasure(
     Ok(())
 }
 
-impl Ledger {
+impl JournalWriter {
     /// Returns a child or an undo of this execution, if it is still stored.
     pub(super) fn own(&self, view: &mut View<'_>, id: ExecutionId) -> Result<Option<Arc<Execution>>, EngineError> {
         let Ok(child) = view.execution(id) else { return Ok(None) };
@@ -138,7 +138,8 @@ impl Ledger {
         let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return replace("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
         // Payloads that cannot be compared pass, because a new child would repeat the effects of the earlier one.
-        let has_other_payload = !child.is_erased() && compare(&payload, &wanted.input_payload) == Likeness::Different;
+        let has_other_payload =
+            !child.is_erased() && compare(&payload, &wanted.input_payload) == PayloadComparison::Different;
         if child.spec.kind != wanted.execution_kind || has_other_payload {
             return replace("had another kind or payload");
         }

@@ -2,7 +2,7 @@
 //!
 //! A timer runs [`AdvanceJournal`] repeatedly. Each turn handles a few entries, which keeps its commit small.
 
-use super::ledger::{self, Ledger};
+use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, adopt};
 use crate::command::flow::{FlowView, Halt, On, member_step};
 use crate::command::mailbox::give_way;
@@ -33,13 +33,13 @@ fn need(view: &mut View<'_>, needs: impl IntoIterator<Item = Need>) -> Result<()
 fn page(view: &mut View<'_>, id: ExecutionId, seqs: impl Iterator<Item = u64>) -> Result<Vec<Arc<StoredStep>>, Halt> {
     let seqs: Vec<_> = seqs.take(TURN_ENTRIES).collect();
     need(view, seqs.iter().map(|seq| Need::Record(StoredStep::key_of(id, *seq))))?;
-    seqs.into_iter().map(|seq| Ok(ledger::read(view, id, seq)?)).collect()
+    seqs.into_iter().map(|seq| Ok(writer::read(view, id, seq)?)).collect()
 }
 
 /// Deletes the next entries below the journal's floor.
-fn trim(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger) -> Result<(), Halt> {
-    let journal = &mut ledger.journal;
-    for stored in page(view, ledger.execution.id, journal.trimmed + 1..journal.floor)? {
+fn trim(view: &mut View<'_>, on: &On<'_>, writer: &mut JournalWriter) -> Result<(), Halt> {
+    let journal = &mut writer.journal;
+    for stored in page(view, writer.execution.id, journal.trimmed + 1..journal.floor)? {
         stored.hollow_parts().for_each(|part| view.delete_unread(part));
         view.set(stored.key(), None);
         journal.trimmed = stored.seq();
@@ -74,17 +74,17 @@ pub(in crate::command) fn cancel_child(
 }
 
 /// Cancels the children of the next page of `spawns`, and records how far it got.
-fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, ledger: &mut Ledger, spawns: Span) -> Result<(), Halt> {
-    let parent = ledger.execution.id;
+fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, writer: &mut JournalWriter, spawns: Span) -> Result<(), Halt> {
+    let parent = writer.execution.id;
     let page = page(&mut view.view, parent, spawns.first..=spawns.last)?;
     let spawned = |stored: &Arc<StoredStep>| stored.entry.child_id.filter(|_| stored.kind() == EntryKind::Spawn);
     let local = page.iter().filter_map(spawned).filter(|child| child.home() == parent.home());
     need(&mut view.view, local.map(Need::execution))?;
 
-    let reason = format!("its parent {parent} ended as {}", ledger.execution.vector().public_state());
+    let reason = format!("its parent {parent} ended as {}", writer.execution.vector().public_state());
     for stored in &page {
         let seq = stored.seq();
-        ledger.journal.spawns = Span::of(seq + 1, spawns.last);
+        writer.journal.spawns = Span::of(seq + 1, spawns.last);
         let Some(child) = spawned(stored) else { continue };
         let posted = stored.posted()?;
         if posted.is_some_and(|tag| tag.is_awaited()) {
@@ -124,9 +124,9 @@ impl Unwinding {
 }
 
 /// Derives an unused id for an undo. It is deterministic, because a timer has no source of random ids.
-fn undo_id(view: &mut View<'_>, ledger: &Ledger, seq: u64) -> Uuid {
-    let parent = ledger.execution.id.uuid();
-    let created_at = ledger.execution.spec.created_at.0;
+fn undo_id(view: &mut View<'_>, writer: &JournalWriter, seq: u64) -> Uuid {
+    let parent = writer.execution.id.uuid();
+    let created_at = writer.execution.spec.created_at.0;
     let mut seed = [parent.as_bytes(), &created_at.to_be_bytes()[..], &seq.to_be_bytes()].concat();
     loop {
         seed = Sha1::digest(&seed).to_vec();
@@ -141,7 +141,7 @@ fn undo_id(view: &mut View<'_>, ledger: &Ledger, seq: u64) -> Uuid {
 fn start_undo(
     view: &mut View<'_>,
     on: &On<'_>,
-    ledger: &mut Ledger,
+    writer: &mut JournalWriter,
     result: &StepEntry,
     earlier: Option<ExecutionId>,
 ) -> Result<(), Halt> {
@@ -153,42 +153,42 @@ fn start_undo(
     let is_posted = undo.routing().is_ok_and(|routing| routing.is_posted());
 
     let earlier = match earlier {
-        Some(id) if ledger.is_undo_erased(view, id, is_posted)? => None,
+        Some(id) if writer.is_undo_erased(view, id, is_posted)? => None,
         other => other,
     };
 
-    let local = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| ledger.own(view, id))?;
+    let local = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| writer.own(view, id))?;
     let started = if let Some(local) = local.filter(|local| local.flow_id.is_none()) {
-        let id = ledger.execution.id;
-        let keeps_steps = ledger.execution.keeps_steps();
+        let id = writer.execution.id;
+        let keeps_steps = writer.execution.keeps_steps();
         let resumed =
             if local.is_settled()? { adopt::resume(view, on.context, &local, id, keeps_steps) } else { Ok(()) };
-        resumed.and_then(|()| Ok(ledger.link(view, entry, (local.id, ChildRole::Undo), on.context.now)?))
+        resumed.and_then(|()| Ok(writer.link(view, entry, (local.id, ChildRole::Undo), on.context.now)?))
     } else {
         // A post resumes the undo that has its id.
-        let uuid = earlier.filter(|_| is_posted).map_or_else(|| undo_id(view, ledger, result.seq), |id| id.uuid());
-        ledger.spawn(view, on.context, entry, (undo, uuid))
+        let uuid = earlier.filter(|_| is_posted).map_or_else(|| undo_id(view, writer, result.seq), |id| id.uuid());
+        writer.spawn(view, on.context, entry, (undo, uuid))
     };
     Ok(started.map_err(|refused| fault(&refused.error.to_string()))?)
 }
 
 /// Starts the next undo, newest step first. Kept steps, whose undo failed earlier, are the oldest and come last.
-fn next_undo(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger) -> Result<(), Halt> {
-    let Some(undos) = ledger.journal.undos else {
-        let Some(kept) = ledger.marks.next_due() else { return Ok(()) };
-        let stored = ledger::read(view, ledger.execution.id, kept.seq)?;
-        return start_undo(view, on, ledger, &stored.entry, Some(kept.undo_id));
+fn next_undo(view: &mut View<'_>, on: &On<'_>, writer: &mut JournalWriter) -> Result<(), Halt> {
+    let Some(undos) = writer.journal.undos else {
+        let Some(kept) = writer.marks.next_due() else { return Ok(()) };
+        let stored = writer::read(view, writer.execution.id, kept.seq)?;
+        return start_undo(view, on, writer, &stored.entry, Some(kept.undo_id));
     };
 
-    for stored in page(view, ledger.execution.id, (undos.first..=undos.last).rev())? {
+    for stored in page(view, writer.execution.id, (undos.first..=undos.last).rev())? {
         let entry = &stored.entry;
-        let journal = &mut ledger.journal;
+        let journal = &mut writer.journal;
         journal.undos = Span::of(undos.first, entry.seq - 1);
         let is_forgotten = journal.unwinding.as_mut().is_some_and(|unwinding| unwinding.has_forgotten(entry));
         if entry.undo.is_some() && !is_forgotten && stored.posted()?.is_none_or(|tag| tag.has_effect()) {
             // A replay must not adopt the child whose effect is undone.
-            ledger.retag(view, &stored, |tag| tag.is_superseded = true)?;
-            return start_undo(view, on, ledger, entry, None);
+            writer.retag(view, &stored, |tag| tag.is_superseded = true)?;
+            return start_undo(view, on, writer, entry, None);
         }
     }
     Ok(())
@@ -205,22 +205,22 @@ impl Step for AdvanceJournal {
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         let execution = view.view.execution(self.execution_id)?;
-        let mut ledger = Ledger::open(execution)?;
-        if !std::mem::take(&mut ledger.journal.has_timer) {
+        let mut writer = JournalWriter::open(execution)?;
+        if !std::mem::take(&mut writer.journal.has_timer) {
             return Ok(());
         }
 
-        let has_undos = ledger.journal.undos.is_some() || ledger.marks.next_due().is_some();
-        match ledger.journal.spawns {
-            Some(spawns) if ledger.journal.is_unwinding() => cancel_children(view, on, &mut ledger, spawns)?,
-            _ if ledger.execution.may_undo(&ledger.journal) && ledger.execution.must_yield() && !has_undos => {
-                ledger.journal.unwinding = None;
-                ledger.close(&mut view.view)?;
+        let has_undos = writer.journal.undos.is_some() || writer.marks.next_due().is_some();
+        match writer.journal.spawns {
+            Some(spawns) if writer.journal.is_unwinding() => cancel_children(view, on, &mut writer, spawns)?,
+            _ if writer.execution.may_undo(&writer.journal) && writer.execution.must_yield() && !has_undos => {
+                writer.journal.unwinding = None;
+                writer.close(&mut view.view)?;
                 return Ok(give_way(&mut view.view, on.context, self.execution_id)?);
             }
-            _ if ledger.execution.may_undo(&ledger.journal) => next_undo(&mut view.view, on, &mut ledger)?,
-            _ => trim(&mut view.view, on, &mut ledger)?,
+            _ if writer.execution.may_undo(&writer.journal) => next_undo(&mut view.view, on, &mut writer)?,
+            _ => trim(&mut view.view, on, &mut writer)?,
         }
-        Ok(ledger.close(&mut view.view)?)
+        Ok(writer.close(&mut view.view)?)
     }
 }

@@ -3,7 +3,7 @@
 //! It looks at the staged states and not at the command, so individual commands do not have to wake a waiting
 //! execution, start an unwinding or report a child's end.
 
-use super::ledger::{self, Ledger};
+use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
 use crate::command::mailbox::yields;
 use crate::command::{fitted, groups, occurrences, promote_delayed};
@@ -85,11 +85,11 @@ pub(in crate::command) fn settle_all(view: &mut View<'_>, context: &Context) -> 
 /// Updates a journal's park, unwinding and timer to match the state of its execution.
 fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), EngineError> {
     let Some(execution) = view.find_execution(id).filter(|found| found.has_journal()) else { return Ok(()) };
-    let mut ledger = Ledger::open(execution)?;
-    let before = (ledger.journal.clone(), ledger.marks.clone());
-    let wakes = end_park(view, &mut ledger, now);
+    let mut writer = JournalWriter::open(execution)?;
+    let before = (writer.journal.clone(), writer.marks.clone());
+    let wakes = end_park(view, &mut writer, now);
 
-    let Ledger { execution, journal, marks } = &mut ledger;
+    let JournalWriter { execution, journal, marks } = &mut writer;
     for kept in &mut marks.kept {
         kept.is_due |= !execution.vector().is_terminal();
     }
@@ -100,7 +100,7 @@ fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), 
     }
 
     if *journal != before.0 || *marks != before.1 {
-        ledger.close(view)?;
+        writer.close(view)?;
     }
     if wakes {
         let execution = view.execution(id)?;
@@ -110,18 +110,18 @@ fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), 
 }
 
 /// Removes a park (a wait for new entries or a time) that is over. Returns true if the execution must be woken.
-fn end_park(view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool {
-    let vector = *ledger.execution.vector();
-    let length = ledger.journal.length;
+fn end_park(view: &mut View<'_>, writer: &mut JournalWriter, now: TimestampMs) -> bool {
+    let vector = *writer.execution.vector();
+    let length = writer.journal.length;
     let is_delayed = vector.eligibility_state() == EligibilityState::NotEligibleUntilTime;
-    let is_covered = succession::is_covered(&ledger.execution);
-    let Some(park) = ledger.journal.park.take_if(|park| !is_covered && (!is_delayed || length >= park.until_length))
+    let is_covered = succession::is_covered(&writer.execution);
+    let Some(park) = writer.journal.park.take_if(|park| !is_covered && (!is_delayed || length >= park.until_length))
     else {
         return false;
     };
 
     if length < park.until_length && !vector.is_terminal() {
-        ledger.append(view, StepEntry { until: park.wake_at, ..StepEntry::new(EntryKind::Woke) }, now);
+        writer.append(view, StepEntry { until: park.wake_at, ..StepEntry::new(EntryKind::Woke) }, now);
     }
     is_delayed
 }
@@ -139,7 +139,7 @@ fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Opti
         return Ok(None);
     }
 
-    let Some(mut parent) = Ledger::of_parent(view, &link)? else { return Ok(None) };
+    let Some(mut parent) = JournalWriter::of_parent(view, &link)? else { return Ok(None) };
     let entry = ended(view, &child, &link);
     append_end(view, &mut parent, &entry, link.role, now)?;
     if link.role != ChildRole::Detached {
@@ -167,7 +167,7 @@ pub(super) fn post_end(
 /// `last_mutation_at` stays, because the parent's timers may still have to follow a step of the clock.
 pub(super) fn append_end(
     view: &mut View<'_>,
-    ledger: &mut Ledger,
+    writer: &mut JournalWriter,
     end: &StepEntry,
     role: ChildRole,
     now: TimestampMs,
@@ -175,29 +175,29 @@ pub(super) fn append_end(
     // A replay must resume a child that was cancelled with its parent's group. A running handler needs the error.
     let is_cancelled_along = end.outcome == Some(PublicState::Cancelled)
         && role != ChildRole::Undo
-        && !ledger.execution.vector().is_active()
-        && groups::cancel_of(view, &ledger.execution)?.is_some();
+        && !writer.execution.vector().is_active()
+        && groups::cancel_of(view, &writer.execution)?.is_some();
     let by_parent = end.by_parent || is_cancelled_along;
-    ledger.append(view, StepEntry { by_parent, ..end.clone() }, now);
+    writer.append(view, StepEntry { by_parent, ..end.clone() }, now);
 
     if let Some(spawn) = end.of.filter(|_| by_parent) {
-        occurrences::note_cancelled_child(view, &mut ledger.execution, spawn)?;
+        occurrences::note_cancelled_child(view, &mut writer.execution, spawn)?;
     }
     if role == ChildRole::Attached && end.category.as_deref() == Some(DEADLOCK) {
-        yields::note_deadlock(view, &mut ledger.execution)?;
+        yields::note_deadlock(view, &mut writer.execution)?;
     }
 
     let keeps = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed) && view.format() >= Format::FIVE;
     let Some((spawn, undo_id)) = end.of.zip(end.child_id).filter(|_| keeps) else { return Ok(()) };
-    let spawn = ledger::read(view, ledger.execution.id, spawn)?.entry.clone();
+    let spawn = writer::read(view, writer.execution.id, spawn)?.entry.clone();
     let reason = fitted(end.reason.as_deref().map_or("", readable), NOTICE_REASON_BYTES);
     let name = spawn.name.clone().unwrap_or_default();
     let outcome = end.outcome;
-    view.notify_of(ledger.execution.id, now, Notice::UndoFailed { name, undo_id, reason: reason.clone() });
+    view.notify_of(writer.execution.id, now, Notice::UndoFailed { name, undo_id, reason: reason.clone() });
 
     // A full list of capabilities must not keep the undo from ending. The step then stays forgotten.
-    if ledger.require(STEPS_2_CAPABILITY).is_ok() {
-        ledger.append(view, StepEntry { kind: EntryKind::Kept, reason: Some(reason), outcome, ..spawn }, now);
+    if writer.require(STEPS_2_CAPABILITY).is_ok() {
+        writer.append(view, StepEntry { kind: EntryKind::Kept, reason: Some(reason), outcome, ..spawn }, now);
     }
     Ok(())
 }

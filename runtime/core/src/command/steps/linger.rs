@@ -114,7 +114,7 @@ pub(super) fn end_at_claim(view: &mut View<'_>, new: &Execution) -> Result<(), E
 }
 
 /// Ends the lease of this fence if it lingers, and then returns the state of its execution.
-pub(in crate::command) fn let_go(
+pub(in crate::command) fn release_linger(
     view: &mut View<'_>,
     id: ExecutionId,
     fence: LeaseFence,

@@ -14,7 +14,6 @@ mod adopt;
 mod advance;
 mod check;
 mod follow;
-mod ledger;
 mod linger;
 pub(super) mod posted;
 pub(super) mod probe;
@@ -24,15 +23,16 @@ mod spawn;
 pub(super) mod stranded;
 pub(super) mod succession;
 mod write;
+mod writer;
 
 pub(super) use adopt::report_erasure;
 pub(super) use advance::cancel_child;
 pub(super) use check::size as check_size;
 pub(super) use follow::{follow, settle_all};
-pub(super) use ledger::forget_from;
-pub(super) use linger::{end as end_linger, let_go, linger_after_timeout, prolong_linger};
+pub(super) use linger::{end as end_linger, linger_after_timeout, prolong_linger, release_linger};
 pub(super) use replay::{ask_replay, before_replay};
 pub use write::AppendSteps;
+pub(super) use writer::forget_from;
 
 /// The most bytes of the reason in a notice. All notices of a write share one record of the log.
 const NOTICE_REASON_BYTES: usize = 512;

@@ -10,12 +10,12 @@
 //! names its spawn. The parent checks a post against that spawn's *tag* ([`PostedSpawn`]), and the child checks it
 //! against its *link* ([`Parent`]).
 
-use super::ledger::{self, Ledger};
+use super::writer::{self, JournalWriter};
 use super::{adopt, follow, spawn};
 use crate::command::replay_choice::Selection;
 use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, losses, mailbox, posts, seeds};
 use crate::decision::{Context, Rejection};
-use crate::envelope::{Fingerprint, Form, Likeness, MARK};
+use crate::envelope::{Fingerprint, Form, MARK, PayloadComparison};
 use crate::error::EngineError;
 use crate::format::Format;
 use crate::full_policy::Policy;
@@ -52,7 +52,7 @@ fn payload_bits_in_format_5(payload: &[u8]) -> u128 {
 
 impl PostedSpawn {
     /// Compares the kind, the mailbox and the payload of a request with those of this spawn.
-    pub(super) fn likeness(&self, wanted: &CreateExecution) -> Result<Likeness, EngineError> {
+    pub(super) fn likeness(&self, wanted: &CreateExecution) -> Result<PayloadComparison, EngineError> {
         let payload = &wanted.input_payload;
         let own = self.identity & PAYLOAD_MASK;
         for form in [Form::Plain, Form::Keyed, Form::Opaque, Form::Empty] {
@@ -60,13 +60,13 @@ impl PostedSpawn {
                 continue;
             }
             if payload_bits_in_format_5(payload) == own {
-                return Ok(Likeness::Same);
+                return Ok(PayloadComparison::Same);
             }
             // Format 5 notes a plain payload as opaque.
             let form = if form == Form::Opaque && !payload.starts_with(MARK) { Form::Plain } else { form };
             return Ok(Fingerprint::of(payload).likeness(form, &|digest| payload_bits(digest.as_bytes()) == own));
         }
-        Ok(Likeness::Different)
+        Ok(PayloadComparison::Different)
     }
 
     /// Returns the tag for the spawn of this child.
@@ -90,7 +90,7 @@ impl PostedSpawn {
     }
 }
 
-impl Ledger {
+impl JournalWriter {
     /// Appends a spawn, and posts its child.
     pub(super) fn post_child(
         &mut self,
@@ -115,7 +115,7 @@ impl Ledger {
         now: TimestampMs,
     ) -> Result<Tie, EngineError> {
         let tie = self.tie(view, entry, (id, tag.role), now)?;
-        let spawn = ledger::read(view, self.execution.id, tie.link.seq)?;
+        let spawn = writer::read(view, self.execution.id, tie.link.seq)?;
         view.put_named(spawn.with_posted(&tag)?);
         Ok(Tie { is_posted: true, ..tie })
     }
@@ -139,9 +139,12 @@ impl Ledger {
 }
 
 /// Returns the parent, the spawn and its tag, unless the parent is gone or has restarted.
-fn spawn_of(view: &mut View<'_>, link: &Parent) -> Result<Option<(Ledger, Arc<StoredStep>, PostedSpawn)>, EngineError> {
-    let Some(parent) = Ledger::of_parent(view, link)? else { return Ok(None) };
-    let spawn = ledger::read(view, link.id, link.seq)?;
+fn spawn_of(
+    view: &mut View<'_>,
+    link: &Parent,
+) -> Result<Option<(JournalWriter, Arc<StoredStep>, PostedSpawn)>, EngineError> {
+    let Some(parent) = JournalWriter::of_parent(view, link)? else { return Ok(None) };
+    let spawn = writer::read(view, link.id, link.seq)?;
     Ok(spawn.posted()?.map(|tag| (parent, spawn, tag)))
 }
 
@@ -289,7 +292,7 @@ pub(in crate::command) fn replay(
     if is_wanted && undo.is_lost() && undo.is_settled()? && undo.flow_id.is_none() {
         let Replay { requested_by, reason, from, .. } = replay.clone();
         ReplayExecution { execution_id, requested_by, reason }.reopen(view, context, &undo, Selection::Named)?;
-        from.map_or(Ok(()), |from| ledger::forget_from(view, execution_id, from, context.now))?;
+        from.map_or(Ok(()), |from| writer::forget_from(view, execution_id, from, context.now))?;
         mailbox::after_replay(view, execution_id, replay.choice())?;
     }
     Ok(tie.map_or(Ok(()), |tie| tie.apply(view, execution_id))?)

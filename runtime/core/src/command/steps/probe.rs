@@ -7,7 +7,7 @@
 //! Only a child that joins a mailbox can close a cycle, so a probe starts there and nothing polls. All probes of one
 //! cycle choose the same victim.
 
-use super::ledger;
+use super::writer;
 use crate::command::mailbox::yields;
 use crate::command::{REASON_BYTES_MAX, fitted, mailbox};
 use crate::decision::{Context, Rejection};
@@ -92,7 +92,7 @@ fn open_children(view: &mut View<'_>, parent: &Execution, entries: &mut u32) -> 
         view.expect(page.iter().map(|seq| Need::Record(StoredStep::key_of(parent.id, *seq))));
         for seq in page {
             *entries -= 1;
-            let stored = ledger::read(view, parent.id, *seq)?;
+            let stored = writer::read(view, parent.id, *seq)?;
             found.extend(open_child(view, &stored)?);
             if found.len() as u64 == journal.open_children {
                 return Ok(found);
@@ -133,7 +133,7 @@ pub(in crate::command) fn visit(
             behind,
             is_undo: current.id == id && link.role == ChildRole::Undo,
         });
-        stakes.push(yields::stake(view, &current)?);
+        stakes.push(yields::victim_rank(view, &current)?);
         let Some(front) = behind else { break };
         current = view.execution(front)?;
         if current.has_open_children() {
@@ -156,8 +156,8 @@ pub(in crate::command) fn visit(
     Ok(())
 }
 
-/// Picks the queued message to fail, and posts `Break` to it: the one whose sender has the highest `yields::stake`. An
-/// undo is picked last.
+/// Picks the queued message to fail, and posts `Break` to it: the one whose sender has the highest
+/// `yields::victim_rank`. An undo is picked last.
 ///
 /// A queued message's sender is the hop after the previous queued message in the cycle. The cycle is broken once that
 /// sender has finished.

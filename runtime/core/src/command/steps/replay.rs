@@ -1,6 +1,6 @@
 //! Prepares the replay of an execution that has a parent, a lingering lease or successors.
 
-use super::ledger::{self, Ledger};
+use super::writer::{self, JournalWriter};
 use super::{linger, succession};
 use crate::command::replay_choice::Selection;
 use crate::decision::Context;
@@ -32,7 +32,7 @@ pub(in crate::command) fn before_replay(
         // The parent may be in another partition. The service has checked it with `Execution::check_replay_of`.
         Some(link) if execution.is_posted() => (None, !link.is_reported),
         Some(link) => {
-            let parent = Ledger::of_parent(view, &link)?;
+            let parent = JournalWriter::of_parent(view, &link)?;
             let is_settled = parent.as_ref().map_or(Ok(true), |parent| parent.execution.is_settled())?;
             (parent.map(|parent| (link, parent)), !is_settled)
         }
@@ -77,9 +77,9 @@ fn undo_again(
     context: &Context,
     undo: &Execution,
     link: &Parent,
-    mut parent: Ledger,
+    mut parent: JournalWriter,
 ) -> Result<(), EngineError> {
-    let spawn = ledger::read(view, link.id, link.seq)?.entry.clone();
+    let spawn = writer::read(view, link.id, link.seq)?.entry.clone();
     if !parent.keeps_step_of(undo.id, undo.is_lost(), &spawn)? {
         return Ok(());
     }
@@ -87,7 +87,7 @@ fn undo_again(
     parent.close(view)
 }
 
-impl Ledger {
+impl JournalWriter {
     /// Returns true if the parent still keeps the step that `undo` reverses. Refuses if the parent now relies on it.
     pub(super) fn keeps_step_of(
         &self,

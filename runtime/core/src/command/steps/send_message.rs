@@ -1,7 +1,7 @@
 //! `send_message`: appends a message to the journal of an execution that has not ended.
 
 use super::check;
-use super::ledger::Ledger;
+use super::writer::JournalWriter;
 use crate::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, Decide, fencing};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
@@ -48,17 +48,17 @@ impl Decide for SendMessage {
 
         let policy = execution.spec.policy.as_ref();
         let max = policy.map_or(DEFAULT_MAX_SIGNALS_PER_EXECUTION, |policy| policy.max_signals_per_execution.into());
-        let mut ledger = Ledger::open(execution)?;
-        if ledger.marks.closed.iter().any(|(_, topic)| *topic == self.topic) {
+        let mut writer = JournalWriter::open(execution)?;
+        if writer.marks.closed.iter().any(|(_, topic)| *topic == self.topic) {
             let context = format!("its handler has closed the topic {:?}; send to the next execution", self.topic);
-            let source = Box::new(fencing::not_active(&ledger.execution));
+            let source = Box::new(fencing::not_active(&writer.execution));
             return Err(EngineError::Contextual { source, context }.into());
         }
 
         let (held, remedy) = if view.format() >= Format::FIVE {
-            (ledger.marks.untaken, "untaken messages; receive them")
+            (writer.marks.untaken, "untaken messages; receive them")
         } else {
-            (ledger.journal.messages, "messages; restart it")
+            (writer.journal.messages, "messages; restart it")
         };
         if max > 0 && held >= max {
             let detail = format!("the journal holds at most {max} {remedy}, or raise max_signals_per_execution");
@@ -67,13 +67,13 @@ impl Decide for SendMessage {
 
         let Self { topic, value, value_base64, .. } = self.clone();
         let entry = StepEntry { topic: Some(topic), value, value_base64, ..StepEntry::new(EntryKind::Message) };
-        let seq = ledger.append(view, entry, context.now);
-        ledger.check_room()?;
+        let seq = writer.append(view, entry, context.now);
+        writer.check_room()?;
         if let Some(key) = self.key() {
             view.put_named(MessageKey { execution_id, key: key.to_owned(), seq });
         }
-        ledger.execution.last_mutation_at = context.now;
-        ledger.close(view)?;
+        writer.execution.last_mutation_at = context.now;
+        writer.close(view)?;
         Ok(MessageSent::new(MessageOutcome::Sent, seq))
     }
 }

@@ -2,7 +2,7 @@
 //! to another partition is sent there in a post.
 
 use super::check;
-use super::ledger::Ledger;
+use super::writer::JournalWriter;
 use crate::command::seeds::SpawnKind;
 use crate::command::{CreateExecution, CreateOutcome, Sender, groups, seeds};
 use crate::decision::{Context, Rejection};
@@ -155,7 +155,7 @@ impl Tie {
     }
 }
 
-impl Ledger {
+impl JournalWriter {
     /// Creates or adopts a child, and appends its spawn.
     ///
     /// `entry` has the step's name. If `entry.undoes` is set, the child is an undo. If `entry.of` is set, the child of

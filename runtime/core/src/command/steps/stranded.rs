@@ -3,7 +3,7 @@
 //! Every posted cancel gets a response: the child's outcome, or that the child is missing. Posts keep their order, so
 //! an outcome that was only delayed arrives first, and the parent then ignores the response.
 
-use super::ledger::{self, Ledger};
+use super::writer::{self, JournalWriter};
 use super::{follow, posted};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
@@ -88,10 +88,10 @@ pub(in crate::command) fn end_missing(
 }
 
 /// Returns the parent and the child's role, if the parent still waits for this posted spawn.
-fn awaited(view: &mut View<'_>, id: ExecutionId, seq: u64) -> Result<Option<(Ledger, ChildRole)>, EngineError> {
+fn awaited(view: &mut View<'_>, id: ExecutionId, seq: u64) -> Result<Option<(JournalWriter, ChildRole)>, EngineError> {
     let Some(parent) = view.find_execution(id).filter(|parent| parent.has_open_children()) else { return Ok(None) };
     let Some(spawn) = view.named::<StoredStep>(&StoredStep::key_of(id, seq)) else { return Ok(None) };
-    let parent = Ledger::open(parent)?;
+    let parent = JournalWriter::open(parent)?;
     Ok(spawn.posted()?.and_then(|tag| tag.is_awaited().then_some((parent, tag.role))))
 }
 
@@ -117,7 +117,7 @@ impl Step for RecoverChild {
         let Self { execution_id: parent, seq } = *self;
         let view = &mut view.view;
         if awaited(view, parent, seq)?.is_some()
-            && let Some(child) = ledger::read(view, parent, seq)?.entry.child_id
+            && let Some(child) = writer::read(view, parent, seq)?.entry.child_id
         {
             view.post(child, on.context.now, PostBody::Cancel { parent, seq, reason: LOST.to_owned() });
         }

@@ -2,9 +2,9 @@
 //!
 //! The writes under one lease are numbered. The journal remembers the last one, so a retried write appends nothing.
 
-use super::ledger::{self, Ledger};
+use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
-use crate::command::fencing::{self, OnLapse, Override, Source};
+use crate::command::fencing::{self, OnExpiry, Override, Source};
 use crate::command::{Decide, fitted, leasing, losses, seeds};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
@@ -75,7 +75,7 @@ impl AppendSteps {
         }
 
         let source = &Source::LeaseHolder;
-        fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnLapse::Report)?;
+        fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnExpiry::Report)?;
         if linger_ms.is_some() {
             return Err(EngineError::invalid_input("linger_ms: the execution still runs; leave it out").into());
         }
@@ -105,7 +105,7 @@ impl AppendSteps {
         StepsWritten::new(outcome, length, items(self.write.execution_id, after_seen, false, &|key| view.peek(key)))
     }
 
-    fn append_all(&self, view: &mut View<'_>, context: &Context, ledger: &mut Ledger) -> Result<(), Rejection> {
+    fn append_all(&self, view: &mut View<'_>, context: &Context, writer: &mut JournalWriter) -> Result<(), Rejection> {
         let mut child_ids = self.child_ids.iter();
         for (index, new) in self.write.entries.iter().enumerate() {
             let appended = match &new.child {
@@ -114,22 +114,22 @@ impl AppendSteps {
                     let name = new.name.clone();
                     let undo = new.undo.clone();
                     let entry = StepEntry { name, undo, of: new.of, ..StepEntry::new(new.kind) };
-                    ledger.spawn(view, context, entry, (child, *uuid))
+                    writer.spawn(view, context, entry, (child, *uuid))
                 }
-                None => append(view, ledger, new, context.now).map_err(Rejection::from),
+                None => append(view, writer, new, context.now).map_err(Rejection::from),
             };
             appended.map_err(|rejection| check::at_entry(index, rejection.error))?;
         }
 
         if self.write.entries.iter().any(|new| new.kind != EntryKind::Woke) {
-            ledger.check_room()?;
+            writer.check_room()?;
         }
         Ok(())
     }
 
     /// Parks the execution, unless it has nothing to wait for. Returns true if the lease has ended.
-    fn park(&self, view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool {
-        let Ledger { execution, journal, .. } = ledger;
+    fn park(&self, view: &mut View<'_>, writer: &mut JournalWriter, now: TimestampMs) -> bool {
+        let JournalWriter { execution, journal, .. } = writer;
         let entries = &self.write.entries;
         let parked_as = match &self.write.park {
             // An entry with a floor restarts the handler, which can run again at once.
@@ -156,37 +156,42 @@ impl AppendSteps {
 }
 
 /// Appends an entry other than a spawn.
-fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: TimestampMs) -> Result<(), EngineError> {
+fn append(
+    view: &mut View<'_>,
+    writer: &mut JournalWriter,
+    new: &NewEntry,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
     let wake_at = wake_at(new, now);
     let NewEntry { kind, name, value, value_base64, took_ms, undo, of, reason, category, names, from, floor, .. } =
         new.clone();
 
-    spawn::check_undo(view, &ledger.execution, undo.as_deref())?;
+    spawn::check_undo(view, &writer.execution, undo.as_deref())?;
     if kind == EntryKind::Result && names.is_some() {
         view.format().require(Format::SIX, "write_steps")?;
     }
     if is_of_version_2(kind, of) {
-        ledger.require(STEPS_2_CAPABILITY)?;
+        writer.require(STEPS_2_CAPABILITY)?;
     }
-    if kind == EntryKind::Close && ledger.marks.closed.len() >= CLOSED_MAX {
+    if kind == EntryKind::Close && writer.marks.closed.len() >= CLOSED_MAX {
         return Err(EngineError::invalid_input(format!("at most {CLOSED_MAX} topics are closed between two restarts")));
     }
 
     // A finished step is progress, so earlier lost leases no longer count toward the reclaim limit.
-    if kind == EntryKind::Result && ledger.execution.vector().is_active() {
-        ledger.execution.lease_reclaim_count = 0;
+    if kind == EntryKind::Result && writer.execution.vector().is_active() {
+        writer.execution.lease_reclaim_count = 0;
     }
     if let Some(reason) = reason.as_deref().map(|reason| fitted(readable(reason), NOTICE_REASON_BYTES)) {
         if category.as_deref() == Some(STEP_REFUSED) {
             let reason = format!("{:?}: {reason}", name.as_deref().unwrap_or_default());
-            losses::note(view, LossCause::Step, &ledger.execution, &reason, now)?;
+            losses::note(view, LossCause::Step, &writer.execution, &reason, now)?;
         }
         let notice = Notice::StepFailed { name: name.clone(), reason, category: category.clone(), retry_at: wake_at };
-        view.notify_of(ledger.execution.id, now, notice);
+        view.notify_of(writer.execution.id, now, notice);
     }
 
-    seeds::note_entry(view, &mut ledger.execution, new)?;
-    let floor = floor.map(|floor| floor.max(ledger.journal.floor));
+    seeds::note_entry(view, &mut writer.execution, new)?;
+    let floor = floor.map(|floor| floor.max(writer.journal.floor));
     let from = floor.map_or(from, |_| Some(1));
     let entry = StepEntry {
         name,
@@ -204,16 +209,16 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
         topic: new.topic.clone(),
         ..StepEntry::new(kind)
     };
-    ledger.append(view, entry, now);
-    floor.map_or(Ok(()), |floor| restart(view, ledger, floor))
+    writer.append(view, entry, now);
+    floor.map_or(Ok(()), |floor| restart(view, writer, floor))
 }
 
 /// Restarts the handler: discards the entries below `floor`, detaches all children, and resets the retry count.
-fn restart(view: &mut View<'_>, ledger: &mut Ledger, floor: u64) -> Result<(), EngineError> {
-    let journal = &mut ledger.journal;
+fn restart(view: &mut View<'_>, writer: &mut JournalWriter, floor: u64) -> Result<(), EngineError> {
+    let journal = &mut writer.journal;
     if floor > journal.floor {
         let all = journal.sums();
-        let below = ledger::read(view, ledger.execution.id, floor)?.before;
+        let below = writer::read(view, writer.execution.id, floor)?.before;
         journal.bytes = all.bytes - below.bytes;
         journal.messages = all.messages - below.messages;
         journal.floor = floor;
@@ -223,8 +228,8 @@ fn restart(view: &mut View<'_>, ledger: &mut Ledger, floor: u64) -> Result<(), E
     journal.restarted_at = journal.length;
     journal.open_children = 0;
     journal.spawns = None;
-    ledger.marks.untaken = ledger.marks.untaken.min(journal.messages);
-    ledger.execution.retry_count = 0;
+    writer.marks.untaken = writer.marks.untaken.min(journal.messages);
+    writer.execution.retry_count = 0;
     Ok(())
 }
 
@@ -247,28 +252,28 @@ impl Decide for AppendSteps {
         check::write(&self.write)?;
 
         // Parking ends the lease, so recognise a retry of that write before checking the lease.
-        let mut ledger = Ledger::open(view.execution(execution_id)?)?;
-        if self.has_parked(&ledger.execution, &ledger.journal) {
-            return Ok(self.answer(view, WriteOutcome::Parked, ledger.journal.length));
+        let mut writer = JournalWriter::open(view.execution(execution_id)?)?;
+        if self.has_parked(&writer.execution, &writer.journal) {
+            return Ok(self.answer(view, WriteOutcome::Parked, writer.journal.length));
         }
-        let lingers = self.check_lease(view, context, &mut ledger.execution)?;
-        if self.check_order(&ledger.journal)? || (lingers && self.write.entries.is_empty()) {
-            return Ok(self.answer(view, WriteOutcome::Written, ledger.journal.length));
+        let lingers = self.check_lease(view, context, &mut writer.execution)?;
+        if self.check_order(&writer.journal)? || (lingers && self.write.entries.is_empty()) {
+            return Ok(self.answer(view, WriteOutcome::Written, writer.journal.length));
         }
 
-        let is_first = ledger.require(STEPS_CAPABILITY)?;
-        self.append_all(view, context, &mut ledger)?;
-        let has_parked = self.park(view, &mut ledger, now);
-        let length = ledger.journal.length;
+        let is_first = writer.require(STEPS_CAPABILITY)?;
+        self.append_all(view, context, &mut writer)?;
+        let has_parked = self.park(view, &mut writer, now);
+        let length = writer.journal.length;
 
         if is_first || has_parked || !self.write.entries.is_empty() {
             let lease_epoch = fence.lease_epoch;
             let digest = self.digest();
-            ledger.journal.last_write = Some(LastWrite { lease_epoch, sequence, digest, has_parked });
+            writer.journal.last_write = Some(LastWrite { lease_epoch, sequence, digest, has_parked });
             if !lingers {
-                ledger.execution.last_mutation_at = now;
+                writer.execution.last_mutation_at = now;
             }
-            ledger.close(view)?;
+            writer.close(view)?;
         }
         Ok(self.answer(view, if has_parked { WriteOutcome::Parked } else { WriteOutcome::Written }, length))
     }

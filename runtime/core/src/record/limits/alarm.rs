@@ -1,8 +1,8 @@
 //! Defines the waiters and timers that both kinds of limits have.
 
-use super::gate::LimitId;
+use super::admission_state::LimitId;
 use crate::ids::ExecutionId;
-use crate::record::{KeptKind, Named, RecordKey, ordered};
+use crate::record::{Named, RecordKey, RecordKind, ordered};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
@@ -38,7 +38,7 @@ pub struct Waiter {
 impl Named for Waiter {
     fn key(&self) -> RecordKey {
         let (limit, execution) = (self.limit.uuid(), name_of(self.execution_id));
-        KeptKind::LimitWaiter.key(&[limit.as_bytes(), &ordered(self.rank), &execution, &self.turn.to_be_bytes()])
+        RecordKind::LimitWaiter.key(&[limit.as_bytes(), &ordered(self.rank), &execution, &self.turn.to_be_bytes()])
     }
 }
 
@@ -67,12 +67,12 @@ impl About {
         kind.key(&[limit.uuid().as_bytes(), &name])
     }
 
-    fn parts(&self, limit: LimitId) -> (KeptKind, Vec<u8>) {
+    fn parts(&self, limit: LimitId) -> (RecordKind, Vec<u8>) {
         match self {
             Self::Limit => (limit.kind(), Vec::new()),
-            Self::Receipt(name) => (KeptKind::BudgetReceipt, name.as_bytes().to_vec()),
-            Self::Reservation(name) => (KeptKind::BudgetReservation, name.as_bytes().to_vec()),
-            Self::Ledger(id) => (KeptKind::BudgetLedger, name_of(*id)),
+            Self::Receipt(name) => (RecordKind::BudgetReceipt, name.as_bytes().to_vec()),
+            Self::Reservation(name) => (RecordKind::BudgetReservation, name.as_bytes().to_vec()),
+            Self::Ledger(id) => (RecordKind::BudgetLedger, name_of(*id)),
         }
     }
 }
@@ -91,7 +91,7 @@ pub struct Alarm {
 impl Named for Alarm {
     fn key(&self) -> RecordKey {
         let (kind, name) = self.about.parts(self.limit);
-        KeptKind::LimitAlarm.key(&[&ordered(self.at.0), &[kind.byte()], self.limit.uuid().as_bytes(), &name])
+        RecordKind::LimitAlarm.key(&[&ordered(self.at.0), &[kind.byte()], self.limit.uuid().as_bytes(), &name])
     }
 }
 

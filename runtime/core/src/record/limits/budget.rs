@@ -1,7 +1,7 @@
 //! Defines a budget and the records that depend on it.
 
+use super::admission_state::LimitId;
 use super::alarm::{About, Alarm, Head, Timed};
-use super::gate::LimitId;
 use crate::calendar::Calendar;
 use crate::error::EngineError;
 use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};

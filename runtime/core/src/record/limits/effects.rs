@@ -1,8 +1,8 @@
 //! Derives the effects that a change has on limits, and that a breach has on executions.
 
+use super::admission_state::{AdmissionState, LimitId, Lingering};
 use super::alarm::Waiter;
 use super::budget::Budget;
-use super::gate::{Gate, LimitId, Lingering};
 use crate::decision::Change;
 use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::record::{Effect, Execution, Kinded, Record};
@@ -32,8 +32,8 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
 }
 
 impl Execution {
-    /// Returns its standing with its limits.
-    pub fn gate(&self) -> Gate {
+    /// Returns its admission state with its limits.
+    pub fn gate(&self) -> AdmissionState {
         self.extras.get().map(|extras| extras.gate).unwrap_or_default()
     }
 

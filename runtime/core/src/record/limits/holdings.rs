@@ -7,7 +7,7 @@
 use super::alarm::name_of;
 use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use crate::partition::Partition;
-use crate::record::{Extension, KeptKind, Named, RecordKey, Tag};
+use crate::record::{Extension, Named, RecordKey, RecordKind, Tag};
 use bincode::{Decode, Encode};
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub struct Holdings {
 
 impl Named for Holdings {
     fn key(&self) -> RecordKey {
-        KeptKind::BudgetHoldings.key(&[self.budget_id.as_uuid().as_bytes(), &name_of(self.execution_id)])
+        RecordKind::BudgetHoldings.key(&[self.budget_id.as_uuid().as_bytes(), &name_of(self.execution_id)])
     }
 
     fn weight(&self) -> usize {

@@ -11,7 +11,7 @@ use super::closure::StopOrder;
 use super::quota::{AUDIT_MS, Quota, QuotaTerms};
 use crate::error::EngineError;
 use crate::ids::QuotaPolicyId;
-use crate::record::{Execution, Extension, Extras, KeptKind, RecordKey, Tag};
+use crate::record::{Execution, Extension, Extras, RecordKey, RecordKind, Tag};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use sha1::{Digest, Sha1};
@@ -87,7 +87,7 @@ impl KeyRange {
     }
 
     /// Returns the name after which the records of these keys begin.
-    pub fn start(self, kind: KeptKind) -> RecordKey {
+    pub fn start(self, kind: RecordKind) -> RecordKey {
         kind.key(&[&self.0])
     }
 }
@@ -181,7 +181,7 @@ impl Quota {
     /// Returns the name behind all keys of its policy, if it is the quota of a key.
     pub fn beyond_keys(&self) -> Option<RecordKey> {
         let id = self.id.as_uuid();
-        self.is_of_key().then(|| KeptKind::Quota.key(&[&id.as_bytes()[..6], &[u8::MAX; 10]]))
+        self.is_of_key().then(|| RecordKind::Quota.key(&[&id.as_bytes()[..6], &[u8::MAX; 10]]))
     }
 
     /// Returns the terms that its key has for itself.

@@ -1,11 +1,11 @@
 //! Defines the records of budgets and quota policies, together called limits.
 
+mod admission_state;
 mod alarm;
 mod budget;
 mod closure;
 mod contenders;
 mod effects;
-mod gate;
 mod holdings;
 mod key;
 mod pool;
@@ -15,6 +15,7 @@ mod total;
 
 #[doc(hidden)]
 pub use super::{AT_ONCE, Effect, Intent};
+pub use admission_state::{AdmissionState, LimitId, Lingering};
 pub use alarm::{About, Alarm, CALLS_MAX, Head, Timed, Waiter};
 #[doc(hidden)]
 pub use budget::ResetCalendar;
@@ -23,7 +24,6 @@ pub(crate) use budget::{DIMENSIONS_MAX, Period, add};
 pub(crate) use closure::StopOrder;
 pub(crate) use contenders::Contenders;
 pub use effects::effects;
-pub use gate::{Gate, LimitId, Lingering};
 pub use holdings::Holdings;
 pub(crate) use holdings::{LINKS_MAX, Owner, Ties};
 #[doc(hidden)]

@@ -5,7 +5,7 @@ use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
-use crate::record::{Extension, KeptKind, Named, RecordKey, Tag};
+use crate::record::{Extension, Named, RecordKey, RecordKind, Tag};
 use bincode::{Decode, Encode};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -44,7 +44,7 @@ pub struct PooledSlots {
 impl PooledSlots {
     /// Returns the key of a page. An effect names only a key's quota, from which the range follows but not the policy.
     pub fn key_of(range: KeyRange, partition: u16) -> RecordKey {
-        KeptKind::PooledSlots.key(&[range.uuid().as_bytes(), &partition.to_be_bytes()])
+        RecordKind::PooledSlots.key(&[range.uuid().as_bytes(), &partition.to_be_bytes()])
     }
 
     /// Returns the places of a key's slots.

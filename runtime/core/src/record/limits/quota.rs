@@ -1,10 +1,10 @@
 //! Defines a quota policy with its sliding window and its slots.
 
+use super::admission_state::LimitId;
 use super::alarm::{About, Alarm, CALLS_MAX, Head, Timed};
-use super::gate::LimitId;
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
-use crate::record::{AT_ONCE, Extensions, KeptKind, Named, RecordKey};
+use crate::record::{AT_ONCE, Extensions, Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use std::collections::BTreeMap;
@@ -239,7 +239,7 @@ pub struct Slots {
 
 impl Named for Slots {
     fn key(&self) -> RecordKey {
-        KeptKind::QuotaSlots.key(&[self.quota_id.as_uuid().as_bytes(), &self.partition.to_be_bytes()])
+        RecordKind::QuotaSlots.key(&[self.quota_id.as_uuid().as_bytes(), &self.partition.to_be_bytes()])
     }
 
     fn weight(&self) -> usize {

@@ -13,7 +13,7 @@ use super::contenders::Contenders;
 use super::quota::{Quota, QuotaTerms};
 use crate::error::EngineError;
 use crate::ids::QuotaPolicyId;
-use crate::record::{AT_ONCE, Extension, KeptKind, Named, RecordKey, Tag, ordered};
+use crate::record::{AT_ONCE, Extension, Named, RecordKey, RecordKind, Tag, ordered};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
@@ -33,7 +33,7 @@ pub struct WaitingKey {
 impl Named for WaitingKey {
     fn key(&self) -> RecordKey {
         let policy = self.policy_id.as_uuid();
-        KeptKind::WaitingKey.key(&[policy.as_bytes(), &ordered(self.rank), &self.number.to_be_bytes()])
+        RecordKind::WaitingKey.key(&[policy.as_bytes(), &ordered(self.rank), &self.number.to_be_bytes()])
     }
 }
 

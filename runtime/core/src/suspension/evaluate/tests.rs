@@ -26,8 +26,8 @@ fn count(n: u32, count_kind: CountKind, name: Option<&str>, keys: &[&str]) -> Re
     })
 }
 
-fn heard<'a>(id: u128, key: &'a str, name: &'a str, source: (&'a str, &'a str)) -> Heard<'a> {
-    Heard {
+fn heard<'a>(id: u128, key: &'a str, name: &'a str, source: (&'a str, &'a str)) -> SignalFields<'a> {
+    SignalFields {
         signal_id: Uuid::from_u128(id).into(),
         waitpoint_key: key,
         signal_name: name,
@@ -41,7 +41,7 @@ const BOB: (&str, &str) = ("user", "bob");
 
 /// Hears the signals in order and gives the effects.
 #[track_caller]
-fn effects(condition: &ResumeCondition, signals: &[Heard<'_>]) -> Vec<&'static str> {
+fn effects(condition: &ResumeCondition, signals: &[SignalFields<'_>]) -> Vec<&'static str> {
     let mut progress = Progress::new(condition);
     signals.iter().map(|signal| progress.hear(condition, signal).as_str()).collect()
 }
@@ -177,7 +177,7 @@ impl Draw {
         }
     }
 
-    fn signals(&mut self) -> Vec<Heard<'static>> {
+    fn signals(&mut self) -> Vec<SignalFields<'static>> {
         let sources = [ANN, BOB, ("webhook", "ann"), ("userann", "")];
         (0..self.below(16))
             .map(|at| heard(at as u128, KEYS[self.below(4)], NAMES[self.below(3)], sources[self.below(4)]))
@@ -198,7 +198,7 @@ const CASES: u64 = 20_000;
 
 /// Runs a check on many conditions with signals; says how many of them were
 /// satisfied in the end, since a check of what never happens proves nothing.
-fn for_random_cases(mut check: impl FnMut(&mut Draw, &ResumeCondition, &[Heard<'static>])) {
+fn for_random_cases(mut check: impl FnMut(&mut Draw, &ResumeCondition, &[SignalFields<'static>])) {
     let mut held = 0;
     for seed in 0..CASES {
         let mut draw = Draw(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) + 1);
@@ -245,7 +245,7 @@ fn evaluation_does_not_depend_on_the_order() {
     for_random_cases(|draw, condition, signals| {
         let shuffled = draw.shuffled(signals);
         assert_eq!(satisfied(condition, signals), satisfied(condition, &shuffled));
-        let fold = |signals: &[Heard<'_>]| {
+        let fold = |signals: &[SignalFields<'_>]| {
             let mut progress = Progress::new(condition);
             let effects: Vec<_> = signals.iter().map(|signal| progress.hear(condition, signal)).collect();
             let closers = effects.iter().filter(|e| **e == SignalEffect::ResumeConditionSatisfied).count();
@@ -263,7 +263,7 @@ fn the_satisfiers_alone_satisfy_as_much_as_all_signals() {
         for signal in signals {
             progress.hear(condition, signal);
         }
-        let brought = |signal: &&Heard<'static>| {
+        let brought = |signal: &&SignalFields<'static>| {
             progress.satisfiers().iter().any(|satisfier| {
                 satisfier.signal_id == signal.signal_id
                     && satisfier.waitpoint_key(condition) == Some(signal.waitpoint_key)

@@ -2,7 +2,7 @@
 
 use super::fixture::shape;
 use crate::fixture::World;
-use leasehold_core::flow::{EdgeGroupPolicy, Interpreter, OnSatisfied, Shape, ShapeEdge, Standing};
+use leasehold_core::flow::{EdgeGroupPolicy, ExpectedState, Interpreter, OnSatisfied, Shape, ShapeEdge};
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::record::flow::CancellationPolicy;
 use leasehold_core::state::{PublicState, TerminalOutcome};
@@ -11,15 +11,15 @@ use std::collections::HashSet;
 const ANY: EdgeGroupPolicy = EdgeGroupPolicy::AnyOf { on_satisfied: OnSatisfied::LetRun };
 const TWO: EdgeGroupPolicy = EdgeGroupPolicy::Quorum { k: 2, on_satisfied: OnSatisfied::LetRun };
 
-fn standing(state: PublicState) -> Standing {
+fn standing(state: PublicState) -> ExpectedState {
     match state {
-        PublicState::WaitingChildren => Standing::Blocked,
-        PublicState::Waiting => Standing::Ready,
-        PublicState::Active => Standing::Running,
-        PublicState::Completed => Standing::Ended(TerminalOutcome::Success),
-        PublicState::Failed => Standing::Ended(TerminalOutcome::Failed),
-        PublicState::Cancelled => Standing::Ended(TerminalOutcome::Cancelled),
-        PublicState::Skipped => Standing::Ended(TerminalOutcome::Skipped),
+        PublicState::WaitingChildren => ExpectedState::Blocked,
+        PublicState::Waiting => ExpectedState::Ready,
+        PublicState::Active => ExpectedState::Running,
+        PublicState::Completed => ExpectedState::Ended(TerminalOutcome::Success),
+        PublicState::Failed => ExpectedState::Ended(TerminalOutcome::Failed),
+        PublicState::Cancelled => ExpectedState::Ended(TerminalOutcome::Cancelled),
+        PublicState::Skipped => ExpectedState::Ended(TerminalOutcome::Skipped),
         other => panic!("no member here is ever {other}"),
     }
 }

@@ -8,7 +8,7 @@ use leasehold_core::format::Format;
 use leasehold_core::record::{Named, RecordKey};
 use leasehold_core::state::PublicState;
 
-fn all() -> Conduct {
+fn all() -> RunPolicy {
     conduct(Overlap::Allow, CatchUp::All)
 }
 

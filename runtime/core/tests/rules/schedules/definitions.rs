@@ -7,11 +7,11 @@ use leasehold_core::schedule::check_name;
 fn a_definition_that_could_never_work_is_refused_with_its_cause() {
     let refusal = |timing: &Timing, conduct, target: &Value| define(timing, conduct, target).unwrap_err().to_string();
     let backwards = Timing { starts_at: Some(second(2)), ends_at: Some(second(1)), ..every(1) };
-    assert!(refusal(&backwards, Conduct::default(), &job()).contains("ends_at: "));
+    assert!(refusal(&backwards, RunPolicy::default(), &job()).contains("ends_at: "));
     for (rules, cause) in [
         (conduct(Overlap::Skip, CatchUp::All), "`allow` or `queue`"),
         (conduct(Overlap::Replace, CatchUp::All), "`allow` or `queue`"),
-        (Conduct { catch_up_window_ms: Some(999), ..Conduct::default() }, "at least 1000"),
+        (RunPolicy { catch_up_window_ms: Some(999), ..RunPolicy::default() }, "at least 1000"),
     ] {
         assert!(refusal(&every(1), rules, &job()).contains(cause), "{cause}");
     }
@@ -41,7 +41,7 @@ fn a_definition_that_could_never_work_is_refused_with_its_cause() {
         (flow(json!([{"name": "a", "kind": "job", "join": quorum}])), "lower k"),
         (flow(json!([{"name": "a", "kind": "job", "join": quorum, "run": "always"}])), "leave out `join`"),
     ] {
-        let refused = refusal(&every(1), Conduct::default(), &target);
+        let refused = refusal(&every(1), RunPolicy::default(), &target);
         assert!(refused.contains(cause), "{cause}: {refused}");
     }
 }
@@ -58,7 +58,7 @@ fn a_name_has_no_colon_and_fits_a_url() {
 fn a_payload_keeps_its_text_and_null_is_one() {
     for payload in ["null", r#"{"b": 1.10, "a": 123456789012345678901234567890}"#] {
         let target = serde_json::from_str(&format!(r#"{{"execution": {{"kind": "job", "payload": {payload}}}}}"#));
-        let definition = Definition::new(&every(10), Conduct::default(), &target.unwrap()).unwrap();
+        let definition = Definition::new(&every(10), RunPolicy::default(), &target.unwrap()).unwrap();
         let mut w = World::new();
         let salt = w.mint();
         w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None }).unwrap();
@@ -69,7 +69,7 @@ fn a_payload_keeps_its_text_and_null_is_one() {
 
 #[test]
 fn a_text_that_vixie_cron_reads_otherwise_and_a_name_with_outer_space_get_a_warning() {
-    let warnings = |name, text| define(&cron(text), Conduct::default(), &job()).unwrap().warnings(name).concat();
+    let warnings = |name, text| define(&cron(text), RunPolicy::default(), &job()).unwrap().warnings(name).concat();
     for text in ["0 6 1-7 * */7", "0 0 6 */2 * mon"] {
         assert!(warnings("a", text).contains("SUN#1"), "{text}");
     }

@@ -23,7 +23,7 @@ fn backfill(w: &mut World, from: i64, until: i64, again: bool) -> Result<(u32, u
 
 #[test]
 fn a_trigger_ignores_pause_and_overlap_and_runs_once_for_each_key() {
-    let mut w = world(&every(10), Conduct::default(), &job());
+    let mut w = world(&every(10), RunPolicy::default(), &job());
     trigger(&mut w, "before");
     leap(&mut w, second(10));
     change(&mut w, "a", ScheduleChange::Pause).unwrap();
@@ -31,7 +31,7 @@ fn a_trigger_ignores_pause_and_overlap_and_runs_once_for_each_key() {
     let (outcome, id) = trigger(&mut w, "k");
     assert_eq!((outcome, seconds(&w), counts(&w)), (ScheduleOutcome::Started, vec![0, 10, 13], [1, 0, 0, 0]));
     w.now = second(99);
-    put(&mut w, &every(10), Conduct::default(), &chain());
+    put(&mut w, &every(10), RunPolicy::default(), &chain());
     assert_eq!(trigger(&mut w, "k"), (ScheduleOutcome::Duplicate, id), "also under a target of the other sort");
     w.records.remove(&RecordKey::Execution(executions(&w)[2].id.uuid()));
     assert_eq!(trigger(&mut w, "k").0, ScheduleOutcome::Started);
@@ -39,7 +39,7 @@ fn a_trigger_ignores_pause_and_overlap_and_runs_once_for_each_key() {
 
 #[test]
 fn a_backfill_creates_only_the_missing_runs_of_past_times() {
-    let mut w = world(&every(10), Conduct::default(), &job());
+    let mut w = world(&every(10), RunPolicy::default(), &job());
     pass_until(&mut w, second(25));
     change(&mut w, "a", ScheduleChange::Pause).unwrap();
     w.now = second(45);
@@ -59,7 +59,7 @@ fn a_backfill_leaves_the_times_that_the_timer_owes() {
 
 #[test]
 fn a_time_up_to_the_horizon_needs_again() {
-    let mut w = world(&every(10), Conduct::default(), &job());
+    let mut w = world(&every(10), RunPolicy::default(), &job());
     leap(&mut w, second(40));
     w.records.insert(Horizon::record_key(), Arc::new(Horizon { up_to: second(20) }).into_record());
     assert!(refused(backfill(&mut w, 20, 50, false), "invalid_input").to_string().contains("set `again`"));
@@ -83,7 +83,7 @@ fn a_backfill_of_a_pause_leaves_the_times_that_were_due_before_it() {
 
 #[test]
 fn each_member_of_a_triggered_flow_gets_the_trace() {
-    let mut w = world(&every(10), Conduct::default(), &chain());
+    let mut w = world(&every(10), RunPolicy::default(), &chain());
     let trace = Some(TraceContext::new(&format!("00-{:032x}-{:016x}-01", 1, 2), None).unwrap());
     w.run(TriggerRun { address: address("a"), key: "k".to_owned(), minted_at: None, trace: trace.clone() }).unwrap();
     let found: Vec<_> = executions(&w).iter().map(|run| run.extras.get()?.trace_context.clone()).collect();
@@ -93,7 +93,7 @@ fn each_member_of_a_triggered_flow_gets_the_trace() {
 #[test]
 fn runs_keep_their_seeds_after_a_restore_unless_a_backfill_repeats_them() {
     for (target, members) in [(job(), 1), (chain(), 2)] {
-        let backup = world(&every(10), Conduct::default(), &target);
+        let backup = world(&every(10), RunPolicy::default(), &target);
         let seeds = |now: i64, again: bool| {
             let mut w = backup.clone();
             leap(&mut w, second(now));

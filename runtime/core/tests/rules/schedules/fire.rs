@@ -40,7 +40,7 @@ fn a_run_has_the_target_its_tags_and_an_id_that_depends_on_the_salt() {
     let run = |mints| {
         let mut w = World::new();
         (0..mints).for_each(|_| _ = w.mint());
-        put(&mut w, &every(10), Conduct::default(), &target);
+        put(&mut w, &every(10), RunPolicy::default(), &target);
         leap(&mut w, second(12));
         (w.execution(last_run(&w)), w.payload(last_run(&w)))
     };
@@ -54,7 +54,7 @@ fn a_run_has_the_target_its_tags_and_an_id_that_depends_on_the_salt() {
 
 #[test]
 fn skip_drops_a_time_while_the_last_run_is_open() {
-    let mut w = world(&every(10), Conduct::default(), &job());
+    let mut w = world(&every(10), RunPolicy::default(), &job());
     pass_until(&mut w, second(30));
     assert_eq!(notices(&w), ["1 overlap until 1970-01-01T00:17:10.000Z"]);
     w.cancel(last_run(&w));
@@ -106,7 +106,7 @@ fn replace_cancels_the_last_run_in_the_commit_of_the_next() {
 
 #[test]
 fn a_flow_lies_in_the_partition_of_its_schedule_and_is_open_until_all_members_end() {
-    let mut w = world(&every(10), Conduct::default(), &chain());
+    let mut w = world(&every(10), RunPolicy::default(), &chain());
     leap(&mut w, second(10));
     let Some(RunId::Flow(flow_id)) = stored(&w).last_run else { panic!("no flow") };
     let config = PartitionConfig { num_flow_partitions: PARTITIONS, ..PartitionConfig::default() };
@@ -137,7 +137,7 @@ fn a_refused_run_leaves_nothing_and_the_schedule_goes_on() {
 
 #[test]
 fn a_damaged_target_keeps_the_timer() {
-    let mut w = world(&every(10), Conduct::default(), &job());
+    let mut w = world(&every(10), RunPolicy::default(), &job());
     w.records.remove(&address("a").target_key());
     w.now = second(10);
     let command = FireSchedule { address: address("a") }.into_command();
@@ -148,7 +148,7 @@ fn a_damaged_target_keeps_the_timer() {
 #[test]
 fn an_outage_of_ten_years_takes_one_commit() {
     for (timing, missed) in [(every(1), 10 * YEAR_MS / 1000 - 1), (cron("* * * * * *"), 10_000)] {
-        let mut w = world(&timing, Conduct::default(), &job());
+        let mut w = world(&timing, RunPolicy::default(), &job());
         assert_eq!(leap(&mut w, START.plus(10 * YEAR_MS)), 1);
         assert_eq!((time_of(&executions(&w)[0]), counts(&w)), (w.now, [1, 0, missed, 0]));
         assert_eq!(notices(&w), [format!("{missed} missed until {}", Rfc3339(w.now.minus(1000)))]);
@@ -157,7 +157,7 @@ fn an_outage_of_ten_years_takes_one_commit() {
 
 #[test]
 fn all_keeps_each_time_within_the_window_in_bounded_commits() {
-    let all = Conduct { catch_up_window_ms: Some(39_000), ..conduct(Overlap::Allow, CatchUp::All) };
+    let all = RunPolicy { catch_up_window_ms: Some(39_000), ..conduct(Overlap::Allow, CatchUp::All) };
     let mut w = world(&every(1), all, &job());
     assert_eq!(leap(&mut w, second(1_000_000)), 3);
     assert_eq!((seconds(&w), counts(&w)), ((999_961..=1_000_000).collect(), [40, 0, 999_960, 0]));
@@ -176,7 +176,7 @@ fn the_largest_flow_gets_a_commit_for_each_run() {
 
 #[test]
 fn the_window_also_drops_the_newest_time() {
-    let mut w = world(&every(100), Conduct { catch_up_window_ms: Some(5000), ..Conduct::default() }, &job());
+    let mut w = world(&every(100), RunPolicy { catch_up_window_ms: Some(5000), ..RunPolicy::default() }, &job());
     leap(&mut w, second(205).plus(1));
     leap(&mut w, second(305));
     assert_eq!((seconds(&w), counts(&w)), (vec![300], [1, 0, 2, 0]));
@@ -188,8 +188,8 @@ fn jitter_is_repeatable_and_stays_below_its_bound_and_before_the_next_time() {
         let delays = |mints| {
             let mut w = World::new();
             (0..mints).for_each(|_| _ = w.mint());
-            let window = Conduct { catch_up_window_ms: Some(1000), ..conduct(Overlap::Allow, CatchUp::Latest) };
-            put(&mut w, &every(10), Conduct { jitter_ms, ..window }, &job());
+            let window = RunPolicy { catch_up_window_ms: Some(1000), ..conduct(Overlap::Allow, CatchUp::Latest) };
+            put(&mut w, &every(10), RunPolicy { jitter_ms, ..window }, &job());
             pass_until(&mut w, second(310).minus(1));
             executions(&w).iter().map(|run| run.spec.created_at.0 - time_of(run).0).collect::<Vec<_>>()
         };
@@ -219,7 +219,7 @@ fn every_time_is_counted_once_whatever_the_rules_and_the_outages() {
         let dice = Dice::new(seed);
         let overlap = dice.pick(Overlap::ALL);
         let may_keep_all = matches!(overlap, Overlap::Allow | Overlap::Queue);
-        let rules = Conduct {
+        let rules = RunPolicy {
             jitter_ms: dice.pick(&[0, 4000, 60_000]),
             catch_up_window_ms: dice.pick(&[None, Some(1000), Some(25_000)]),
             ..conduct(overlap, if may_keep_all { dice.pick(CatchUp::ALL) } else { CatchUp::Latest })

@@ -16,7 +16,8 @@ use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::log::Notice;
 use leasehold_core::record::{AT_ONCE, Execution, Record, Timer};
 use leasehold_core::schedule::{
-    Address, CatchUp, Conduct, Definition, Overlap, RunId, SCHEDULE_TIME_TAG, Schedule, ScheduleOutcome, Target, Timing,
+    Address, CatchUp, Definition, Overlap, RunId, RunPolicy, SCHEDULE_TIME_TAG, Schedule, ScheduleOutcome, Target,
+    Timing,
 };
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use leasehold_core::wire::decode_request;
@@ -43,8 +44,8 @@ fn cron(text: &str) -> Timing {
     Timing { cron: Some(text.to_owned()), ..Timing::default() }
 }
 
-fn conduct(overlap: Overlap, catch_up: CatchUp) -> Conduct {
-    Conduct { overlap, catch_up, ..Conduct::default() }
+fn conduct(overlap: Overlap, catch_up: CatchUp) -> RunPolicy {
+    RunPolicy { overlap, catch_up, ..RunPolicy::default() }
 }
 
 fn job() -> Value {
@@ -56,18 +57,18 @@ fn chain() -> Value {
     json!({"flow": {"kind": "chain", "members": members}})
 }
 
-fn define(timing: &Timing, conduct: Conduct, target: &Value) -> Result<Definition, EngineError> {
+fn define(timing: &Timing, conduct: RunPolicy, target: &Value) -> Result<Definition, EngineError> {
     Definition::new(timing, conduct, &serde_json::from_str::<Target>(&target.to_string()).unwrap())
 }
 
 /// Returns a world with the schedule `a`.
-fn world(timing: &Timing, conduct: Conduct, target: &Value) -> World {
+fn world(timing: &Timing, conduct: RunPolicy, target: &Value) -> World {
     let mut w = World::new();
     assert_eq!(put(&mut w, timing, conduct, target), ScheduleOutcome::Created);
     w
 }
 
-fn put(w: &mut World, timing: &Timing, conduct: Conduct, target: &Value) -> ScheduleOutcome {
+fn put(w: &mut World, timing: &Timing, conduct: RunPolicy, target: &Value) -> ScheduleOutcome {
     let (definition, salt) = (define(timing, conduct, target).unwrap(), w.mint());
     w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None })
         .unwrap()

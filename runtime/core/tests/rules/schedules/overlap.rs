@@ -54,7 +54,7 @@ fn three_dropped_times_in_a_row_cause_a_warning_until_a_time_runs() {
 #[test]
 fn an_unclaimed_run_gives_way_and_a_started_one_does_not() {
     for (overlap, target) in [(Overlap::Skip, job()), (Overlap::Queue, chain())] {
-        let rules = Conduct { catch_up_window_ms: Some(4000), ..conduct(overlap, CatchUp::Latest) };
+        let rules = RunPolicy { catch_up_window_ms: Some(4000), ..conduct(overlap, CatchUp::Latest) };
         let mut w = world(&every(100), rules, &target);
         let (definition, salt) =
             (define(&every(100), rules, &target).unwrap().replacing_unclaimed().unwrap(), w.mint());

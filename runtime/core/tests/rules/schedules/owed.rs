@@ -19,7 +19,7 @@ fn drain(w: &mut World) {
 
 #[test]
 fn a_time_within_its_jitter_runs_if_the_new_timing_has_it_and_is_missed_otherwise() {
-    let rules = Conduct { jitter_ms: HOUR_MS as u64, ..Conduct::default() };
+    let rules = RunPolicy { jitter_ms: HOUR_MS as u64, ..RunPolicy::default() };
     for (text, expected) in [("0 2,14 * * *", [1, 0, 0, 0]), ("0 1,14 * * *", [0, 0, 1, 0])] {
         let mut w = world(&cron("0 2 * * *"), rules, &job());
         pass_until(&mut w, TimestampMs(2 * HOUR_MS + 30_000));
@@ -56,7 +56,7 @@ fn a_backlog_outlives_a_new_end_a_finer_timing_and_a_pause() {
 
 #[test]
 fn under_latest_a_time_of_the_pause_outdates_the_one_before_it() {
-    let mut w = world(&every(10), Conduct::default(), &job());
+    let mut w = world(&every(10), RunPolicy::default(), &job());
     w.now = second(15);
     change(&mut w, "a", Pause).unwrap();
     w.now = second(35);
@@ -80,7 +80,7 @@ fn a_backlog_beyond_the_bounds_keeps_its_newest_times() {
 fn the_counts_equal_a_naive_calendar_over_any_edits_and_pauses() {
     for seed in 0..40 {
         let dice = Dice::new(seed);
-        let rules = Conduct { jitter_ms: dice.pick(&[0, 4000]), ..conduct(Overlap::Allow, dice.pick(CatchUp::ALL)) };
+        let rules = RunPolicy { jitter_ms: dice.pick(&[0, 4000]), ..conduct(Overlap::Allow, dice.pick(CatchUp::ALL)) };
         let mut w = world(&every(10), rules, &job());
         w.format = dice.pick(&[Format::FOUR, Format::FIVE, Format::FIVE]);
         let (mut period, mut now, mut times, mut may_run) = (10, 0, 0, BTreeSet::new());

@@ -121,9 +121,9 @@ fn a_repeated_intent_changes_nothing_even_after_a_deletion() {
 #[test]
 fn a_set_beyond_its_limits_is_refused_whole() {
     let mut w = World::new();
-    let small = define(&every(1), Conduct::default(), &job()).unwrap();
+    let small = define(&every(1), RunPolicy::default(), &job()).unwrap();
     let large = json!({"execution": {"kind": "job", "payload": "x".repeat(62_000)}});
-    let large = define(&every(1), Conduct::default(), &large).unwrap();
+    let large = define(&every(1), RunPolicy::default(), &large).unwrap();
     for (owner, count, definition, code) in [
         ("a:b", 1, &small, "invalid_input"),
         (&"o".repeat(255), 1, &small, "invalid_input"),

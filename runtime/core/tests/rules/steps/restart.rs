@@ -2,7 +2,7 @@
 
 use super::fixture::{result, running, running_with, spawn, undoable};
 use crate::situation::fail_args;
-use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_core::state::PublicState::{Resumable, Waiting};
 use leasehold_core::steps::{JOURNAL_BYTES_MAX, WriteOutcome};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ fn a_restart_parks_for_no_time_and_keeps_the_entries_from_its_floor() {
     let kept: usize = world.entries(id)[100..].iter().map(leasehold_core::steps::StepEntry::size).sum();
     assert_eq!((world.head(id).entries(), world.head(id).bytes), (2, kept as u64), "before anything is deleted");
     assert_eq!((world.turns(id), world.kinds(id).as_str()), (2, "message forget"));
-    assert!(!world.records.keys().any(|key| matches!(key, RecordKey::Named(key) if key.kind == KeptKind::StepBytes)));
+    assert!(!world.records.keys().any(|key| matches!(key, RecordKey::Named(key) if key.kind == RecordKind::StepBytes)));
 }
 
 #[test]

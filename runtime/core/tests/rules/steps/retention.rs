@@ -4,16 +4,16 @@ use super::fixture::{result, running, spawn, undoable};
 use crate::fixture::World;
 use leasehold_core::command::{PurgeExecution, RemoveExecutions, RemoveFlow};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{KeptKind, Record, RecordKey};
-use leasehold_core::retention::{Cuts, Place, Reminded, Reminder};
+use leasehold_core::record::{Record, RecordKey, RecordKind};
+use leasehold_core::retention::{CleanupMarker, Cutoffs, Reminded, SweepCursor};
 use serde_json::json;
 use std::sync::Arc;
 
 impl World {
     /// Returns rules that give up all that has ended.
-    fn cuts(&self) -> Arc<Cuts> {
-        let last = Place(self.now.plus(1), ExecutionId::from_parts(0, uuid::Uuid::nil()));
-        Arc::new(Cuts { at: self.now, rules: Arc::default(), places: vec![Some(last)] })
+    fn cuts(&self) -> Arc<Cutoffs> {
+        let last = SweepCursor(self.now.plus(1), ExecutionId::from_parts(0, uuid::Uuid::nil()));
+        Arc::new(Cutoffs { at: self.now, rules: Arc::default(), places: vec![Some(last)] })
     }
 
     pub fn hide(&mut self, id: ExecutionId) -> bool {
@@ -33,7 +33,7 @@ impl World {
     }
 
     fn is_reminded_of(&self, id: ExecutionId) -> bool {
-        let mut reminders = self.records.values().filter_map(Record::named::<Reminder>);
+        let mut reminders = self.records.values().filter_map(Record::named::<CleanupMarker>);
         reminders.any(|reminder| reminder.of == Reminded::Execution(id) && reminder.due_at > self.now)
     }
 }
@@ -46,7 +46,7 @@ fn a_journal_goes_with_its_execution() {
     world.succeed(id);
     assert!(world.hide(id));
     world.purge(id);
-    let kinds = [KeptKind::StepEntry, KeptKind::StepBytes, KeptKind::MessageKey];
+    let kinds = [RecordKind::StepEntry, RecordKind::StepBytes, RecordKind::MessageKey];
     assert!(!world.records.keys().any(|key| matches!(key, RecordKey::Named(key) if kinds.contains(&key.kind))));
 }
 

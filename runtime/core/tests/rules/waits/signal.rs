@@ -226,7 +226,7 @@ fn what_a_suspension_counts_is_bounded() {
     let mut waits = (*w.find_waits(id).unwrap()).clone();
     let suspension = waits.current.as_mut().unwrap();
     for n in 1..COUNTED_IDS_MAX {
-        let heard = leasehold_core::suspension::Heard {
+        let heard = leasehold_core::suspension::SignalFields {
             signal_id: uuid::Uuid::from_u128(u128::MAX - n as u128).into(),
             waitpoint_key: "a",
             signal_name: "x",

@@ -12,7 +12,7 @@ use leasehold_core::handle::{BackendTag, Handle, HandleKind, HandlePayload};
 use leasehold_core::ids::{ExecutionId, Namespace, WorkerId, WorkerInstanceId};
 use leasehold_core::inbox;
 use leasehold_core::record::{Execution, Holder, Record, WaitRecord, WaitpointState};
-use leasehold_core::schedule::{Address, Conduct, Definition, Target, Timing};
+use leasehold_core::schedule::{Address, Definition, RunPolicy, Target, Timing};
 use leasehold_core::state::AttemptState;
 use leasehold_programs::{Call, Chooser, Dice, Held, KnownWaitpoint, Model, State, ending};
 
@@ -61,7 +61,7 @@ fn of_schedule(call: Call, dice: &Dice) -> Option<Command> {
             let [starts_at, ends_at] = [args.starts_at, args.ends_at].map(|at| at.map(|at| at.0));
             let timing = Timing { every_ms: args.every_ms, starts_at, ends_at, ..Timing::default() };
             let (overlap, catch_up, jitter_ms) = (args.overlap, args.catch_up, args.jitter_ms);
-            let conduct = Conduct { overlap, catch_up, catch_up_window_ms: args.catch_up_window_ms, jitter_ms };
+            let conduct = RunPolicy { overlap, catch_up, catch_up_window_ms: args.catch_up_window_ms, jitter_ms };
             let target = args.execution.map(Target::Execution).or(args.flow.map(Target::Flow))?;
             let definition = Definition::new(&timing, conduct, &target).ok()?;
             StoreSchedule {

@@ -3,7 +3,7 @@
 use super::sample::{samples, structs};
 use crate::fixture::World;
 use leasehold_core::command::ReceivePosts;
-use leasehold_core::record::{Post, PostPlace};
+use leasehold_core::record::{Post, PostPosition};
 use serde_json::json;
 use std::sync::{Arc, LazyLock};
 
@@ -24,6 +24,6 @@ samples! {
 }
 
 structs! {
-    PostPlace { epoch number index }
+    PostPosition { epoch number index }
     ReceivePosts { home sender posts }
 }

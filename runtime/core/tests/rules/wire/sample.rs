@@ -129,7 +129,7 @@ samples! {
     ids::AttemptIndex, ids::LeaseEpoch => Self(draw.any());
     ids::ExecutionId => Self::from_parts(draw.any(), draw.any());
     FrameId => Self { ms: draw.any(), seq: draw.any() };
-    search::Place, retention::Place => Self(draw.any(), draw.any());
+    search::SearchCursor, retention::SweepCursor => Self(draw.any(), draw.any());
     BulkAction, BulkState, record::CloseReason, record::Requester, record::ResumeTarget, record::ResumeTrigger,
         record::TimeoutBehavior, state::AttemptType, state::BlockingReason, state::LaneState, state::LifecyclePhase,
         state::PublicState, state::TerminalOutcome, stream::FrameEncoding, stream::FrameKind, stream::StreamMode
@@ -183,7 +183,7 @@ samples! {
     record::Timer => Self::new(draw.any(), &draw.any::<Bytes>(), draw.any());
     Defer => Self::new(draw.any()).cancel(draw.any(), &draw.any::<Bytes>()).set(draw.any()).send(draw.any());
     RunDeferred => Self::new(draw.any(), draw.any());
-    record::KeptKind => draw.dice.pick(Self::NAMED);
+    record::RecordKind => draw.dice.pick(Self::NAMED);
     // The last three have no public constructor.
     AppendFrameOutcome => serde_json::from_value(json!({
         "stream_id": draw.any::<FrameId>(),

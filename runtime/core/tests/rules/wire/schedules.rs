@@ -6,7 +6,7 @@ use leasehold_core::command::schedules::{
     ScheduleKept, SetDeclared, StoreSchedule, TriggerRun,
 };
 use leasehold_core::schedule::{
-    Address, CatchUp, Conduct, Definition, Overlap, PastRun, RunCause, RunId, Schedule, ScheduleCounts,
+    Address, CatchUp, Definition, Overlap, PastRun, RunCause, RunId, RunPolicy, Schedule, ScheduleCounts,
     ScheduleOutcome, ScheduledExecution, Target, Timing,
 };
 
@@ -23,7 +23,7 @@ structs! {
     SetDeclared { outcome changed retired wins_at }
     Address { partition partitions namespace name }
     Timing { cron time_zone every_ms starts_at ends_at }
-    Conduct { overlap catch_up catch_up_window_ms jitter_ms }
+    RunPolicy { overlap catch_up catch_up_window_ms jitter_ms }
     PastRun { id time created_at cause }
     Schedule {
         address salt timing conduct is_paused is_retired cursor timer_at queued_ms last_run runs counts refusal
@@ -49,6 +49,6 @@ samples! {
     };
     Definition => {
         let timing = Timing { every_ms: Some(1000), starts_at: draw.any(), ..Timing::default() };
-        Self::new(&timing, Conduct::default(), &Target::Execution(ScheduledExecution::new("job"))).unwrap()
+        Self::new(&timing, RunPolicy::default(), &Target::Execution(ScheduledExecution::new("job"))).unwrap()
     };
 }

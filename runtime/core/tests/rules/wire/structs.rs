@@ -245,8 +245,8 @@ structs! {
     }
     Keep { max_age_ms max_count }
     FlowRetention { retention_ms removal }
-    Cuts { at rules places }
-    Reminder { due_at of }
+    Cutoffs { at rules places }
+    CleanupMarker { due_at of }
     LogStart { removed_through removed_until }
     PolicySpec { kind on_satisfied k }
     ReplayedMember { execution_id name }
@@ -255,7 +255,7 @@ structs! {
     SeedWaitpointHmacSecret { partition kid secret_hex }
     RotateWaitpointHmacSecret { partition new_kid new_secret_hex grace_ms }
     IssuedWaitpoint { waitpoint_id waitpoint_key waitpoint_token }
-    Gate { turn seated waits_for called }
+    AdmissionState { turn seated waits_for called }
     Filter { states lane_id kind namespace tag flow_id error since until }
     AttemptKey { execution index }
     IdempotencyKey { namespace key }

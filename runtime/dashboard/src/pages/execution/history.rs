@@ -40,7 +40,7 @@ struct Window {
 }
 
 /// Returns the keys of the rows (children and groups) that the viewer has toggled, from the URL's `open` parameter.
-pub(super) fn turned(cx: &Cx) -> BTreeSet<String> {
+pub(super) fn toggled(cx: &Cx) -> BTreeSet<String> {
     cx.query.get("open").into_iter().flat_map(|keys| keys.split('-')).map(str::to_owned).collect()
 }
 
@@ -66,7 +66,7 @@ pub(super) async fn read(cx: &Cx, subject: &Subject) -> EngineResult<(History, M
     let mut history = History { attempts: attempts?.attempts, wait: wait?, own, is_partial, children: BTreeMap::new() };
 
     // Keys are sorted paths, so each child is loaded before its own children are looked up.
-    for key in turned(cx) {
+    for key in toggled(cx) {
         let child = history.find(&key).and_then(|(_, step)| step.child_id);
         let Some(id) = child.filter(|_| history.children.len() < CHILDREN_MAX) else { continue };
         match journal(cx, id, None).await {

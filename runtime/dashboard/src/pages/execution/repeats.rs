@@ -23,8 +23,8 @@ pub(super) struct Repeats<'a> {
 }
 
 impl<'a> Repeats<'a> {
-    /// `path` is that of the journal's branch, and `turned` has the keys that the viewer has opened.
-    pub fn among(steps: &[&'a Step], path: &str, turned: &BTreeSet<String>) -> Self {
+    /// `path` is that of the journal's branch, and `toggled` has the keys that the viewer has opened.
+    pub fn among(steps: &[&'a Step], path: &str, toggled: &BTreeSet<String>) -> Self {
         let mut tries: Vec<_> = steps.iter().copied().filter(|step| step.is_retried()).collect();
         // The tries of parallel steps are interleaved in the journal.
         tries.sort_by_key(|step| (step.first_seq, step.seq));
@@ -34,7 +34,7 @@ impl<'a> Repeats<'a> {
         for series in all_series.filter(|series| series.len() >= FOLDED_MIN) {
             let last = series.len() - 1;
             let key = format!("t{path}{}", series[0].seq);
-            let is_unfolded = turned.contains(&key);
+            let is_unfolded = toggled.contains(&key);
             if !is_unfolded {
                 repeats.hidden.extend(series[..last].iter().map(|step| step.seq));
             }

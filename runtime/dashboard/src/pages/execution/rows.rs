@@ -91,9 +91,9 @@ impl History {
         self.attempts.partition_point(|attempt| is_before(attempt.started_at)).saturating_sub(1)
     }
 
-    /// Returns all rows. `turned` names the children that are open, and the groups that are not as at first.
-    pub fn rows<'a>(&'a self, turned: &BTreeSet<String>) -> Vec<Row<'a>> {
-        let mut rows = Rows { history: self, turned, rows: Vec::new() };
+    /// Returns all rows. `toggled` names the children that are open, and the groups that are not as at first.
+    pub fn rows<'a>(&'a self, toggled: &BTreeSet<String>) -> Vec<Row<'a>> {
+        let mut rows = Rows { history: self, toggled, rows: Vec::new() };
         let mut shares = vec![Vec::new(); self.attempts.len().max(1)];
         let (undos, steps): (Vec<_>, Vec<_>) = self.own.journal.steps.iter().partition(|step| step.kind == Kind::Undo);
         for step in steps {
@@ -129,7 +129,7 @@ fn is_before(step: &Step, wait: &SuspensionView) -> bool {
 
 struct Rows<'a, 't> {
     history: &'a History,
-    turned: &'t BTreeSet<String>,
+    toggled: &'t BTreeSet<String>,
     rows: Vec<Row<'a>>,
 }
 
@@ -153,7 +153,7 @@ impl<'a> Rows<'a, '_> {
             }
         }
         groups.retain(|(_, class), own| *class == 0 || own.iter().any(|step| step.first_seq != own[0].first_seq));
-        let repeats = Repeats::among(steps, &branch.path, self.turned);
+        let repeats = Repeats::among(steps, &branch.path, self.toggled);
         for &step in steps {
             match stem(step).and_then(|stem| Some((stem.0, groups.get_mut(&stem)?))) {
                 Some((_, own)) if own.is_empty() => {}
@@ -186,9 +186,9 @@ impl<'a> Rows<'a, '_> {
         if steps[0].kind != Kind::Undo || steps.len() > GLANCE {
             steps.sort_by_cached_key(|step| (ranks[&step.first_seq], step.first_seq));
         }
-        let is_unfolded = (steps.len() <= GLANCE) != self.turned.contains(&key);
+        let is_unfolded = (steps.len() <= GLANCE) != self.toggled.contains(&key);
         let is_trouble = |step: &Step| step.has_failed() && ranks[&step.first_seq] <= OPEN;
-        let repeats = Repeats::among(&steps, &branch.path, self.turned);
+        let repeats = Repeats::among(&steps, &branch.path, self.toggled);
         let visible = steps.iter().copied().filter(|step| !repeats.hides(step));
         let shown: Vec<_> = if is_unfolded {
             visible.collect()

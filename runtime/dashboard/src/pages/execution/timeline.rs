@@ -3,7 +3,7 @@
 use super::Subject;
 use super::answers::answers;
 use super::bars::{Bar, Form, Ruler};
-use super::history::{CHILDREN_MAX, turned};
+use super::history::{CHILDREN_MAX, toggled};
 use super::journal::{Kind, Step, failure};
 use super::repeats::Repeat;
 use super::rows::{Branch, Group, History, Item, Row, has_lost_its_lease, pages};
@@ -69,20 +69,20 @@ struct Timeline<'a> {
     cx: &'a Cx,
     subject: &'a Subject,
     history: &'a History,
-    turned: BTreeSet<String>,
+    toggled: BTreeSet<String>,
     children: HashMap<ExecutionId, ExecutionInfo>,
     /// The end of the execution, or the present.
     end: TimestampMs,
 }
 
 pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(History, Markup), switch: Markup) -> Markup {
-    let turned = turned(cx);
-    let rows = history.rows(&turned);
+    let toggled = toggled(cx);
+    let rows = history.rows(&toggled);
     let pages = pages(&rows);
     let number = cx.query.parse::<usize>("page").ok().flatten().unwrap_or(1).clamp(1, pages.len());
     let page = pages[number - 1];
     let end = subject.status.completed_at_ms.unwrap_or(cx.now);
-    let timeline = Timeline { cx, subject, history, turned, children: children(cx, page).await, end };
+    let timeline = Timeline { cx, subject, history, toggled, children: children(cx, page).await, end };
     let drawn: Vec<_> = page.iter().map(|row| (row, timeline.draw(&row.item))).collect();
     let bars = drawn.iter().flat_map(|(_, drawn)| if let Drawn::Line(line) = drawn { &line.bars[..] } else { &[] });
     let ruler = Ruler::new(bars, (!subject.has_ended()).then_some(cx.now));
@@ -349,8 +349,8 @@ impl Timeline<'_> {
 
     /// Returns the address of this page with one group or child turned.
     fn turning(&self, key: &str) -> Link {
-        let mut keys: Vec<_> = self.turned.iter().map(String::as_str).filter(|other| *other != key).collect();
-        keys.extend((!self.turned.contains(key)).then_some(key));
+        let mut keys: Vec<_> = self.toggled.iter().map(String::as_str).filter(|other| *other != key).collect();
+        keys.extend((!self.toggled.contains(key)).then_some(key));
         self.cx.here.clone().maybe("open", (!keys.is_empty()).then(|| keys.join("-")))
     }
 

@@ -7,7 +7,7 @@ use super::{choice, row};
 use crate::parts::refusal::status;
 use crate::prelude::*;
 use leasehold_contract::BulkAction;
-use leasehold_core::search::{ANY_KEY, IGNORE_CASE, Place, is_end};
+use leasehold_core::search::{ANY_KEY, IGNORE_CASE, SearchCursor, is_end};
 use leasehold_core::state::PublicState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -120,7 +120,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
 
 fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool) -> Markup {
     let is_all = found.next.is_none() && filter.search.cursor.is_none();
-    let reached = found.next.as_ref().and_then(|next| next.parse::<Place>().ok()).filter(|_| !found.is_full());
+    let reached = found.next.as_ref().and_then(|next| next.parse::<SearchCursor>().ok()).filter(|_| !found.is_full());
     html! {
         @if found.rows.is_empty() {
             (nothing(cx, first, filter, is_all))
@@ -139,7 +139,7 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool)
                     @if filter.payload.is_some() {
                         "Read " (plural(found.payloads_read as u64, "payload")) ". Tags find work faster. "
                     }
-                    @if let Some(Place(at, _)) = reached { "Searched back to " (cx.minute(at)) "." }
+                    @if let Some(SearchCursor(at, _)) = reached { "Searched back to " (cx.minute(at)) "." }
                 }
                 div.row.end {
                     @if filter.search.cursor.is_some() {

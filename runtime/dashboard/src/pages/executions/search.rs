@@ -5,7 +5,7 @@ use crate::prelude::*;
 use futures::{StreamExt, stream};
 use leasehold_contract::FoundExecution;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::search::Place;
+use leasehold_core::search::SearchCursor;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -51,7 +51,7 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
         let mut checks = stream::iter(ids).map(|id| has_payload(cx, id, filter.payload.as_deref())).buffered(READERS);
         let mut items = page.items.into_iter();
         while let (Some(item), Some(fits)) = (items.next(), checks.next().await) {
-            let place = Place(item.ended_at.unwrap_or(item.created_at).0, item.execution_id);
+            let place = SearchCursor(item.ended_at.unwrap_or(item.created_at).0, item.execution_id);
             found.payloads_read += usize::from(filter.payload.is_some());
             found.rows.extend(fits?.then_some(item));
             if (found.is_full() || found.payloads_read >= PAYLOADS_MAX) && items.len() > 0 {

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use leasehold_backend::{
-    AuditPage, AuditPlace, Audits, Batch, Commits, DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Flaw, Hints,
+    AuditCursor, AuditPage, Audits, Batch, Commits, DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Flaw, Hints,
     Inbox, InboxEntry, KeyPage, Lifecycle, Lists, Loaded, Loads, LoggedEvent, NodeRow, Ownership, PartOutcome, Queues,
     ReadyGroup, Scans, StoreIdentity, StoreResult, StoredIndex, Taken,
 };
@@ -10,7 +10,7 @@ use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Attempt, BlobKey, Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::MemoryBackend;
 use std::sync::Arc;
@@ -82,7 +82,7 @@ pass!(Queues {
 pass!(Scans {
     scan_due(at: Partition, after: Option<(TimestampMs, Uuid)>, limit: usize) -> Vec<DueEntry>, Vec::len;
     scan_active(at: Partition, after: Option<Uuid>, limit: usize) -> Executions, Vec::len;
-    scan_kept(at: Partition, range: KeptRange, after: Option<&RecordKey>, limit: usize) -> Vec<Record>, Vec::len;
+    scan_kept(at: Partition, range: RecordRange, after: Option<&RecordKey>, limit: usize) -> Vec<Record>, Vec::len;
     scan_idempotency(at: Partition, cursor: Option<&[u8]>, limit: usize) -> KeyPage, (|_| limit);
 });
 pass!(Lists {
@@ -97,7 +97,7 @@ pass!(Lists {
     stored_index(id: ExecutionId) -> Option<StoredIndex>, (|_| 1);
 });
 pass!(Audits {
-    audit(from: &AuditPlace) -> AuditPage, (|_| leasehold_backend::AUDIT_PAGE);
+    audit(from: &AuditCursor) -> AuditPage, (|_| leasehold_backend::AUDIT_PAGE);
     mend(flaw: &Flaw) -> bool;
 });
 pass!(Ownership {

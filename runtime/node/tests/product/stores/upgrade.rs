@@ -4,7 +4,7 @@ use crate::stores::fixtures::{Site, terminate};
 use leasehold_backend::upgrade::Move;
 use leasehold_backend::{Ended, PAGE_MAX, kept_row};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{KeptKind, Record, WaitKey, WaitRecord};
+use leasehold_core::record::{Record, RecordKind, WaitKey, WaitRecord};
 use leasehold_services::Reply;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
@@ -54,7 +54,7 @@ async fn remaining(site: &Site) -> Value {
 
 /// Reads everything that the upgrade of [`SIGNALS`] has written, by way of each execution.
 async fn contents(site: &Site) -> (Vec<Record>, Vec<Ended>) {
-    use KeptKind::{Signal, SignalBytes, SignalDedup, SuspendDedup, Waitpoint};
+    use RecordKind::{Signal, SignalBytes, SignalDedup, SuspendDedup, Waitpoint};
     assert_eq!(remaining(site).await, Value::Null);
     let (store, config, mut records) = (site.open().await, PartitionConfig::default(), Vec::new());
     assert_eq!(store.prepare(&config).await.unwrap().born_format, 2);

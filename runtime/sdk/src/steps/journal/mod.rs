@@ -5,7 +5,7 @@ pub(super) mod bugs;
 pub(super) mod tests;
 
 use super::Name;
-use super::order::Place;
+use super::order::OutcomePosition;
 use crate::worker::category::STEP_TIMEOUT;
 use bugs::{BUG_PREFIX, Bugs};
 use bytes::Bytes;
@@ -204,12 +204,12 @@ impl Journal {
     }
 
     /// Returns the place of a step's outcome.
-    pub fn place(&self, name: &str) -> Option<Place> {
+    pub fn place(&self, name: &str) -> Option<OutcomePosition> {
         let record = self.record(name)?;
         match &record.stored {
-            Stored::Sleep(timer) | Stored::Backoff(timer) => Some(Place(timer.ended_by?, timer.wake_at.0)),
-            Stored::Child { end, .. } => end.as_ref().map(|(seq, _)| Place::of(*seq)),
-            Stored::Result { .. } | Stored::Failed(_) | Stored::Closed => Some(Place::of(record.seq)),
+            Stored::Sleep(timer) | Stored::Backoff(timer) => Some(OutcomePosition(timer.ended_by?, timer.wake_at.0)),
+            Stored::Child { end, .. } => end.as_ref().map(|(seq, _)| OutcomePosition::of(*seq)),
+            Stored::Result { .. } | Stored::Failed(_) | Stored::Closed => Some(OutcomePosition::of(record.seq)),
         }
     }
 

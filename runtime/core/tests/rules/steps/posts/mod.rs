@@ -18,7 +18,7 @@ use crate::fixture::{World, offered};
 use leasehold_core::command::{Claim, ClaimOutcome, ReceivePosts};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{PostPlace, Record, RecordKey};
+use leasehold_core::record::{PostPosition, Record, RecordKey};
 use leasehold_core::steps::{STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 use serde_json::{Value, json};
 
@@ -44,7 +44,7 @@ impl World {
     /// Takes the waiting posts for a partition.
     fn parcel(&mut self, home: Partition) -> ReceivePosts {
         let number = self.mint().as_u128() as u64;
-        let places = (0..).map(|index| PostPlace { epoch: 2, number, index });
+        let places = (0..).map(|index| PostPosition { epoch: 2, number, index });
         let posts = places.zip(self.posts.extract_if(.., |post| post.to.home() == home)).collect();
         ReceivePosts { home, sender: Partition::flow(0), posts }
     }

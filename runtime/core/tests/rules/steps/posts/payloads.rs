@@ -5,7 +5,7 @@ use crate::fixture::World;
 use crate::steps::fixture::{result, running};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use leasehold_core::envelope::{Likeness, compare, unkeyed_digest};
+use leasehold_core::envelope::{PayloadComparison, compare, unkeyed_digest};
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::StoredStep;
@@ -60,7 +60,7 @@ fn adopts(format: Format, earlier: &str, later: &str, is_posted: bool) -> bool {
 
 #[test]
 fn a_child_is_adopted_unless_its_payload_is_known_to_differ() {
-    use Likeness::{Different, Incomparable, Same};
+    use PayloadComparison::{Different, Incomparable, Same};
     for (earlier, later, likeness) in [
         (PLAIN.to_owned(), REORDERED.to_owned(), Same),
         (PLAIN.to_owned(), FLOAT.to_owned(), Same),

@@ -16,7 +16,7 @@ use leasehold_backend::transfer::Transfer;
 use leasehold_backend::upgrade::FORMAT;
 use leasehold_backend::{LoggedEvent, PAGE_MAX, StoreResult, SystemClock};
 use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::KeptKind;
+use leasehold_core::record::RecordKind;
 use leasehold_postgres::PostgresBackend;
 use leasehold_redis::RedisBackend;
 use leasehold_sqlite::SqliteBackend;
@@ -201,10 +201,10 @@ async fn stores_of_older_formats_move_and_finish_their_work() {
 
 #[test]
 fn the_copy_knows_every_kind_of_kept_record() {
-    let variant = |index| KeptKind::deserialize(U32Deserializer::<serde::de::value::Error>::new(index)).ok();
+    let variant = |index| RecordKind::deserialize(U32Deserializer::<serde::de::value::Error>::new(index)).ok();
     let mut all: Vec<_> = (0..=u8::MAX.into()).filter_map(variant).collect();
     all.sort();
-    assert_eq!((0..=u8::MAX).filter_map(KeptKind::from_byte).collect::<Vec<_>>(), all);
+    assert_eq!((0..=u8::MAX).filter_map(RecordKind::from_byte).collect::<Vec<_>>(), all);
 }
 
 #[tokio::test]

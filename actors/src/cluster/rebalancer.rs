@@ -1,0 +1,412 @@
+//! The rebalancer: keeps the directory current, removes dead nodes, acquires free partitions and starts moves.
+//!
+//! Every node runs this loop. The roster, which is the store's list of nodes, normally arrives with the heartbeat. A
+//! round reads the store itself only after a change, or when another task suspects stale data (`refresh_roster`,
+//! `refresh_owners`). An idle cluster therefore sends the store nothing but heartbeats.
+
+use super::directory::Moving;
+use super::member::Member;
+use super::node_info::{NodeInfo, PlacementOverrides};
+use super::peer::{Peer, Reachability};
+use super::placement::{self, NodeRole, PlacementTable, TakeScope};
+use super::{lock, moves, peer_status, timeouts};
+use crate::supervision::{Role, Task};
+use leasehold_backend::{NodeRow, Roster, StoreError, StoreResult, StretchedLeases};
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use leasehold_link::Link;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Once partitions have been free for this long, any node below its share may take them.
+const SHARE_AFTER: Duration = Duration::from_millis(500);
+/// Once partitions have been free for this long, a node may exceed its share to take them.
+const ALL_AFTER: Duration = Duration::from_secs(2);
+/// The delay after a failed round, and the minimum interval between requested reads of the owners.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The interval at which the roster is read while an unreachable peer owns partitions.
+const DOUBT_EVERY: Duration = Duration::from_millis(500);
+
+/// The state of the loop for one incarnation. All times are monotonic.
+pub(super) struct Rebalancer {
+    member: Arc<Member>,
+    /// The partitions of the previous incarnation. The node takes these first.
+    former: Option<BTreeSet<Partition>>,
+    /// The node info that was last written to the store.
+    published: Option<NodeInfo>,
+    stretched_leases: StretchedLeases,
+    began: Duration,
+    /// When the request for the last applied roster was sent. Older rosters are ignored.
+    roster_sent: Duration,
+    /// When the partition owners were last read. `None` forces a read.
+    owners_read: Option<Duration>,
+    /// The earliest time at which another node's lease can expire. The roster is read again then.
+    lapse_at: Option<Duration>,
+    free_since: Option<Duration>,
+    takes_again_at: Duration,
+    /// The time of the next round.
+    alarm: Option<Duration>,
+    roles: BTreeMap<NodeId, NodeRole>,
+    /// When each member without node info was first seen, or `None` once the warning is logged.
+    strangers: BTreeMap<NodeId, Option<Duration>>,
+    listeners: BTreeMap<NodeId, Task>,
+    move_runner: Arc<moves::MoveRunner>,
+}
+
+impl Rebalancer {
+    pub fn new(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> Self {
+        let began = member.now();
+        Self {
+            member,
+            former,
+            published: None,
+            stretched_leases: StretchedLeases::default(),
+            began,
+            roster_sent: began,
+            owners_read: None,
+            lapse_at: Some(began),
+            free_since: None,
+            takes_again_at: began,
+            alarm: None,
+            roles: BTreeMap::new(),
+            strangers: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            move_runner: Arc::default(),
+        }
+    }
+
+    pub async fn run(mut self) {
+        let member = self.member.clone();
+        let cluster = &member.cluster;
+        let clock = &member.env().clock;
+        loop {
+            self.alarm = None;
+            let round = self.round().await;
+            cluster.has_begun.cancel();
+
+            if let Err(error) = round {
+                member.env().store_health.note(&error);
+                // The failed call may have taken effect, so read the roster and the owners again.
+                self.lapse_at = Some(member.now());
+                self.owners_read = None;
+                clock.sleep(PAUSE).await;
+                continue;
+            }
+
+            tokio::select! {
+                biased;
+                () = cluster.wake.notified() => {}
+                Some(()) = futures::future::OptionFuture::from(self.alarm.map(|at| clock.sleep_until(at))) => {}
+            }
+        }
+    }
+
+    /// Returns true if `at` has passed. Otherwise schedules a round for that time at the latest.
+    fn is_due(&mut self, at: Duration) -> bool {
+        let is_due = at <= self.member.now();
+        if !is_due {
+            self.alarm = Some(self.alarm.map_or(at, |alarm| alarm.min(at)));
+        }
+        is_due
+    }
+
+    async fn round(&mut self) -> StoreResult<()> {
+        let member = self.member.clone();
+        let cluster = &*member.cluster;
+        self.publish().await?;
+        self.read_roster().await?;
+
+        let doubts = cluster.doubts_owners.load(Ordering::Acquire);
+        if self.owners_read.is_none_or(|at| doubts && self.is_due(at + PAUSE)) {
+            cluster.doubts_owners.store(false, Ordering::Release);
+            cluster.learn(member.store().owners().await?);
+            self.owners_read = Some(member.now());
+            cluster.knows_owners.store(true, Ordering::Release);
+        }
+
+        let table = self.table();
+        self.take(&table).await?;
+        self.give(&table);
+        Ok(())
+    }
+
+    /// Writes this node's info to the store: at the start, and again when the node begins to leave.
+    async fn publish(&mut self) -> StoreResult<()> {
+        let cluster = &self.member.cluster;
+        let env = self.member.env();
+        if self.published.as_ref().is_some_and(|info| info.leaving == cluster.is_leaving()) {
+            return Ok(());
+        }
+
+        let options = &cluster.options;
+        let up = self.member.now().saturating_sub(env.meters.started.0);
+        let info = NodeInfo {
+            process: cluster.process,
+            started_at: env.time.now().minus(up.as_millis() as u64),
+            address: options.address.clone(),
+            http_address: options.http_address.clone(),
+            label: options.label.clone(),
+            zone: options.zone.clone(),
+            weight: options.weight,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            protocol: leasehold_core::wire::PROTOCOL,
+            rule: placement::RULE,
+            record: leasehold_core::codec::RECORD_VERSION,
+            writes: leasehold_core::codec::RECORD_VERSION,
+            leaving: cluster.is_leaving(),
+            awaits_actors: true,
+        };
+
+        self.member.store().publish_card(self.member.incarnation.node, &info.encode()).await?;
+        cluster.directory().members.insert(self.member.incarnation.node, Some(info.clone()));
+        self.published = Some(info);
+        Ok(())
+    }
+
+    /// Applies the roster from the last heartbeat, and reads a newer one if needed.
+    async fn read_roster(&mut self) -> StoreResult<()> {
+        let member = self.member.clone();
+        let cluster = &*member.cluster;
+
+        let heard = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
+        if let Some((roster, sent, received)) = heard {
+            self.apply_roster(roster, sent, received).await?;
+            member.env().follow_format().await?;
+        }
+
+        let has_unreachable_owner = {
+            let directory = cluster.directory();
+            let mut doubtful =
+                directory.peers.values().filter(|peer| matches!(peer.reach(), Reachability::Unreachable(_)));
+            doubtful.any(|peer| directory.owned(peer.node).next().is_some())
+        };
+        // Requested roster reads are not throttled, because a new peer's partitions must be reachable immediately.
+        if cluster.doubts_roster.swap(false, Ordering::AcqRel)
+            || self.lapse_at.is_some_and(|at| self.is_due(at))
+            || has_unreachable_owner && self.is_due(self.roster_sent + DOUBT_EVERY)
+        {
+            let sent = member.now();
+            let number = cluster.begin_roster();
+            let roster = member.store().roster().await?;
+            member.env().time.measured(sent, roster.now);
+            self.apply_roster(roster, sent, member.now()).await?;
+            cluster.finish_roster(number);
+            // The next round sets the alarms that follow from this roster.
+            cluster.wake();
+        }
+        Ok(())
+    }
+
+    /// Removes the nodes whose lease has expired from the store, and puts the others into the directory.
+    async fn apply_roster(&mut self, roster: Roster, sent: Duration, received: Duration) -> StoreResult<()> {
+        let member = self.member.clone();
+        let env = member.env();
+        let own = member.incarnation.node;
+        if !roster.members.iter().any(|one| one.row.node == own && one.row.lives_at(roster.now)) {
+            // Our own lease has expired, so the next heartbeat ends this incarnation. Until then it must not remove
+            // nodes or acquire partitions.
+            member.engine.node.lease.iter().for_each(|lease| lease.doubted.notify_waiters());
+            return Err(StoreError::busy("the node's lease has lapsed"));
+        }
+
+        let rows: Vec<NodeRow> = roster.members.iter().map(|one| one.row.clone()).collect();
+        let silent = self.stretched_leases.dead(&rows, roster.now, sent, env.options.node_lease);
+        let mut members = BTreeMap::from([(own, self.published.clone())]);
+        let mut lapse_at = None::<Duration>;
+        for one in roster.members.into_iter().filter(|one| one.row.node != own) {
+            let node = one.row.node;
+            let is_silent = silent.contains(&one.row.node);
+            if (is_silent || !one.row.lives_at(roster.now)) && env.backend.bury_node(node, is_silent).await? {
+                tracing::warn!(%node, "a node's lease has lapsed; its partitions are free");
+                continue;
+            }
+
+            let at = received + Duration::from_millis(one.row.expires_at.since(roster.now) + 1);
+            lapse_at = Some(lapse_at.map_or(at, |first| first.min(at)));
+            members.insert(node, one.card.as_deref().and_then(NodeInfo::decode));
+        }
+        self.roster_sent = sent;
+        self.lapse_at = lapse_at;
+
+        let overrides =
+            PlacementOverrides::decode(roster.wishes.as_deref()).inspect_err(|error| env.store_health.note(error));
+        self.warn_of_missing_info(&members);
+        self.update_members(members, overrides.unwrap_or_default());
+        Ok(())
+    }
+
+    /// Warns once about each node that uses the store but has not joined the cluster.
+    fn warn_of_missing_info(&mut self, members: &BTreeMap<NodeId, Option<NodeInfo>>) {
+        let now = self.member.now();
+        self.strangers.retain(|node, _| members.get(node) == Some(&None));
+        for (node, _) in members.iter().filter(|(_, info)| info.is_none()) {
+            // Allow some time, because a new node publishes its info just after it registers.
+            let first_seen = self.strangers.entry(*node).or_insert(Some(now));
+            if first_seen.take_if(|since| now >= *since + ALL_AFTER).is_some() {
+                tracing::warn!(
+                    %node,
+                    "a node on this store is outside the cluster, so its partitions cannot be reached from here; \
+                     it has no cluster.listen or an older program. Stop it, and start it as part of the cluster"
+                );
+            }
+        }
+    }
+
+    /// Replaces the members, and keeps one listener for each peer.
+    fn update_members(&mut self, members: BTreeMap<NodeId, Option<NodeInfo>>, overrides: PlacementOverrides) {
+        let member = &self.member;
+        let mut directory = member.cluster.directory();
+        if !directory.members.keys().eq(members.keys()) {
+            self.owners_read = None;
+        }
+
+        let gone: Vec<_> = directory.peers.extract_if(.., |node, _| !members.contains_key(node)).collect();
+        let has_gone = |giver: &NodeId| gone.iter().any(|(node, _)| node == giver);
+        directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { giver, .. } if has_gone(giver)));
+
+        for (node, info) in &members {
+            let is_new = *node != member.incarnation.node && !directory.peers.contains_key(node);
+            let Some(info) = info.as_ref().filter(|_| is_new) else { continue };
+            let link =
+                Link::new(member.endpoint.clone(), *node, info.address.clone(), member.env().options.permit_wait);
+            let is_other_zone = info.zone != member.cluster.options.zone;
+            let peer = Arc::new(Peer::new(*node, info, is_other_zone, link));
+            directory.peers.insert(*node, peer.clone());
+            self.listeners
+                .insert(*node, member.incarnation.tasks.hold(Role::Peer, peer_status::listen(member.clone(), peer)));
+        }
+
+        let before = directory.written().max(leasehold_core::codec::RECORD_VERSION);
+        let former = std::mem::replace(&mut directory.members, members);
+        directory.overrides = overrides;
+        directory.is_shut_out = false;
+        if directory.written() > before {
+            tracing::error!(
+                "another node writes records that this program cannot read; this node gives its partitions up. Upgrade it"
+            );
+        }
+        drop(directory);
+
+        for (node, peer) in gone {
+            if let Some(Some(info)) = former.get(&node) {
+                member.cluster.note_gone(member.env(), &peer, info);
+            }
+            self.listeners.remove(&node);
+            peer.link.reset();
+            member.dispatcher.forget_needs(node);
+            member.cluster.changed.notify_waiters();
+        }
+    }
+
+    /// Builds the current placement table. Any change of the members or their roles postpones rebalancing.
+    fn table(&mut self) -> PlacementTable {
+        let cluster = &self.member.cluster;
+        let now = self.member.now();
+        let mut directory = cluster.directory();
+        directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { until, .. } if *until <= now));
+        directory.ownerless_since = (!directory.reaches_an_owner()).then(|| directory.ownerless_since.unwrap_or(now));
+
+        let roles = directory.roles();
+        if roles != self.roles {
+            self.roles = roles;
+            directory.settles_at = now + cluster.options.settle;
+            cluster.changed.notify_waiters();
+        }
+        directory.table(&self.member.env().options.partitions)
+    }
+
+    /// Chooses the free partitions to acquire now. The longer they stay free, the more of them this node takes.
+    fn free_to_take(&mut self, table: &PlacementTable) -> Vec<Partition> {
+        let node = self.member.incarnation.node;
+        let now = self.member.now();
+        if table.free().next().is_none() {
+            self.free_since = None;
+            self.former = None;
+            return Vec::new();
+        }
+
+        let since = *self.free_since.get_or_insert(now);
+        let is_cut_off = {
+            let directory = self.member.cluster.directory();
+            !directory.is_reached && !directory.peers.is_empty()
+        };
+        if self.is_due(since + ALL_AFTER) {
+            return table.to_take(node, TakeScope::All);
+        }
+
+        // After a store outage all nodes register again at about the same time, and each takes back what it owned.
+        let is_returning = self.former.is_some() && !self.is_due(self.began + SHARE_AFTER);
+        if let Some(former) = self.former.as_ref().filter(|_| is_returning) {
+            return table.to_take(node, TakeScope::All).into_iter().filter(|at| former.contains(at)).collect();
+        }
+
+        // No peer has connected to this node yet, so partitions taken here might be unreachable for them.
+        if is_cut_off {
+            return Vec::new();
+        }
+        table.to_take(node, if self.is_due(since + SHARE_AFTER) { TakeScope::Share } else { TakeScope::Own })
+    }
+
+    /// Acquires free partitions. Also re-acquires this node's own that have no actor, for example after a failed move.
+    async fn take(&mut self, table: &PlacementTable) -> StoreResult<()> {
+        let member = self.member.clone();
+        let cluster = &*member.cluster;
+        let env = member.env();
+        let node = member.incarnation.node;
+
+        let mut wanted = self.free_to_take(table);
+        wanted.extend(table.owned(node).filter(|at| member.engine.router.routes().get(*at).is_none()));
+        {
+            // A move may have ended since the table was made.
+            let directory = cluster.directory();
+            let is_of_peer =
+                |at| directory.owners.get(at).is_some_and(|owner| directory.peers.contains_key(&owner.node));
+            wanted = wanted.iter().filter(|at| !directory.is_moving(**at) && !is_of_peer(*at)).copied().collect();
+        }
+        if wanted.is_empty() || !self.is_due(self.takes_again_at) {
+            return Ok(());
+        }
+
+        let floor = u64::try_from(env.time.now().0).unwrap_or(0);
+        let taken = env.backend.take_partitions(node, member.incarnation.nonce, &wanted, floor).await?;
+        member.note_taken(&taken).await?;
+        let (own, free): (Vec<_>, Vec<_>) = taken.iter().partition(|one| one.previous_owner == Some(node));
+        member.serve(&own, "again").await;
+        member.serve(&free, "free").await;
+
+        // The delay also throttles the retries of a partition that fails to load.
+        if taken.len() < wanted.len() || !own.is_empty() {
+            self.takes_again_at = member.now() + PAUSE;
+        }
+        if taken.len() < wanted.len() {
+            self.owners_read = None;
+            cluster.refresh_roster();
+        }
+        Ok(())
+    }
+
+    /// Starts the next move, unless one is under way.
+    fn give(&mut self, table: &PlacementTable) {
+        let member = self.member.clone();
+        let (settles_at, is_held) = {
+            let directory = member.cluster.directory();
+            (directory.settles_at, directory.overrides.hold.is_some())
+        };
+        let balances = !table.is_balanced() && !is_held && self.is_due(settles_at);
+
+        let Some(backoffs) = self.move_runner.backoffs() else { return };
+        let mut receivers = member.cluster.peers();
+        receivers.retain(|peer| backoffs.get(&peer.node).is_none_or(|until| self.is_due(*until)));
+        let receives = |node| receivers.iter().any(|peer| peer.node == node);
+
+        let planned_move =
+            table.to_give_up_to(timeouts::move_size(member.env()), member.incarnation.node, balances, receives);
+        if let Some(planned_move) = planned_move
+            && let Some(peer) = receivers.into_iter().find(|peer| peer.node == planned_move.to)
+        {
+            self.move_runner.start(&member, peer, planned_move);
+        }
+    }
+}

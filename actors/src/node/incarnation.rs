@@ -1,0 +1,216 @@
+//! Starts and ends one incarnation of a node: its identity, its lease and its actors.
+
+use super::heartbeat::Heartbeat;
+use super::{NodeArgs, NodeMsg};
+use crate::env::Env;
+use crate::services::inbox::actor::{InboxActor, InboxArgs};
+use crate::supervision::{Role, RunningGuard, Scope, Tasks};
+use crate::write::commit_queue::{CommitQueue, CommitterHandle};
+use crate::write::committer::Committer;
+use crate::write::dispatcher::{DispatcherActor, DispatcherHandle};
+use crate::write::gather::Gather;
+use crate::write::partition::{PartitionActor, PartitionArgs, PartitionHandle, PartitionMsg};
+use crate::write::permits::{NodePermits, Permits};
+use crate::write::routes::Routes;
+use leasehold_backend::{StoreResult, StretchedLeases, Taken};
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use leasehold_core::time::TimestampMs;
+use ractor::{Actor, ActorCell, ActorId, ActorRef, SpawnErr};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// Registers a node, which starts its lease.
+pub(super) async fn register(env: &Arc<Env>, node: NodeId) -> StoreResult<()> {
+    let ttl_ms = u64::try_from(env.options.node_lease.as_millis()).unwrap_or(u64::MAX);
+    env.open_format().await?;
+    if env.cluster.is_some() {
+        // Node info and forwarded deadlines carry partition time, so it is set before the incarnation begins.
+        let sent = env.clock.monotonic();
+        env.time.measured(sent, env.backend.now().await?);
+    }
+    env.backend.register_node(node, ttl_ms).await
+}
+
+/// Buries nodes that are gone and takes what is free.
+pub(super) async fn take(
+    env: &Arc<Env>,
+    stretched_leases: &StretchedLeases,
+    node: NodeId,
+    nonce: u64,
+    partitions: &[Partition],
+) -> StoreResult<Vec<Taken>> {
+    let sent = env.clock.monotonic();
+    let now = env.backend.now().await?;
+    env.time.measured(sent, now);
+    let rows = env.backend.nodes().await?;
+    let silent = stretched_leases.dead(&rows, now, sent, env.options.node_lease);
+    let last_lease = rows.iter().filter(|row| row.node != node).map(|row| row.expires_at).max();
+    for row in rows {
+        let gone = env.backend.exclusive() || silent.contains(&row.node);
+        if row.node != node && !row.dead && (gone || row.expires_at <= now) {
+            env.backend.bury_node(row.node, gone).await?;
+        }
+    }
+    let floor = u64::try_from(env.time.now().0).unwrap_or(0);
+    let taken = env.backend.take_partitions(node, nonce, partitions, floor).await?;
+    note_taken(env, &taken, now, last_lease);
+    Ok(taken)
+}
+
+/// Advances partition time to that of partitions just taken, and notes the store's last use.
+pub(crate) fn note_taken(env: &Env, taken: &[Taken], now: TimestampMs, last_lease: Option<TimestampMs>) {
+    // A store forgets dead nodes, but not the time of a partition's last commit.
+    let last_use = taken.iter().map(|taken| taken.time).filter(|time| time.0 > 0).chain(last_lease).max();
+    env.retention.unused_ms.get_or_init(|| last_use.map_or(0, |at| now.since(at)));
+    if let Some(reached) = taken.iter().map(|taken| taken.time).max() {
+        env.time.not_before(reached);
+    }
+}
+
+/// Makes partitions repeat their offers, and evict what the cache has no room for.
+pub(crate) fn advertise(routes: &Routes) {
+    for &partition in routes.partitions() {
+        if let Some(handle) = routes.get(partition)
+            && handle.send(PartitionMsg::Advertise).is_err()
+        {
+            tracing::debug!(%partition, "a partition that has ended was not asked what it has");
+        }
+    }
+}
+
+/// One incarnation of a node.
+pub(super) struct Incarnation {
+    pub(super) node: NodeId,
+    pub(super) nonce: u64,
+    dispatcher: DispatcherHandle,
+    /// The dispatcher, and the inbox where there are outside writers.
+    essentials: Vec<(Role, ActorCell, RunningGuard)>,
+    committers: CommitterHandle,
+    /// The committers, the heartbeat and the cluster's tasks. A panic in one ends this incarnation.
+    pub(super) tasks: Tasks,
+    pub(super) heartbeat: Heartbeat,
+    /// Cancelled at the end.
+    pub(super) ended: CancellationToken,
+    partitions: BTreeMap<Partition, ActorCell>,
+    node_permits: NodePermits,
+}
+
+impl Incarnation {
+    /// Starts what partitions need.
+    pub(super) async fn start(
+        args: &NodeArgs,
+        supervisor: &ActorRef<NodeMsg>,
+        node: NodeId,
+        nonce: u64,
+    ) -> Result<Self, SpawnErr> {
+        let gather = Gather::new(args.env.backend.commits_are_cheap());
+        let dispatcher = DispatcherHandle::gathering(args.routes.clone(), args.env.options.claim_batch, gather.clone());
+        dispatcher.read_lanes_by(args.router.clone());
+        let (actor, _) = Actor::spawn_linked(None, DispatcherActor, dispatcher.clone(), supervisor.get_cell()).await?;
+        let essential = |role, cell| (role, cell, args.env.tree.enter(role, 1));
+        let mut essentials = vec![essential(Role::Dispatcher, actor.get_cell())];
+        if let Some(hints) = args.env.backend.watch() {
+            let inbox_args = InboxArgs { env: args.env.clone(), router: args.router.clone(), hints };
+            let (inbox, _) = Actor::spawn_linked(None, InboxActor, inbox_args, supervisor.get_cell()).await?;
+            essentials.push(essential(Role::Inbox, inbox.get_cell()));
+        }
+        let count = args.env.backend.committers_max().max(1);
+        let (queue, committers) = CommitQueue::new(count);
+        let watcher = supervisor.clone();
+        let tasks = Tasks(Scope::new(&args.env.tree, None, move |_| drop(watcher.cast(NodeMsg::TaskFailed(node)))));
+        for index in 0..count {
+            let committer = Committer::new(args.env.clone(), node, nonce, index);
+            tasks.spawn(Role::Committer, committer.run(queue.clone(), gather.clone()));
+        }
+        let heartbeat = Heartbeat::start(&tasks, args.env.clone(), args.lease.clone(), supervisor.clone(), node);
+        args.dispatcher.set(dispatcher.clone());
+        Ok(Self {
+            node,
+            nonce,
+            dispatcher,
+            essentials,
+            committers,
+            tasks,
+            heartbeat,
+            ended: CancellationToken::new(),
+            partitions: BTreeMap::new(),
+            node_permits: NodePermits::new(args.env.options.permits_node),
+        })
+    }
+
+    /// Starts the actor of a partition and routes to it.
+    pub(super) async fn serve(
+        &mut self,
+        args: &NodeArgs,
+        supervisor: &ActorRef<NodeMsg>,
+        taken: Taken,
+    ) -> Result<(), SpawnErr> {
+        let partition = taken.partition;
+        if args.routes.get(partition).is_some() {
+            // Taken twice by overlapping attempts: the actor that runs finds
+            // its epoch refused, ends, and the partition is taken once more.
+            return Ok(());
+        }
+        let options = &args.env.options;
+        let arguments = PartitionArgs {
+            router: args.router.clone(),
+            env: args.env.clone(),
+            node: self.node,
+            node_lease: args.lease.clone(),
+            nonce: self.nonce,
+            taken,
+            committer: self.committers.clone(),
+            dispatcher: self.dispatcher.clone(),
+            events: args.events.clone(),
+        };
+        let (actor, _) = Actor::spawn_linked(None, PartitionActor, arguments, supervisor.get_cell()).await?;
+        let permits = Permits::new(
+            options.permits_partition,
+            options.permits_holders,
+            self.node_permits.clone(),
+            options.permit_wait,
+        );
+        self.partitions.insert(partition, actor.get_cell());
+        let handle = PartitionHandle::new(partition, actor, Arc::new(permits));
+        args.routes.set(partition, Some(handle.clone()));
+        // The supervisor hears of an actor that has ended already.
+        drop(handle.send(PartitionMsg::Routed));
+        Ok(())
+    }
+
+    /// The dispatcher of this incarnation.
+    pub(super) fn dispatcher_handle(&self) -> &DispatcherHandle {
+        &self.dispatcher
+    }
+
+    /// Returns the role of the dispatcher or the inbox, whose end also ends this incarnation.
+    pub(super) fn role_of(&self, id: ActorId) -> Option<Role> {
+        self.essentials.iter().find(|(_, cell, _)| cell.get_id() == id).map(|(role, ..)| *role)
+    }
+
+    /// Forgets an actor that has ended; which partition it served.
+    pub(super) fn forget(&mut self, id: ActorId) -> Option<Partition> {
+        let partition =
+            self.partitions.iter().find(|(_, cell)| cell.get_id() == id).map(|(partition, _)| *partition)?;
+        self.partitions.remove(&partition);
+        Some(partition)
+    }
+
+    /// Ends everything at once. Partitions stop between two messages, so that
+    /// their callers are told.
+    pub(super) fn end(self, routes: &Routes) {
+        self.ended.cancel();
+        for (partition, cell) in &self.partitions {
+            routes.set(*partition, None);
+            cell.stop(Some("the node's life has ended".to_owned()));
+        }
+        for (_, cell, _) in &self.essentials {
+            cell.stop(None);
+        }
+        // A commit under way is let go: its outcome is unknown to those who
+        // wait, and the next epoch shuts it out.
+        drop(self.tasks);
+    }
+}

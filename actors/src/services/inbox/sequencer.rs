@@ -1,0 +1,115 @@
+//! Keeps the order of the entries for one mailbox, and of those that replace or debounce under one idempotency key.
+//!
+//! Such entries go to their partition one at a time. If one stays in the inbox, so do all after it.
+
+use leasehold_core::command::Admit;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::fnv1a64;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// A decoded entry with the execution that it names.
+pub(super) type Item = (ExecutionId, Admit);
+
+/// The digest of an address or an idempotency key. Two keys with one digest only wait for each other.
+type Key = u64;
+
+/// The most messages that a sweep notes for the next.
+const MET_MAX: usize = 1 << 16;
+
+/// Returns the key of an entry that is a message. The rule refuses one whose policy is invalid.
+fn mailbox_of(admit: &Admit) -> Option<Key> {
+    let create = admit.create().ok()?;
+    let mailbox = create.mailbox().ok()??;
+    Some(fnv1a64(format!("{} {}/{}", create.namespace, mailbox.name, mailbox.key).as_bytes()))
+}
+
+/// Returns the key of an entry whose order matters.
+pub(super) fn key_of(admit: &Admit) -> Option<Key> {
+    let Some(create) = admit.create().ok().filter(|create| create.changes_holder()) else { return mailbox_of(admit) };
+    let name =
+        format!("{} {} {}", create.execution_id.partition(), create.namespace, create.idempotency_key.as_deref()?);
+    Some(fnv1a64(name.as_bytes()))
+}
+
+#[derive(Default)]
+pub(super) struct Sequencer {
+    /// The keys of the entries that were sent, by their numbers.
+    sent: BTreeMap<i64, Key>,
+    /// The entries that wait for the one that was sent.
+    behind: BTreeMap<Key, VecDeque<Item>>,
+    /// The keys of which this sweep has left an entry in the inbox.
+    left: BTreeSet<Key>,
+    /// The numbers of the messages that this sweep has met beyond its first page.
+    met: BTreeSet<i64>,
+    /// The same of the sweep before.
+    met_before: BTreeSet<i64>,
+}
+
+impl Sequencer {
+    /// Notes that a sweep begins, which meets every entry again.
+    pub fn begin_sweep(&mut self) {
+        self.left.clear();
+        self.met_before = std::mem::take(&mut self.met);
+    }
+
+    /// Notes an entry beyond the first page. Returns true for a message that must wait for the next sweep.
+    ///
+    /// An earlier message may have committed after this sweep passed its number. The next sweep meets that one first.
+    pub fn is_early(&mut self, (_, admit): &Item) -> bool {
+        let is_message = mailbox_of(admit).is_some();
+        if is_message && self.met.len() < MET_MAX {
+            self.met.insert(admit.number());
+        }
+        is_message && !self.met_before.contains(&admit.number())
+    }
+
+    /// Returns true if a message waits for the next sweep.
+    pub fn awaits_sweep(&self) -> bool {
+        !self.met.is_subset(&self.met_before)
+    }
+
+    /// Notes that an entry stays in the inbox.
+    pub fn leave(&mut self, item: &Item) {
+        self.left.extend(key_of(&item.1));
+    }
+
+    /// Returns true if an earlier entry of its key stays in the inbox.
+    pub fn must_stay(&self, item: &Item) -> bool {
+        !self.left.is_empty() && key_of(&item.1).is_some_and(|key| self.left.contains(&key))
+    }
+
+    /// Returns the entry if it may be sent now, and otherwise keeps it for its turn.
+    pub fn enter(&mut self, item: Item) -> Option<Item> {
+        let Some(key) = key_of(&item.1) else { return Some(item) };
+        match self.behind.entry(key) {
+            Entry::Occupied(mut queue) => {
+                queue.get_mut().push_back(item);
+                None
+            }
+            Entry::Vacant(place) => {
+                place.insert(VecDeque::new());
+                self.sent.insert(item.1.number(), key);
+                Some(item)
+            }
+        }
+    }
+
+    /// Notes that an entry has left the inbox. Returns the entry to send next.
+    pub fn succeed(&mut self, number: i64) -> Option<Item> {
+        let key = self.sent.remove(&number)?;
+        let Some(next) = self.behind.get_mut(&key)?.pop_front() else {
+            self.behind.remove(&key);
+            return None;
+        };
+        self.sent.insert(next.1.number(), key);
+        Some(next)
+    }
+
+    /// Notes that an entry has failed. Returns the entries that stay in the inbox with it.
+    pub fn fail(&mut self, number: i64) -> VecDeque<Item> {
+        let key = self.sent.remove(&number);
+        self.left.extend(key);
+        key.and_then(|key| self.behind.remove(&key)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,289 @@
+//! Counts the stored executions of one partition.
+//!
+//! The census walks the partition while it changes. A version up to the *edge* of the walk is counted, and a
+//! version beyond it is left to a later page. A page may show either side of a change that was under way, so the
+//! owner's own durable version overrules it.
+
+use super::histogram::add;
+use super::runs::OpenRuns;
+use super::spans::Spans;
+use super::waits::Waits;
+use leasehold_core::explain::Cause;
+use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::index::stored_due;
+use leasehold_core::record::Execution;
+use leasehold_core::record::limits::LimitId;
+use leasehold_core::retention::EndedCounts;
+use leasehold_core::state::{BlockingReason, EligibilityState, OwnershipState, PublicState};
+use leasehold_core::steps::ChildRole;
+use leasehold_core::time::TimestampMs;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// Versions of executions by id; `None` for one that does not exist.
+type Versions = BTreeMap<Uuid, Option<Arc<Execution>>>;
+
+/// A place in the census. It walks a partition either by id, or by time from its stored counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CensusCursor {
+    /// Before the first page. The executions of the stored counts lie here, and those that ended since the takeover.
+    #[default]
+    Start,
+    /// In the walk by id.
+    Id(Uuid),
+    /// Among the executions that the stored counts name.
+    Unreversed,
+    /// Among the later ends, by the time of the end.
+    Ended(Reverse<(TimestampMs, ExecutionId)>),
+    /// Behind all ended executions.
+    AllEnded,
+    /// Among the others, by the time of creation.
+    Open(Reverse<(TimestampMs, ExecutionId)>),
+    /// Behind all executions.
+    End,
+}
+
+/// The counts of a lane.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Depth {
+    states: [u64; PublicState::ALL.len()],
+    /// Executions that wait only for a worker.
+    pub runnable: u64,
+    /// Executions that belong in a ready window.
+    pub queued: u64,
+    /// Executions under a lease.
+    pub leased: u64,
+    /// Executions that count as waiting and that an operator holds.
+    pub held: u64,
+    pub oldest_runnable: Option<TimestampMs>,
+    /// The creation of the oldest open undo.
+    pub oldest_undo: Option<TimestampMs>,
+    /// Executions that ended without success and keep a step whose undo has failed.
+    pub unreversed: u64,
+}
+
+impl Depth {
+    pub fn of(&self, state: PublicState) -> u64 {
+        self.states[state as usize]
+    }
+
+    pub fn ended(&self) -> u64 {
+        use PublicState::{Cancelled, Completed, Expired, Failed, Skipped};
+        [Completed, Failed, Cancelled, Expired, Skipped].into_iter().map(|state| self.of(state)).sum()
+    }
+
+    pub fn live(&self) -> u64 {
+        self.states.iter().sum::<u64>() - self.ended()
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        add(&mut self.states, &other.states);
+        self.runnable += other.runnable;
+        self.queued += other.queued;
+        self.leased += other.leased;
+        self.held += other.held;
+        self.unreversed += other.unreversed;
+        self.oldest_undo = self.oldest_undo.into_iter().chain(other.oldest_undo).min();
+        self.oldest_runnable = self.oldest_runnable.into_iter().chain(other.oldest_runnable).min();
+    }
+}
+
+pub(crate) fn is_leased(execution: &Execution) -> bool {
+    execution.vector().ownership_state() == OwnershipState::Leased
+}
+
+pub(super) fn is_undo(execution: &Execution) -> bool {
+    matches!(execution.parent(), Ok(Some(link)) if link.role == ChildRole::Undo)
+}
+
+pub(crate) fn is_queued(execution: &Execution) -> bool {
+    execution.vector().is_eligible() && execution.grant.is_none()
+}
+
+/// Returns the time since which an execution has waited only for a worker.
+pub(super) fn runnable_since(execution: &Execution) -> Option<TimestampMs> {
+    if execution.vector().is_reclaimable() && execution.gate().waits_for.is_none() {
+        return execution.lease_expired_at.max(execution.lease_revoked_at);
+    }
+    execution.vector().is_eligible().then_some(execution.last_transition_at)
+}
+
+/// The durable counts of a partition.
+#[derive(Default)]
+pub(crate) struct Inventory {
+    /// The counts, with the times of the runnable executions and of the open undos.
+    lanes: BTreeMap<LaneId, (Depth, Spans, Spans)>,
+    /// The runnable executions that have limits, by their lane and limits.
+    limited: BTreeMap<(LaneId, Vec<LimitId>), u64>,
+    pub waits: Waits,
+    pub runs: OpenRuns,
+    /// Suspended executions by blocking reason.
+    pub suspended: [u64; BlockingReason::ALL.len()],
+    /// Executions that belong in the index of timers.
+    pub timed: u64,
+    /// All counted executions that have ended.
+    pub ended: EndedCounts,
+    /// The ends that the node has not heard of yet.
+    pub new_ends: u64,
+    /// The last place that is counted.
+    pub edge: CensusCursor,
+    /// The time up to which stored counts stand in for ended executions, in a walk by time.
+    stored_until: Option<TimestampMs>,
+    /// The time after which each end was counted when it was made, in a walk by time.
+    pub live_after: Option<TimestampMs>,
+    /// The changes since a page was asked for.
+    meanwhile: Option<Versions>,
+}
+
+impl Inventory {
+    pub fn new(empty: bool) -> Self {
+        Self { edge: if empty { CensusCursor::End } else { CensusCursor::Start }, ..Self::default() }
+    }
+
+    /// Prepares a walk by time. The store must hold no end after `live_after`.
+    pub fn resume(stored: &EndedCounts, live_after: Option<TimestampMs>) -> Self {
+        let mut inventory =
+            Self { ended: stored.clone(), stored_until: Some(stored.until), live_after, ..Self::default() };
+        inventory.ended.unreversed.clear();
+        for ((lane, state), count) in &stored.counts {
+            inventory.lanes.entry(lane.clone()).or_default().0.states[*state as usize] = *count;
+        }
+        inventory
+    }
+
+    /// Returns true if it is prepared for a walk from these counts, and has seen no page.
+    pub fn has_resumed(&self, stored: &EndedCounts) -> bool {
+        self.edge == CensusCursor::Start && self.stored_until == Some(stored.until)
+    }
+
+    pub fn is_exact(&self) -> bool {
+        self.edge == CensusCursor::End
+    }
+
+    /// Returns true if `ended` is exact.
+    pub fn knows_ends(&self) -> bool {
+        self.edge >= CensusCursor::AllEnded
+    }
+
+    fn place(&self, execution: &Execution) -> CensusCursor {
+        match (self.stored_until, execution.ended_at()) {
+            (None, _) => CensusCursor::Id(execution.id.uuid()),
+            (_, None) => CensusCursor::Open(Reverse((execution.spec.created_at, execution.id))),
+            (_, Some(at)) if self.live_after.is_some_and(|after| at > after) => CensusCursor::Start,
+            (Some(until), Some(at)) if at > until => CensusCursor::Ended(Reverse((at, execution.id))),
+            _ if execution.is_unreversed() => CensusCursor::Unreversed,
+            _ => CensusCursor::Start,
+        }
+    }
+
+    /// Adds the counts of all lanes, or of `only` one.
+    pub fn add_to(&self, sums: &mut BTreeMap<LaneId, Depth>, only: Option<&LaneId>) {
+        for (lane, (depth, spans, undos)) in self.lanes.iter().filter(|(lane, _)| only.is_none_or(|only| only == *lane))
+        {
+            let depth = Depth { oldest_runnable: spans.earliest(), oldest_undo: undos.earliest(), ..*depth };
+            sums.entry(lane.clone()).or_default().merge(&depth);
+        }
+    }
+
+    /// Returns the numbers of a lane's runnable executions that have limits, by their limits.
+    pub fn limited(&self, lane: &LaneId) -> impl Iterator<Item = (Vec<LimitId>, u64)> {
+        let from_lane = self.limited.range((lane.clone(), Vec::new())..);
+        from_lane.take_while(move |((other, _), _)| other == lane).map(|((_, limits), count)| (limits.clone(), *count))
+    }
+
+    /// Counts a durable change.
+    pub fn change(&mut self, old: Option<&Arc<Execution>>, new: Option<&Arc<Execution>>) {
+        let Some(id) = new.or(old).map(|execution| execution.id) else { return };
+        self.runs.update(id, new);
+        let counted = [(old, -1), (new, 1)].map(|(version, by)| {
+            version.filter(|execution| self.is_exact() || self.place(execution) <= self.edge).zip(Some(by))
+        });
+        for (execution, by) in counted.into_iter().flatten() {
+            self.ended.count(execution, by);
+        }
+        // The new version goes first, so that the lane's entry stays.
+        for (execution, by) in counted.into_iter().flatten().rev() {
+            self.count(execution, by);
+        }
+        self.new_ends += u64::from(new.is_some_and(|new| new.vector().is_terminal()));
+        if let Some(meanwhile) = &mut self.meanwhile {
+            meanwhile.insert(id.uuid(), new.cloned());
+        }
+    }
+
+    fn count(&mut self, execution: &Execution, by: i64) {
+        let step = |count: &mut u64, applies: bool| *count = count.saturating_add_signed(by * i64::from(applies));
+        let (depth, spans, undos) = match self.lanes.get_mut(&execution.lane_id) {
+            Some(lane) => lane,
+            None => self.lanes.entry(execution.lane_id.clone()).or_default(),
+        };
+        let (state, since) = (execution.vector().public_state(), runnable_since(execution));
+        step(&mut depth.states[state as usize], true);
+        step(&mut depth.runnable, since.is_some());
+        step(&mut depth.queued, is_queued(execution));
+        step(&mut depth.leased, is_leased(execution));
+        step(&mut depth.held, execution.vector().eligibility_state() == EligibilityState::BlockedByOperator);
+        if since.is_some() && execution.limits().next().is_some() {
+            let key = (execution.lane_id.clone(), execution.limits().collect());
+            let count = self.limited.remove(&key).unwrap_or(0).saturating_add_signed(by);
+            self.limited.extend((count > 0).then_some((key, count)));
+        }
+        step(&mut self.timed, stored_due(execution).is_some());
+        step(&mut self.suspended[execution.vector().blocking_reason() as usize], state == PublicState::Suspended);
+        let is_unreversed = execution.is_unreversed();
+        step(&mut depth.unreversed, is_unreversed);
+        let is_open_undo = !execution.vector().is_terminal() && is_undo(execution);
+        let causes = [
+            Cause::of(execution),
+            is_unreversed.then_some(Cause::UndoFailed),
+            is_open_undo.then_some(Cause::Unwinding),
+        ];
+        for cause in causes.into_iter().flatten() {
+            self.waits.count(execution, cause, since, by);
+        }
+        for (spans, since) in [(spans, since), (undos, is_open_undo.then_some(execution.spec.created_at))] {
+            match since {
+                Some(since) if by > 0 => spans.insert(since),
+                Some(since) => spans.remove(since),
+                None => {}
+            }
+        }
+        if by < 0 && depth.states.iter().all(|count| *count == 0) {
+            self.lanes.remove(&execution.lane_id);
+        }
+    }
+
+    /// Notes the changes from now on, unless it does so already.
+    pub fn begin_page(&mut self) {
+        self.meanwhile.get_or_insert_default();
+    }
+
+    /// Gives a page up. A walk by time then starts over, because its partitions must advance together.
+    pub fn abandon_page(&mut self) {
+        self.meanwhile = None;
+        if self.stored_until.is_some() && !self.is_exact() {
+            *self = Self::default();
+        }
+    }
+
+    /// Counts a page. `before_staged` has the durable versions of executions with a staged change.
+    pub fn finish_page(&mut self, page: Vec<Arc<Execution>>, edge: CensusCursor, before_staged: Versions) {
+        // The page was read for an earlier actor.
+        let Some(meanwhile) = self.meanwhile.take() else { return };
+        let mut versions: Versions = page.into_iter().map(|execution| (execution.id.uuid(), Some(execution))).collect();
+        versions.extend(meanwhile);
+        versions.extend(before_staged);
+        for execution in versions.into_values().flatten() {
+            let place = self.place(&execution);
+            if self.edge < place && place <= edge {
+                self.count(&execution, 1);
+                self.runs.update(execution.id, Some(&execution));
+                self.ended.count(&execution, 1);
+                self.new_ends += u64::from(execution.vector().is_terminal());
+            }
+        }
+        self.edge = edge;
+    }
+}

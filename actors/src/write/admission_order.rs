@@ -1,0 +1,147 @@
+//! The data structure behind the [admission queue](super::admission_queue): decides which quota requests may be sent.
+//!
+//! Earlier claims of a better (lower) rank can block a request. A blocked request is registered with one entry that
+//! blocks it, and is checked again only when that entry is sent or removed.
+//! This avoids rescanning the whole admission queue.
+
+use leasehold_core::ids::QuotaPolicyId;
+use leasehold_core::record::band;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A claim's sequence number, with the policy of one of its requests. `None` is the entry of the claim itself.
+pub(super) type Key = (u64, Option<QuotaPolicyId>);
+
+pub(super) struct Entry<R> {
+    /// The best (lowest) rank among the entry's executions.
+    pub best: i64,
+    /// The request while it has not been sent, with the worst rank among its executions.
+    pub unsent: Option<(i64, R)>,
+}
+
+pub(super) struct Order<R> {
+    /// The number of the last claim.
+    pub entered: u64,
+    by_key: BTreeMap<Key, Entry<R>>,
+    /// The best ranks of the entries that have sent nothing, by policy and claim.
+    open: BTreeMap<(Option<QuotaPolicyId>, u64), i64>,
+    /// The requests in flight, by policy, priority band and claim.
+    sent: BTreeSet<(Option<QuotaPolicyId>, i64, u64)>,
+    /// The requests that each entry blocks.
+    behind: BTreeMap<Key, Vec<Key>>,
+}
+
+impl<R> Default for Order<R> {
+    fn default() -> Self {
+        Self {
+            entered: 0,
+            by_key: BTreeMap::new(),
+            open: BTreeMap::new(),
+            sent: BTreeSet::new(),
+            behind: BTreeMap::new(),
+        }
+    }
+}
+
+impl<R> Order<R> {
+    /// Iterates over the entries ahead of `key`.
+    pub fn before(&self, key: Key) -> impl Iterator<Item = (&Key, &Entry<R>)> {
+        self.by_key.range(..key)
+    }
+
+    /// Adds a claim or a request. A request waits at least until the entry of its own claim is removed.
+    pub fn insert(&mut self, key: Key, entry: Entry<R>) {
+        if entry.unsent.is_some() {
+            self.behind.entry((key.0, None)).or_default().push(key);
+        }
+        self.open.insert((key.1, key.0), entry.best);
+        self.by_key.insert(key, entry);
+    }
+
+    /// Returns an entry that blocks a request. It prefers late entries, which usually finish last, to save checks.
+    fn obstacle(&self, (claim, policy): Key, worst: i64) -> Option<Key> {
+        let open = |policy| {
+            let mut earlier = self.open.range((policy, 0)..(policy, claim));
+            earlier.rfind(|(_, best)| **best < worst).map(|((_, other), _)| (*other, policy))
+        };
+        let sent = || {
+            let mut urgent = self.sent.range((policy, i64::MIN, 0)..(policy, band(worst), 0));
+            urgent.rfind(|(.., other)| *other < claim).map(|(.., other)| (*other, policy))
+        };
+        #[cfg(test)]
+        tests::LOOKS.set(tests::LOOKS.get() + 1);
+        open(None).or_else(sent).or_else(|| open(policy))
+    }
+
+    /// Removes entries. Returns the requests that are now unblocked, in one list for each policy.
+    pub fn remove(&mut self, keys: &[Key]) -> Vec<Vec<R>> {
+        let mut woken = BTreeSet::new();
+        for key in keys {
+            if let Some(entry) = self.by_key.remove(key) {
+                self.open.remove(&(key.1, key.0));
+                self.sent.remove(&(key.1, band(entry.best), key.0));
+            }
+            woken.extend(self.behind.remove(key).into_iter().flatten());
+        }
+
+        let mut free = BTreeMap::<_, Vec<_>>::new();
+        let mut sent = Vec::new();
+        while let Some(key) = woken.pop_first() {
+            let Some(&Entry { best, unsent: Some((worst, _)) }) = self.by_key.get(&key) else { continue };
+            if let Some(obstacle) = self.obstacle(key, worst) {
+                self.behind.entry(obstacle).or_default().push(key);
+                continue;
+            }
+
+            let request = self.by_key.get_mut(&key).and_then(|entry| entry.unsent.take());
+            free.entry(key.1).or_default().extend(request.map(|(_, request)| request));
+            self.open.remove(&(key.1, key.0));
+            sent.push((key.1, band(best), key.0));
+            woken.extend(self.behind.remove(&key).into_iter().flatten());
+        }
+
+        // Mark them as in flight only now, so that they do not block each other. Their shared command sorts by rank.
+        self.sent.extend(sent);
+        free.into_values().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_core::record::last_of_band;
+    use std::cell::Cell;
+
+    thread_local! {
+        pub(super) static LOOKS: Cell<u64> = const { Cell::new(0) };
+    }
+
+    const POLICY: Option<QuotaPolicyId> = Some(QuotaPolicyId::from_uuid(uuid::Uuid::nil()));
+
+    /// Adds a claim's request for the policy. Returns the claims whose requests are released.
+    fn ask(order: &mut Order<u64>, claim: u64, rank: i64) -> Vec<u64> {
+        order.insert((claim, POLICY), Entry { best: rank, unsent: Some((rank, claim)) });
+        order.remove(&[(claim, None)]).concat()
+    }
+
+    #[test]
+    fn a_line_behind_a_slow_claim_leaves_together_after_two_looks_at_each_request() {
+        let mut order = Order::default();
+        let claims = 0..1000_u32;
+        for claim in claims.clone() {
+            order.insert((claim.into(), None), Entry { best: claim.into(), unsent: None });
+        }
+        assert!(claims.clone().skip(1).all(|claim| ask(&mut order, claim.into(), claim.into()).is_empty()));
+        assert_eq!(ask(&mut order, 0, 0).len(), 1000);
+        assert!(claims.clone().all(|claim| order.remove(&[(claim.into(), POLICY)]).is_empty()));
+        assert!(LOOKS.get() <= 2000, "{}", LOOKS.get());
+        assert_eq!(order.by_key.len() + order.open.len() + order.sent.len() + order.behind.len(), 0);
+    }
+
+    #[test]
+    fn a_request_waits_for_all_answers_to_a_higher_priority_and_for_none_to_its_own() {
+        let mut order = Order::default();
+        let left = [(0, 0), (1, 1), (2, last_of_band(0) + 1)].map(|(claim, rank)| ask(&mut order, claim, rank));
+        assert_eq!(left, [vec![0], vec![1], vec![]]);
+        assert_eq!([1, 0].map(|claim| order.remove(&[(claim, POLICY)]).concat()), [vec![], vec![2]]);
+    }
+}

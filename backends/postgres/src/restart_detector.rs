@@ -1,0 +1,64 @@
+//! Detects that the server was restarted or restored, after which cached records must not be trusted.
+//!
+//! A server that was started again may be another one than it was: a backup
+//! was put in its place, or a standby that had not received everything. And a
+//! node whose head is not where its committer left it has lost commits, even
+//! where the server went on, as when tables are put back from a dump. Whoever
+//! keeps in memory what it has read there has to begin anew.
+//!
+//! The start time stays the same when the server recovers from the crash of one of its processes. That recovery
+//! replays the server's own log, so it keeps every commit that waited for the disk.
+
+use leasehold_core::ids::NodeId;
+use std::sync::{Mutex, PoisonError};
+
+/// Observations of the server since the node registered.
+#[derive(Debug, Default)]
+pub(crate) struct RestartDetector(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// When the server was started.
+    started: Option<i64>,
+    /// The node whose commit found an unexpected head.
+    lost_by: Option<NodeId>,
+}
+
+impl RestartDetector {
+    /// From here on everything is read afresh, from a server that was started
+    /// then.
+    pub(crate) fn begin(&self, started: Option<i64>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Known { started, lost_by: None };
+    }
+
+    /// A node's commit found another head than its own.
+    pub(crate) fn lost_by(&self, node: NodeId) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).lost_by = Some(node);
+    }
+
+    /// Returns true if the server may have lost data that the node has read.
+    pub(crate) fn is_lost(&self, node: NodeId, started: i64) -> bool {
+        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        known.started.is_some_and(|before| before != started) || known.lost_by == Some(node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use uuid::Uuid;
+
+    #[test]
+    fn another_start_or_another_head_is_a_loss_until_everything_is_read_afresh() {
+        let (one, other) = (NodeId::from_uuid(Uuid::from_u128(1)), NodeId::from_uuid(Uuid::from_u128(2)));
+        let detector = RestartDetector::default();
+        assert!(!detector.is_lost(one, 5));
+        detector.begin(Some(5));
+        assert!(!detector.is_lost(one, 5));
+        assert!(detector.is_lost(one, 6));
+        detector.lost_by(one);
+        assert!(detector.is_lost(one, 5) && !detector.is_lost(other, 5));
+        detector.begin(Some(6));
+        assert!(!detector.is_lost(one, 6));
+    }
+}

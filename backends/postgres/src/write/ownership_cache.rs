@@ -1,0 +1,145 @@
+//! Caches a node's fence and the partitions that it owns.
+//!
+//! A takeover changes the partitions and the fences of the affected nodes in one transaction. The cache is
+//! therefore valid while the fence is unchanged, and a commit need not check each partition.
+
+use super::head::HEADS;
+use super::rows::number;
+use crate::PostgresBackend;
+use crate::binds::Binds;
+use leasehold_backend::sql::Column;
+use leasehold_backend::{Batch, Expected, StoreResult};
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The fence of a live node at a place of its sequence, with what it owns.
+const STANDING: &str = "\
+    SELECT n.fence, p.partition, p.epoch, p.nonce, n.commit_seq < 0 \
+    FROM @nodes AS n LEFT JOIN @partitions AS p ON p.owner = n.node WHERE n.node = $1 AND NOT n.dead \
+    AND (SELECT bool_or(r.place - 1 = $3::int4 AND h.seq = $2::int8) AND bool_and(coalesce(h.seq, 0) >= r.seq) \
+        FROM unnest($4::int8[]) WITH ORDINALITY AS r (seq, place) LEFT JOIN LATERAL (SELECT o.seq FROM {heads} AS o \
+            WHERE o.node = $1 AND o.committer = r.place::int4 - 1 ORDER BY o.seq DESC LIMIT 1) AS h ON true)";
+
+/// A node's fence, and what it owned when that was read.
+#[derive(Debug)]
+pub(super) struct CachedOwnership {
+    node: NodeId,
+    pub(super) fence: i64,
+    /// False before format 5.
+    pub(super) has_heads: bool,
+    /// Epoch and nonce by partition.
+    owned: HashMap<Partition, (u64, u64)>,
+}
+
+impl CachedOwnership {
+    /// Reads where the node of a batch stands; none where it is dead, unknown
+    /// or elsewhere in its sequence, or where the store has lost one of its commits.
+    async fn read(store: &PostgresBackend, committer: usize, batch: &Batch) -> StoreResult<Option<Self>> {
+        let (node, seq) = (batch.node, number("commit sequence", batch.seq)?);
+        let reached = store.ownership_cache().reached(node);
+        let asked = || {
+            let mut binds = Binds::default();
+            binds.uuid(node.as_uuid());
+            binds.int(seq);
+            binds.small_int(committer as i32);
+            binds.ints(reached.into_iter());
+            binds
+        };
+        let rows = store.read(STANDING, asked).await?;
+        let Some(first) = rows.first() else { return Ok(None) };
+        let column = Column::of(first, "nodes", &node);
+        let (fence, has_heads) = (column.int(0, "fence")?, column.bool(4, "commit_seq")?);
+        let mut owned = HashMap::with_capacity(rows.len());
+        for row in &rows {
+            let column = Column::of(row, "partitions", &node);
+            // A node without partitions has one row that names none.
+            if column.maybe_int(2, "epoch")?.is_none() {
+                continue;
+            }
+            let nonce = column.int(3, "nonce")?.cast_unsigned();
+            owned.insert(column.partition(1, "partition")?, (column.count(2, "epoch")?, nonce));
+        }
+        Ok(Some(Self { node, fence, has_heads, owned }))
+    }
+
+    fn owns(&self, expected: &Expected) -> bool {
+        self.owned.get(&expected.partition) == Some(&(expected.epoch, expected.nonce))
+    }
+
+    /// The partitions of a batch that belong to somebody else.
+    pub(super) fn lost(&self, batch: &Batch) -> BTreeSet<Partition> {
+        let lost = batch.parts.iter().map(|part| &part.expected).filter(|expected| !self.owns(expected));
+        lost.map(|expected| expected.partition).collect()
+    }
+}
+
+/// The cached fence and ownership of the committing node.
+#[derive(Debug, Default)]
+pub(crate) struct OwnershipCache {
+    latest: Mutex<Option<Arc<CachedOwnership>>>,
+    /// The number of each head after its last batch that wrote something. It has one entry for each incarnation.
+    reached: Mutex<HashMap<NodeId, [i64; HEADS]>>,
+}
+
+impl OwnershipCache {
+    /// Returns the number that each head of a node must have at least.
+    pub(super) fn reached(&self, node: NodeId) -> [i64; HEADS] {
+        self.reached.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied().unwrap_or_default()
+    }
+
+    /// Notes that the store has applied a part of a batch.
+    pub(super) fn note_applied(&self, committer: usize, batch: &Batch) {
+        self.note_reached(batch.node, committer, batch.seq.cast_signed().saturating_add(1));
+    }
+
+    pub(super) fn note_reached(&self, node: NodeId, head: usize, seq: i64) {
+        let mut reached = self.reached.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(head) = reached.entry(node).or_default().get_mut(head) {
+            *head = (*head).max(seq);
+        }
+    }
+
+    fn set(&self, ownership: Option<Arc<CachedOwnership>>) {
+        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = ownership;
+    }
+
+    /// The fence has moved, or is about to.
+    pub(crate) fn forget(&self) {
+        self.set(None);
+    }
+
+    /// As last read, if that is of the batch's node and lets all of the batch
+    /// through: a refusal is worth another look.
+    fn known(&self, batch: &Batch) -> Option<Arc<CachedOwnership>> {
+        let known = self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        (known.node == batch.node && batch.parts.iter().all(|part| known.owns(&part.expected))).then_some(known)
+    }
+
+    /// Returns the fence and ownership of the batch's node, from the cache if possible.
+    pub(super) async fn of(
+        &self,
+        store: &PostgresBackend,
+        committer: usize,
+        batch: &Batch,
+    ) -> StoreResult<Option<Arc<CachedOwnership>>> {
+        // The node's own row is the head of committer 0 alone.
+        match self.known(batch).filter(|known| known.has_heads || committer == 0) {
+            Some(known) => Ok(Some(known)),
+            None => self.anew(store, committer, batch).await,
+        }
+    }
+
+    /// The same, read now.
+    pub(super) async fn anew(
+        &self,
+        store: &PostgresBackend,
+        committer: usize,
+        batch: &Batch,
+    ) -> StoreResult<Option<Arc<CachedOwnership>>> {
+        let ownership = CachedOwnership::read(store, committer, batch).await?.map(Arc::new);
+        self.set(ownership.clone());
+        Ok(ownership)
+    }
+}

@@ -1,0 +1,162 @@
+//! Finds the primaries at the start, and again after a failover.
+//!
+//! | servers | source |
+//! |---|---|
+//! | a Cluster | `CLUSTER SLOTS` of any node |
+//! | Sentinels | their answer, queried with every heartbeat |
+//! | a list | the first primary that holds this store |
+//! | one address | a new connection to it |
+
+use super::{Channel, PipelineError, Primary, Topology, Wire};
+use crate::values;
+use futures::future::join_all;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, PoisonError};
+use uuid::Uuid;
+
+impl Wire {
+    /// Finds the primaries for the first time.
+    pub(crate) async fn discover(&self) -> Result<(), PipelineError> {
+        if self.sentinels.is_some() {
+            return self.refresh().await;
+        }
+        let mut failure = PipelineError::Unreached("no address is configured".to_owned());
+        let info = redis::cmd("INFO").arg("cluster").clone();
+        for seed in self.topology_builder.seeds() {
+            match seed.send(Channel::Reads, [&info]).await {
+                Ok(values) => {
+                    let clustered =
+                        values.first().and_then(values::text).is_some_and(|text| text.contains("cluster_enabled:1"));
+                    let alone = single(seed);
+                    self.put(if clustered { self.slots(&alone).await? } else { alone });
+                    return Ok(());
+                }
+                Err(cut) => failure = failure.or(cut),
+            }
+        }
+        Err(failure)
+    }
+
+    /// Records the store's identity and the key that holds it.
+    pub(crate) fn set_identity(&self, key: Vec<u8>, store_id: Uuid) {
+        self.identity.get_or_init(|| (key, store_id.to_string()));
+    }
+
+    /// Looks for the primaries again. Keeps the known ones if it finds none.
+    pub(super) async fn follow(&self) {
+        let is_one_address = self.topology_builder.address.seeds.len() == 1 && self.sentinels.is_none();
+        if is_one_address && !self.topology().clustered {
+            return;
+        }
+        let found = self.refresh().await;
+        if let (false, Err(cut)) = (self.survey_fails.swap(found.is_err(), Relaxed), found) {
+            tracing::warn!(error = cut.text(), "no server names the current primary");
+        }
+    }
+
+    /// Returns true if a primary can be replaced without a failure of the heartbeat.
+    pub(crate) fn changes_silently(&self) -> bool {
+        self.sentinels.is_some() || self.topology().clustered
+    }
+
+    /// Detects a primary that was restarted or replaced although no call has failed.
+    pub(crate) async fn meet_all(&self) {
+        let topology = self.topology();
+        if topology.clustered {
+            let ping = redis::cmd("PING");
+            let met =
+                join_all(topology.primaries.iter().map(|primary| primary.send(Channel::Ownership, [&ping]))).await;
+            if met.iter().any(Result::is_err) {
+                self.follow().await;
+            }
+        } else if self.sentinels.is_some() {
+            // A replaced primary takes writes until a Sentinel demotes it.
+            let followed = tokio::time::timeout(self.topology_builder.timeouts.reads.connect, self.follow()).await;
+            if followed.is_err() && !self.survey_fails.swap(true, Relaxed) {
+                tracing::warn!("no Sentinel has answered in time");
+            }
+        }
+    }
+
+    /// Makes a new connection if the last login was refused, which old connections would hide.
+    pub(crate) async fn check_login(&self) -> Result<(), PipelineError> {
+        if !self.topology_builder.address.credentials.are_refused() {
+            return Ok(());
+        }
+        for primary in &self.topology().primaries {
+            self.topology_builder
+                .primary(&primary.endpoint, &Topology::default())
+                .send(Channel::Reads, [&redis::cmd("PING")])
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn put(&self, topology: Topology) {
+        *self.topology.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(topology);
+    }
+
+    /// Surveys once for all callers that wait meanwhile.
+    async fn refresh(&self) -> Result<(), PipelineError> {
+        let seen = self.surveys.load(Relaxed);
+        let mut outcome = self.survey.lock().await;
+        if seen != self.surveys.load(Relaxed) || self.closed.load(Relaxed) {
+            return outcome.clone();
+        }
+        let before = self.topology();
+        let found = match &self.sentinels {
+            Some(sentinels) => sentinels.primary(&self.topology_builder, &before).await.map(single),
+            None if before.clustered => self.slots(&before).await,
+            None => self.listed_primary(&before).await.map(single),
+        };
+        *outcome = found.map(|topology| {
+            if topology.differs_from(&before) {
+                self.topology_builder.runs.replaced();
+            }
+            self.put(topology);
+        });
+        self.surveys.fetch_add(1, Relaxed);
+        outcome.clone()
+    }
+
+    async fn slots(&self, before: &Topology) -> Result<Topology, PipelineError> {
+        let slots = redis::cmd("CLUSTER").arg("SLOTS").clone();
+        let mut failure = PipelineError::Unreached("no node of the Cluster lists its slots".to_owned());
+        let seeds = self.topology_builder.seeds();
+        for server in before.primaries.iter().chain(&seeds) {
+            match server.send(Channel::Reads, [&slots]).await {
+                Ok(values) => {
+                    if let Some(topology) =
+                        values.first().and_then(|value| self.topology_builder.cluster(value, server, before))
+                    {
+                        return Ok(topology);
+                    }
+                }
+                Err(cut) => failure = failure.or(cut),
+            }
+        }
+        Err(failure)
+    }
+
+    /// Skips a primary without this store, such as one that was restarted empty.
+    async fn listed_primary(&self, before: &Topology) -> Result<Arc<Primary>, PipelineError> {
+        let mut failure = PipelineError::Unreached("no listed primary holds the store".to_owned());
+        let Some((key, store_id)) = self.identity.get() else { return Err(failure) };
+        let get = redis::cmd("HGET").arg(key).arg("store_id").clone();
+        let seeds = self.topology_builder.seeds();
+        for server in before.primaries.iter().chain(&seeds) {
+            match server.send(Channel::Reads, [&get]).await {
+                Ok(values) if values.first().and_then(values::text).as_ref() == Some(store_id) => {
+                    return Ok(Arc::clone(server));
+                }
+                Ok(_) => {}
+                Err(cut) => failure = failure.or(cut),
+            }
+        }
+        Err(failure)
+    }
+}
+
+fn single(primary: Arc<Primary>) -> Topology {
+    Topology { primaries: vec![primary], ..Topology::default() }
+}

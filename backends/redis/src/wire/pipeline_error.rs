@@ -1,0 +1,79 @@
+//! The reasons for which a pipeline has no answer.
+
+use redis::{ErrorKind, RedisError};
+
+/// A pipeline without an answer. Nothing was sent, except with [`PipelineError::Lost`].
+#[derive(Clone, Debug)]
+pub(crate) enum PipelineError {
+    /// There was no connection.
+    Unreached(String),
+    /// The server has no room for another client. The text names cause and remedy.
+    Crowded(String),
+    /// The server is a replica.
+    Replica(String),
+    /// Only a person can mend it: login, certificate or address. The text names cause and remedy.
+    Denied(String),
+    /// It was sent, and the connection broke or the time was over.
+    Lost(String),
+}
+
+impl PipelineError {
+    /// Sorts the failure of a connection attempt.
+    pub(super) fn of_connect(address: &str, error: &RedisError) -> Self {
+        let text = format!("{address}: {error}");
+        if error.kind() == ErrorKind::AuthenticationFailed
+            || matches!(error.code(), Some("NOAUTH" | "WRONGPASS" | "NOPERM"))
+        {
+            return Self::Denied(format!(
+                "The store refused the credentials: {text}. Check user and password in the store's address; for a \
+                 password that changes, use password_file or password_command."
+            ));
+        }
+        // The errors of rustls come as errors of input and output.
+        let of_tls = ["peer certificate", "fatal alert", "corrupt message"].iter().any(|part| text.contains(part));
+        if of_tls || error.kind() == ErrorKind::InvalidClientConfig {
+            return Self::Denied(format!(
+                "TLS to the store failed: {text}. Check the host name; name a private authority with cacert, a client \
+                 certificate with cert and key."
+            ));
+        }
+        if text.contains("switch database") {
+            return Self::Denied(format!(
+                "The store cannot be used: {text}. Check the database number in its address."
+            ));
+        }
+        Self::Unreached(text)
+    }
+
+    /// Sorts the error that a server sends before it closes a new connection.
+    pub(super) fn of_greeting(address: &str, error: &str) -> Self {
+        let text = format!("{address} refuses new connections: {}", error.trim_end_matches('.'));
+        if error.contains("max number of clients") {
+            Self::Crowded(format!("{text}. Raise its maxclients, or close other clients."))
+        } else if error.starts_with("DENIED") {
+            Self::Denied(format!("{text}."))
+        } else {
+            Self::Unreached(text)
+        }
+    }
+
+    /// Returns the more helpful of two servers' failures.
+    pub(super) fn or(self, later: Self) -> Self {
+        match (&self, &later) {
+            (Self::Denied(_), _)
+            | (Self::Replica(_), Self::Unreached(_) | Self::Lost(_))
+            | (Self::Crowded(_), Self::Replica(_) | Self::Unreached(_) | Self::Lost(_)) => self,
+            _ => later,
+        }
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        match self {
+            Self::Unreached(text)
+            | Self::Crowded(text)
+            | Self::Replica(text)
+            | Self::Denied(text)
+            | Self::Lost(text) => text,
+        }
+    }
+}

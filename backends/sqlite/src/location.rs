@@ -1,0 +1,113 @@
+//! Judges the place of a database: its folder, its permissions, its file
+//! system. Opening and inspecting share this judgement.
+
+use crate::disk_space;
+use crate::file_system::FileSystem;
+use crate::lock::Owner;
+use crate::paths::{beside, folder_of, resolved};
+use leasehold_backend::Obstacle;
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+use rustix::io::Errno;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+/// Returns the reason why no store can be opened at this path.
+pub(crate) fn obstacle(path: &Path) -> Option<Obstacle> {
+    let folder = folder_of(path);
+    if matches!(folder.try_exists(), Ok(false)) || folder.is_file() {
+        let what = format!("The folder {} of the SQLite database is missing", folder.display());
+        return Some(Obstacle::new(what, "Make it, or name another file"));
+    }
+    if path.is_dir() {
+        let what = format!("{} is a folder, not a SQLite database", path.display());
+        return Some(Obstacle::new(what, "Name a file in it"));
+    }
+    let unwritable = ["", "-wal", "-shm", ".lock"].into_iter().find_map(|ending| {
+        let file = beside(path, ending);
+        if file.exists() { unwritable("file", &file) } else { unwritable("folder", folder) }
+    });
+    unwritable.or_else(|| FileSystem::of(path).obstacle(path))
+}
+
+fn unwritable(noun: &str, path: &Path) -> Option<Obstacle> {
+    let error = accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS).err()?;
+    // Other errors come from sandboxes that do not know the call.
+    matches!(error, Errno::ACCESS | Errno::ROFS).then(|| {
+        let what = format!("The {noun} {} cannot be written: {error}", path.display());
+        Obstacle::new(what, "Let the server's user write to it, or name another file")
+    })
+}
+
+/// Returns the risks of running a store at this path.
+pub(crate) fn warnings(path: &Path) -> Vec<Obstacle> {
+    let linked = path.metadata().is_ok_and(|found| found.nlink() > 1).then(|| {
+        let what = format!("{} has several hard links, and each name has a log of its own", path.display());
+        Obstacle::new(what, "Remove the other names: after a crash they lack the last commits")
+    });
+    FileSystem::of(path).risk(path).into_iter().chain(linked).collect()
+}
+
+/// The surroundings of a store's file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LocationReport {
+    /// Conditions under which a store cannot open or cannot write.
+    pub failures: Vec<Obstacle>,
+    /// Risks under which it can.
+    pub warnings: Vec<Obstacle>,
+    /// The room on the disk, if the system reports it.
+    pub free_bytes: Option<u64>,
+}
+
+/// Looks at the surroundings of a store's file without changing anything.
+pub fn inspect_location(path: &Path) -> LocationReport {
+    let path = resolved(path).unwrap_or_else(|_| path.to_owned());
+    let free_bytes = disk_space::free_bytes(folder_of(&path));
+    let failures = Vec::from_iter(replaced(&path).or_else(|| obstacle(&path)));
+    let mut report = LocationReport { failures, warnings: warnings(&path), free_bytes };
+    if let Some(free) = free_bytes.filter(|free| *free < disk_space::LOW_BYTES) {
+        let (list, state) = if free < disk_space::FULL_BYTES {
+            (&mut report.failures, "full")
+        } else {
+            (&mut report.warnings, "nearly full")
+        };
+        let what = format!("The disk of {} is {state} ({} MiB free)", path.display(), free >> 20);
+        list.push(Obstacle::new(what, "Free some space or enlarge the disk; do not delete the -wal file"));
+    }
+    report
+}
+
+/// Reports a path that no longer leads to the file that its owner serves.
+pub(crate) fn replaced(path: &Path) -> Option<Obstacle> {
+    let path = &resolved(path).ok()?;
+    // `inspect` reports a lock that cannot be read.
+    let owner = Owner::of(path).ok()??;
+    let same = path.metadata().is_ok_and(|found| owner.inode.is_none_or(|inode| inode == found.ino()));
+    let what = format!("{} was deleted, moved or replaced under its server ({})", path.display(), owner.text);
+    let mend = "Save the data with `leasehold backup FILE` before you stop that server, then start on the copy";
+    (!same).then(|| Obstacle::new(what, mend))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_network_file_system_refuses_a_new_store_and_warns_of_an_existing_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let [missing, empty, existing] = ["a", "b", "c"].map(|name| folder.path().join(name));
+        std::fs::write(&empty, "").unwrap();
+        std::fs::write(&existing, "pages").unwrap();
+        for (magic, name) in [(0x6969, "NFS"), (0xfe53_4d42, "SMB"), (0x0102_1997, "9p"), (0x00c3_6400, "Ceph")] {
+            let system = FileSystem::of_magic(magic);
+            assert!(system.obstacle(&missing).unwrap().what.contains(name));
+            assert!(system.obstacle(&empty).is_some());
+            assert_eq!(system.obstacle(&existing), None);
+            assert!(system.risk(&existing).unwrap().what.contains(name));
+            assert!(!system.has_separate_flock());
+        }
+        let (fuse, ext4) = (FileSystem::of_magic(0x6573_5546), FileSystem::of_magic(0xef53));
+        assert!(fuse.obstacle(&missing).is_none() && fuse.risk(&missing).is_some());
+        assert_eq!(ext4.risk(&missing), None);
+    }
+}

@@ -1,0 +1,290 @@
+//! Maintains budgets and quotas: applies the effects that executions send them, handles their due alarms, and repairs
+//! their counters.
+
+use super::define::ResetUsage;
+use super::records::{LimitRecords, replace};
+use super::reservations;
+use crate::error::EngineError;
+use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
+use crate::partition::Partition;
+use crate::record::limits::{
+    AT_ONCE, AUDIT_MS, About, Alarm, Amounts, Effect, Ledger, LimitId, Receipt, Reservation, Slot, Timed,
+};
+use crate::record::{Kinded, Named};
+use crate::time::TimestampMs;
+use std::sync::Arc;
+
+/// Applies effects in the partition of their limits.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct ApplyEffects {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The effects, in order.
+    pub effects: Vec<Effect>,
+}
+
+impl ApplyEffects {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
+        self.effects.iter().try_for_each(|effect| apply(records, effect))
+    }
+}
+
+/// Applies one effect. An intent may be delivered more than once, so each arm first checks the stored state.
+pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Result<(), EngineError> {
+    match *effect {
+        Effect::Wait(waiter) | Effect::Leave(waiter) => {
+            let waits = matches!(effect, Effect::Wait(_));
+            if records.view.get(&waiter.key()).is_some() != waits {
+                records.view.set(waiter.key(), waits.then(|| Arc::new(waiter).into_record()));
+                let by = if waits { 1 } else { -1 };
+                if let LimitId::Quota(id) = waiter.limit {
+                    records.contenders(id)?.1.count_waiter(waiter.rank, by);
+                }
+                let head = records.head(waiter.limit);
+                head.waiting = head.waiting.saturating_add_signed(by);
+                head.version += 1;
+                if waits && let LimitId::Budget(id) = waiter.limit {
+                    records.budget(id).note_waiter()?;
+                }
+            }
+        }
+        Effect::Release(quota, id, turn) => free(records, quota, id, false, |slot| slot.ticket <= turn)?,
+        Effect::RollBack(quota, id) => free(records, quota, id, true, |slot| slot.ticket == 0)?,
+        Effect::Revoke(quota, id, seen, unused) => free(records, quota, id, unused, |slot| *slot == seen)?,
+        Effect::Doubt(quota, id) => {
+            // The slot may be unused, so request an immediate audit. A pooled slot is audited by its policy.
+            let (auditor, slot) = match records.pool.find(records.view, quota, id) {
+                Some((page, place)) => (page.policy_id, Some(&mut page.held[place].slot)),
+                None => (quota, records.slots(quota, id.partition()).1.held.get_mut(&id)),
+            };
+            if let Some(slot) = slot {
+                slot.audit_at = AT_ONCE;
+                let quota = records.quota(auditor);
+                quota.audit_at = Some(AT_ONCE);
+                quota.doubts += 1;
+            }
+        }
+        Effect::Forget(budget, id) => drop(take_ledger(records, budget, id)),
+        Effect::Refund(budget, id) => refund(records, budget, id)?,
+        Effect::Stop(_) | Effect::Command(_) | Effect::Post(_) => {
+            return Err(EngineError::corruption("intent", "target", "the effect is not one on a limit"));
+        }
+    }
+    Ok(())
+}
+
+fn take_ledger(records: &mut LimitRecords<'_, '_>, id: BudgetId, execution_id: ExecutionId) -> Option<Arc<Ledger>> {
+    replace(records.view, About::Ledger(execution_id).key(LimitId::Budget(id)), None)
+}
+
+/// Ends the reservations of an execution, and subtracts what it has recorded since the last reset.
+fn refund(records: &mut LimitRecords<'_, '_>, id: BudgetId, execution_id: ExecutionId) -> Result<(), EngineError> {
+    reservations::end(records, id, execution_id, &|_| true)?;
+    let Some(ledger) = take_ledger(records, id, execution_id) else { return Ok(()) };
+    let budget = records.budget(id);
+    if !budget.includes(&ledger)? {
+        return Ok(());
+    }
+
+    for (dimension, used) in &mut budget.usage {
+        *used = used.saturating_sub(ledger.amounts.get(dimension).copied().unwrap_or(0));
+    }
+    budget.closed = None;
+
+    let stop = budget.last_breach.as_ref().and_then(|breach| breach.stop.as_ref());
+    if stop.is_some_and(|stop| stop.execution_id == execution_id && !stop.fails) {
+        // The execution's next run spends these amounts again, and would be suspended at the same point.
+        budget.close_further(&ledger.amounts)?;
+    }
+    Ok(())
+}
+
+/// Frees an execution's slot if `is_target` accepts it. An `unused` slot is also removed from the rate window.
+fn free(
+    records: &mut LimitRecords<'_, '_>,
+    quota: QuotaPolicyId,
+    id: ExecutionId,
+    unused: bool,
+    is_target: impl Fn(&Slot) -> bool,
+) -> Result<(), EngineError> {
+    if let Some((page, place)) = records.pool.find(records.view, quota, id) {
+        if is_target(&page.held[place].slot) {
+            page.held.remove(place);
+        }
+        let policy_id = page.policy_id;
+        return records.total_over(policy_id).map(drop);
+    }
+
+    let now = records.now;
+    let (record, slots) = records.slots(quota, id.partition());
+    let Some(slot) = slots.held.get(&id).copied().filter(is_target) else { return Ok(()) };
+    slots.held.remove(&id);
+    record.active = record.active.saturating_sub(1);
+
+    if unused {
+        record.roll_back(slot.at, now);
+        if let Some(total) = records.total_over(quota)?
+            && total.rate_since.is_some_and(|since| since <= slot.at)
+        {
+            total.load.roll_back(slot.at, now);
+        }
+    }
+    Ok(())
+}
+
+/// Removes the receipts, reservations and ledgers of due alarms, and alarms that belong to no record.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct ExpireRecords {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The due alarms.
+    pub alarms: Vec<Arc<Alarm>>,
+}
+
+/// Removes the record of an alarm, unless it has another alarm by now.
+fn expire<T: Timed>(records: &mut LimitRecords<'_, '_>, alarm: &Alarm) -> Option<Arc<T>> {
+    let key = alarm.about.key(alarm.limit);
+    let due = records.view.named::<T>(&key)?.alarm().as_ref() == Some(alarm);
+    if due { replace(records.view, key, None) } else { None }
+}
+
+impl ExpireRecords {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
+        for alarm in &self.alarms {
+            match alarm.about {
+                About::Limit if records.head(alarm.limit).due_at == Some(alarm.at) => continue,
+                About::Limit => {}
+                About::Receipt(_) => drop(expire::<Receipt>(records, alarm)),
+                About::Ledger(_) => drop(expire::<Ledger>(records, alarm)),
+                About::Reservation(_) => {
+                    if let Some(held) = expire::<Reservation>(records, alarm) {
+                        reservations::remove(records, &held)?;
+                    }
+                }
+            }
+
+            if records.view.get(&alarm.key()).is_some() {
+                records.view.set(alarm.key(), None);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Stores the results of one maintenance pass over a limit, resets a budget that is due, and sets the next alarm.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct TendLimit {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The limit.
+    pub limit: LimitId,
+    /// The removals of waiters and slots.
+    pub effects: Vec<Effect>,
+    /// The number of executions that woke.
+    pub woken: u64,
+    /// The number of executions woken earlier that no worker claimed in time.
+    pub absent: u64,
+    /// The version of the limit, if the pass saw all of its waiters.
+    pub emptied: Option<u64>,
+    /// After an audit: the count of audit requests (`Quota::doubts`) that it saw, and when the next slot is due.
+    pub audited: Option<(u64, TimestampMs)>,
+}
+
+impl TendLimit {
+    /// Returns a pass without results. Running it makes a key reread its policy.
+    pub const fn new(home: Partition, limit: LimitId) -> Self {
+        Self { home, limit, effects: Vec::new(), woken: 0, absent: 0, emptied: None, audited: None }
+    }
+
+    pub(super) fn woken_ranks(&self) -> impl Iterator<Item = i64> {
+        self.effects
+            .iter()
+            .filter_map(|effect| if let Effect::Leave(waiter) = effect { Some(waiter.rank) } else { None })
+    }
+
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
+        // Compare first, because the effects change the version.
+        let emptied = self.emptied == Some(records.head(self.limit).version);
+        self.effects.iter().try_for_each(|effect| apply(records, effect))?;
+
+        let now = records.now;
+        let head = records.head(self.limit);
+        head.version += 1;
+        if emptied {
+            // A count that is too high would keep the alarm due for ever.
+            head.waiting = 0;
+        }
+
+        match self.limit {
+            LimitId::Budget(id) => {
+                records.budget(id).note_woken(self.woken, self.emptied, now)?;
+                if records.budget(id).next_reset_at.is_some_and(|at| at <= now) {
+                    ResetUsage { home: self.home, id }.rule(records)?;
+                }
+            }
+            LimitId::Quota(id) => {
+                let (quota, contenders) = records.contenders(id)?;
+                contenders.count_wakings(self.woken_ranks(), self.absent > 0);
+                quota.count_calls(self.woken, self.absent, now);
+                // If another audit was requested meanwhile, leave it due.
+                if let Some((_, next)) = self.audited.filter(|(doubts, _)| *doubts == quota.doubts) {
+                    quota.audit_at = quota.has_slots().then(|| next.clamp(now.plus(1000), now.plus(AUDIT_MS)));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Compares a limit's counters with a count of its records.
+///
+/// Returns whether they were wrong, or `None` if the limit changed during the count.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct RecountLimit {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The limit.
+    pub limit: LimitId,
+    /// Its version before the count.
+    pub version: u64,
+    /// The number of its waiters.
+    pub waiting: u64,
+    /// The number of its slots.
+    pub active: u64,
+    /// The sum of its reservations.
+    pub reserved: Amounts,
+    /// True to store the counts.
+    pub mends: bool,
+}
+
+impl RecountLimit {
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Option<bool>, EngineError> {
+        fn differs<T: PartialEq + Clone>(stored: &mut T, counted: &T, repairs: bool) -> bool {
+            let wrong = *stored != *counted;
+            if repairs {
+                stored.clone_from(counted);
+            }
+            wrong
+        }
+
+        let head = records.head(self.limit);
+        if head.version != self.version {
+            return Ok(None);
+        }
+
+        let waiters = differs(&mut head.waiting, &self.waiting, self.mends);
+        if self.mends
+            && let LimitId::Quota(id) = self.limit
+        {
+            // Opening the pool makes `LimitRecords::close` drop missing pages from the policy's list.
+            records.pool.open(records.view, id)?;
+        }
+        let held = match self.limit {
+            LimitId::Budget(id) => differs(&mut records.budget(id).reserved, &self.reserved, self.mends),
+            // `current` rereads the policy, so the key of a deleted policy is removed.
+            LimitId::Quota(id) if self.mends => differs(&mut records.current(id)?.active, &self.active, true),
+            LimitId::Quota(id) => differs(&mut records.quota(id).active, &self.active, self.mends),
+        };
+        Ok(Some(waiters || held))
+    }
+}

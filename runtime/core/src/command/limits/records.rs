@@ -1,0 +1,218 @@
+//! Holds working copies of the budget and quota records that one command edits.
+//!
+//! A rule opens records through `LimitRecords` and changes them freely. `LimitRecords::close` then stages those that
+//! changed, and updates what derives from them: versions, alarms and totals.
+
+use super::pool::Pool;
+use crate::decision::Context;
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
+use crate::record::limits::{Alarm, Budget, Contenders, Head, LimitId, Quota, QuotaKey, Slot, Slots, Timed, Total};
+use crate::record::{Kinded, Named, RecordKey};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+/// The opened records, each as (original, working copy).
+type Open<T> = BTreeMap<RecordKey, (Arc<T>, T)>;
+
+/// The limit records that the current command has opened.
+pub(super) struct LimitRecords<'a, 'v> {
+    pub view: &'a mut View<'v>,
+    pub now: TimestampMs,
+    pub random: f64,
+    pub pool: Pool,
+    pub totals: BTreeMap<QuotaPolicyId, Total>,
+    budgets: Open<Budget>,
+    quotas: Open<Quota>,
+    slots: Open<Slots>,
+    contenders: BTreeMap<QuotaPolicyId, Contenders>,
+}
+
+/// Returns the working copy of a record. `unused` gives the key, and the initial value if nothing is stored.
+fn edit<'a, T: Named + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused: T) -> &'a mut T {
+    let (_, record) = open.entry(unused.key()).or_insert_with_key(|key| {
+        let old: Arc<T> = view.named(key).unwrap_or_else(|| Arc::new(unused));
+        (Arc::clone(&old), T::clone(&old))
+    });
+    record
+}
+
+fn changed<T: PartialEq>(open: Open<T>) -> impl Iterator<Item = (RecordKey, T)> {
+    open.into_iter().filter_map(|(key, (old, new))| (*old != new).then_some((key, new)))
+}
+
+/// Refreshes the copy of the policy's definition in a quota key's record. Returns false if `quota` is not for a key.
+fn follow_policy(view: &mut View<'_>, quota: &mut Quota) -> Result<bool, EngineError> {
+    let Some(QuotaKey { policy_id, .. }) = quota.quota_key()? else { return Ok(false) };
+    let policy = view.named::<Quota>(&LimitId::Quota(policy_id).key());
+    quota.follow(policy.as_deref().unwrap_or(&Quota::unused(policy_id))).map(|()| true)
+}
+
+/// Stages a record or its deletion, and moves its alarm along. Returns the earlier version.
+pub(super) fn replace<T: Timed>(view: &mut View<'_>, key: RecordKey, new: Option<T>) -> Option<Arc<T>> {
+    let old = view.named::<T>(&key);
+    let before = old.as_deref().and_then(T::alarm);
+    let after = new.as_ref().and_then(T::alarm);
+    if before != after {
+        let record = |alarm: Alarm| Arc::new(alarm).into_record();
+        view.set_derived(before.map(record), after.map(record));
+    }
+
+    if old.is_some() || new.is_some() {
+        view.set(key, new.map(|new| Arc::new(new).into_record()));
+    }
+    old
+}
+
+impl<'a, 'v> LimitRecords<'a, 'v> {
+    pub fn open(view: &'a mut View<'v>, context: &Context) -> Self {
+        Self {
+            view,
+            now: context.now,
+            random: context.random,
+            pool: Pool::default(),
+            totals: BTreeMap::new(),
+            budgets: Open::new(),
+            quotas: Open::new(),
+            slots: Open::new(),
+            contenders: BTreeMap::new(),
+        }
+    }
+
+    /// Returns true if the store format has tagged extensions. Without them, limits must behave as in older versions.
+    pub fn has_tags(&self) -> bool {
+        self.view.format() >= Format::FOUR
+    }
+
+    pub fn budget(&mut self, id: BudgetId) -> &mut Budget {
+        edit(&mut self.budgets, self.view, Budget::unused(id))
+    }
+
+    pub fn quota(&mut self, id: QuotaPolicyId) -> &mut Quota {
+        edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now)
+    }
+
+    /// Returns true if a quota is stored, or was opened by this step.
+    pub fn has_quota(&mut self, id: QuotaPolicyId) -> bool {
+        let key = LimitId::Quota(id).key();
+        self.quotas.contains_key(&key) || self.view.get(&key).is_some()
+    }
+
+    /// Opens the quota of a key with its policy's current terms, and moves the key's pooled slots into it.
+    pub fn key(&mut self, id: QuotaPolicyId, key: &QuotaKey) -> Result<&mut Quota, EngineError> {
+        if !self.quota(id).is_of_key() {
+            let range = self.pool.open(self.view, key.policy_id)?;
+            for held in self.pool.take(range, id) {
+                self.seat(id, held.execution_id, held.slot);
+            }
+        }
+        self.quota(id).extensions.set(key)?;
+        self.current(id)
+    }
+
+    /// Opens a quota. If it belongs to a key, it first gets its policy's current terms.
+    pub fn current(&mut self, id: QuotaPolicyId) -> Result<&mut Quota, EngineError> {
+        let quota = edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now);
+        follow_policy(self.view, quota)?;
+        Ok(quota)
+    }
+
+    pub fn slots(&mut self, quota_id: QuotaPolicyId, partition: u16) -> (&mut Quota, &mut Slots) {
+        let slots = edit(&mut self.slots, self.view, Slots { quota_id, partition, held: BTreeMap::new() });
+        (edit(&mut self.quotas, self.view, Quota::unused(quota_id)).follow_clock(self.now), slots)
+    }
+
+    /// Gives an execution a slot, in place of any that it has.
+    pub fn seat(&mut self, quota_id: QuotaPolicyId, id: ExecutionId, slot: Slot) {
+        let (quota, slots) = self.slots(quota_id, id.partition());
+        quota.active += u64::from(slots.held.insert(id, slot).is_none());
+        quota.audit_by(slot.audit_at);
+    }
+
+    /// Opens a quota together with its waiter counts by priority. Format 3 does not store those counts.
+    pub fn contenders(&mut self, id: QuotaPolicyId) -> Result<(&mut Quota, &mut Contenders), EngineError> {
+        let quota = edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now);
+        let contenders = match self.contenders.entry(id) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(closed) => closed.insert(quota.extensions.get()?.unwrap_or_default()),
+        };
+        Ok((quota, contenders))
+    }
+
+    pub fn head(&mut self, limit: LimitId) -> &mut Head {
+        match limit {
+            LimitId::Budget(id) => &mut self.budget(id).head,
+            LimitId::Quota(id) => &mut self.quota(id).head,
+        }
+    }
+
+    /// Counts the changed quotas in their totals, and writes those into their policies.
+    fn close_totals(&mut self) -> Result<(), EngineError> {
+        let changed = self.quotas.values().filter(|(old, new)| **old != *new);
+        let ids: Vec<_> = changed.map(|(_, quota)| quota.id).collect();
+        for id in ids {
+            self.follow_total(id)?;
+        }
+        for (id, total) in std::mem::take(&mut self.totals) {
+            total.store(self.quota(id))?;
+        }
+        Ok(())
+    }
+
+    /// Stages the changes. Deletes the record of a key, or of an undefined limit, once nothing depends on it.
+    pub fn close(mut self) -> Result<(), EngineError> {
+        // Waiter counts, totals and the list of pool pages are stored inside quota records, so write them first.
+        if self.has_tags() {
+            for (id, contenders) in std::mem::take(&mut self.contenders) {
+                contenders.store(self.quota(id))?;
+            }
+        }
+        self.close_totals()?;
+        for (id, pages) in std::mem::take(&mut self.pool).close(self.view) {
+            let policy = self.quota(id);
+            let mut listed = policy.pooled_partitions()?;
+            for (partition, has_slots) in pages {
+                listed.remove(&partition);
+                listed.extend(has_slots.then_some(partition));
+            }
+            policy.set_pooled_partitions(listed)?;
+        }
+
+        let Self { view, now, budgets, quotas, slots, .. } = self;
+        let wanted = |head: Head| head.created_at.is_some() || head.waiting > 0;
+        for (key, mut budget) in changed(budgets) {
+            budget.head.version += 1;
+            budget.review()?;
+            budget.head.due_at = budget.next_due(now)?;
+            replace(view, key, (wanted(budget.head) || budget.kept_until > now).then_some(budget));
+        }
+
+        for (key, mut quota) in changed(quotas) {
+            let is_key = follow_policy(view, &mut quota)?;
+            quota.head.version += 1;
+            let is_transient = is_key || quota.head.created_at.is_none();
+            if is_transient && view.format() >= Format::FOUR && view.get(&key).is_none() {
+                // This record may have existed before. Derive its version from the time, so that a delayed maintenance
+                // command does not match a version that it read from the earlier record.
+                quota.head.version += now.0.unsigned_abs() << 10;
+            }
+
+            quota.head.due_at = quota.next_due(now)?;
+            let stays = if is_key {
+                quota.schedule_key(now)?
+            } else {
+                wanted(quota.head) || quota.has_slots() || quota.in_window(now) > 0 || quota.stores_total()
+            };
+            replace(view, key, stays.then_some(quota));
+        }
+
+        for (key, page) in changed(slots) {
+            view.set(key, (!page.held.is_empty()).then(|| Arc::new(page).into_record()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,96 @@
+//! Retries a lease holder's calls during an outage, with exponential backoff.
+//!
+//! That is safe, because the engine recognises duplicates and the fence rejects calls under an old lease.
+
+use crate::Fault;
+use crate::lease::Lease;
+use crate::pool::Pool;
+use leasehold_contract::EngineResult;
+use leasehold_core::time::TimestampMs;
+use std::time::Duration;
+
+/// The delay before the first retry. It doubles each time.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+
+/// The maximum backoff.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The cap on the engine's `retry_after`. A report must arrive within the grace period that follows an outage.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(2);
+
+/// When to stop retrying.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Until {
+    /// When the lease has expired on this worker's clock. For calls of a running handler, which must learn of that.
+    Expired,
+    /// When the engine rejects the lease. For finished work, which the engine may still accept after an outage. Once a
+    /// shutdown drops the handlers, this acts like `Expired`.
+    Refused,
+}
+
+impl Until {
+    fn is_reached(self, pool: &Pool, lease: &Lease) -> bool {
+        let is_gone = lease.is_lost() && !lease.is_lingering();
+        if self == Self::Refused && !pool.abandon.is_cancelled() {
+            return is_gone && !lease.is_presumed_lost();
+        }
+        is_gone || pool.host.steady_now() >= lease.lapses_at()
+    }
+}
+
+/// A guard that records in the lease how long its calls spend on retries.
+struct Retrying<'a> {
+    pool: &'a Pool,
+    lease: &'a Lease,
+}
+
+impl<'a> Retrying<'a> {
+    fn begin(pool: &'a Pool, lease: &'a Lease, sent: TimestampMs) -> Self {
+        lease.timing().retries.begin(sent);
+        Self { pool, lease }
+    }
+}
+
+impl Drop for Retrying<'_> {
+    fn drop(&mut self) {
+        self.lease.timing().retries.end(self.pool.host.steady_now());
+    }
+}
+
+/// Retries a call until it succeeds, fails for a reason other than an outage, or `until` is reached.
+pub(crate) async fn retry<T, F: Future<Output = EngineResult<T>>>(
+    pool: &Pool,
+    lease: &Lease,
+    until: Until,
+    mut call: impl FnMut() -> F,
+) -> EngineResult<T> {
+    let sent = lease.limits.timeout.map(|_| pool.host.steady_now());
+    let mut retrying = None;
+    let mut pause = PAUSE_MIN;
+    let mut is_last = lease.is_lost() && !lease.is_lingering() && until.is_reached(pool, lease);
+
+    loop {
+        let error = match call().await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+        lease.learn(&error);
+        if pool.host.fault(&error) != Fault::Outage || is_last || pool.is_over() {
+            return Err(error);
+        }
+
+        if let Some(sent) = sent {
+            retrying.get_or_insert_with(|| Retrying::begin(pool, lease, sent));
+        }
+        tracing::debug!(execution = %lease.claimed.execution_id, %error, "a call under a lease is repeated");
+        let retry_after = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
+        let jittered = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
+        let retry_after_max = RETRY_AFTER_MAX.min(pool.options.lease_ttl / 6);
+        pool.sleep(jittered.max(retry_after.min(retry_after_max))).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+
+        // Try once more after the lease is gone. An earlier try may have succeeded and ended the lease itself, and the
+        // engine then recognises the duplicate.
+        is_last = until.is_reached(pool, lease);
+    }
+}
