@@ -95,7 +95,7 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
                 Ended::Replied(outcome) => return outcome,
                 Ended::Failed => return died(),
                 Ended::Stopped if reclaims >= reclaims_max => return died(),
-                // Another message may have crashed the actor, so the task fails only if it happens twice.
+                // Another message may have crashed the actor, so the task fails only if it was reclaimed before.
                 Ended::ProbablyFailed if reclaims >= reclaims_max.min(1) => return died(),
                 Ended::Stopped | Ended::ProbablyFailed => count_reclaim(&context).await,
                 // Such a task must never run twice.

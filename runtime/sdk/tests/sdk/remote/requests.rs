@@ -89,17 +89,24 @@ async fn a_result_comes_with_the_end_unless_the_server_is_older() {
 #[tokio::test]
 async fn a_worker_goes_on_without_its_prefetch_if_a_node_refuses_that() {
     let rig = Rig::start().await;
-    let submissions = (0..300).map(|_| rig.client.submit("quick", ""));
-    let submitted = rig.client.submit_many(submissions).await;
-    let (url, mut refused) = listen(&rig, "\"prefetch\"", UNKNOWN);
+    let (url, refused) = listen(&rig, "\"prefetch\"", UNKNOWN);
     let worker = RemoteWorker::new(&url, None).unwrap().slots(2).on("quick", || async {});
     tokio::spawn(worker.run(CancellationToken::new()));
-    tokio::time::timeout(PATIENCE, refused.wait_for(|count| *count > 0)).await.unwrap().unwrap();
-    for one in submitted {
-        let id = one.unwrap().execution_id;
-        assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
-        assert_eq!(rig.engine.read_total_attempt_count(id).await.unwrap(), 1);
+
+    // The worker asks for a prefetch only once its handlers look short, which takes longer on a busy machine.
+    for _ in 0..30 {
+        let was_refused = *refused.borrow() > 0;
+        let submissions = (0..100).map(|_| rig.client.submit("quick", ""));
+        for one in rig.client.submit_many(submissions).await {
+            let id = one.unwrap().execution_id;
+            assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
+            assert_eq!(rig.engine.read_total_attempt_count(id).await.unwrap(), 1);
+        }
+        if was_refused {
+            return;
+        }
     }
+    panic!("the worker never asked for a prefetch");
 }
 
 #[tokio::test]
