@@ -63,7 +63,7 @@ pub(super) struct Tally {
     pub cancelled: u32,
 }
 
-/// The work on one flow within one step.
+/// The work on one flow within one decision.
 pub(super) struct Cascade<'v, 'a> {
     view: &'v mut FlowView<'a>,
     context: &'v Context,
@@ -77,7 +77,7 @@ pub(super) struct Cascade<'v, 'a> {
 }
 
 impl<'v, 'a> Cascade<'v, 'a> {
-    /// Loads the work that earlier steps left. `fresh` work goes below it on the stack, so it runs afterward.
+    /// Loads the work that earlier commits left. `fresh` work goes below it on the stack, so it runs afterward.
     pub(super) fn open(
         view: &'v mut FlowView<'a>,
         context: &'v Context,
@@ -101,14 +101,14 @@ impl<'v, 'a> Cascade<'v, 'a> {
         Ok(Self { view, context, limits, flow_id, work, pending, tally: Tally::default() })
     }
 
-    /// Works until nothing is left or the change set is full. Always processes one item, so every step makes progress.
+    /// Works until nothing is left or the change set is full. Always processes one item, so every call makes progress.
     pub(super) fn run(mut self) -> Result<Tally, Halt> {
         let mut acted = false;
         while !acted || self.has_room() {
             if let Some(work) = self.work.pop() {
                 // A member must not be replayed and end again in one change set.
                 let is_last = matches!(work, Work::Replay(_));
-                self.piece(work)?;
+                self.process(work)?;
                 if is_last {
                     break;
                 }
@@ -154,7 +154,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         (self.limits.rows.saturating_sub(self.view.rows()) / 2).max(1)
     }
 
-    fn piece(&mut self, work: Work) -> Result<(), Halt> {
+    fn process(&mut self, work: Work) -> Result<(), Halt> {
         match work {
             Work::Resolve { upstream, next, outcome } => self.resolve_next(upstream, next, outcome),
             Work::Recheck { downstream, next } => self.recheck(downstream, next),

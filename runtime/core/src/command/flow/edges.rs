@@ -21,7 +21,7 @@ pub struct NewEdge {
     pub upstream: ExecutionId,
     /// The member that waits for the upstream; from this part or an earlier one.
     pub downstream: ExecutionId,
-    /// Not empty: the upstream's result becomes the downstream's payload.
+    /// Any non-empty text makes the upstream's result the downstream's payload.
     pub data_passing_ref: Option<String>,
 }
 

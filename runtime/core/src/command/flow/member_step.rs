@@ -102,7 +102,7 @@ fn wait_for_dependencies(
 
 /// Blocks a replayed member again if its join is not satisfied, or if the flow is not sealed yet.
 ///
-/// Upstreams that have finished in the meantime are rechecked by the flow's next step.
+/// Upstreams that have finished in the meantime are rechecked by the flow's next cascade.
 fn replay(
     view: &mut FlowView<'_>,
     on: &On<'_>,
@@ -147,7 +147,7 @@ fn replay(
     Ok(())
 }
 
-/// Makes a replayed member wait for those upstreams that run again with it, although its join has counted them.
+/// Makes a replayed member wait again if an upstream whose outcome it already has is being replayed too.
 ///
 /// A join that needs only some upstreams stays as it is, because firing again could cancel the others.
 pub(in crate::command) fn follow_upstreams(
@@ -214,7 +214,7 @@ fn waits_for_seal(view: &mut FlowView<'_>, flow_id: FlowId, outcome: TerminalOut
     Ok(!flow.sealed && flow.cancelled.is_none())
 }
 
-/// Resolves the dependents of the members that finished in this step.
+/// Resolves the dependents of the members that finished in this decision.
 fn follow_ends(view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
     let mut ended: BTreeMap<FlowId, Vec<(ExecutionId, TerminalOutcome)>> = BTreeMap::new();
     for (old, new) in view.changed_executions() {

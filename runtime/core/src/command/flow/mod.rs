@@ -55,7 +55,7 @@ use crate::ids::FlowId;
 use crate::record::flow::FlowKey;
 use crate::record::{RecordKey, Storable};
 
-/// The inputs of a flow's step other than records.
+/// The environment in which a rule runs: all its inputs other than the command and the records.
 #[derive(Clone, Copy, Debug)]
 pub struct On<'c> {
     /// The current time and randomness.
@@ -65,6 +65,8 @@ pub struct On<'c> {
 }
 
 /// The rule that decides an operation on a flow. Private to the core: the outside calls [`decide`](super::decide).
+///
+/// The supertrait only names the command's `Outcome` type.
 pub(crate) trait DecideFlow: Yields {
     /// The flow it is about.
     fn flow_id(&self) -> FlowId;
@@ -80,7 +82,7 @@ pub(crate) trait DecideFlow: Yields {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Self::Outcome, Halt>;
 }
 
-/// Returns the keys of the two records that every flow has.
+/// Returns the keys of the two records that every flow has: its header and its summary.
 fn header(flow_id: FlowId) -> [RecordKey; 2] {
     [FlowKey::Flow(flow_id).into(), FlowKey::Summary(flow_id).into()]
 }

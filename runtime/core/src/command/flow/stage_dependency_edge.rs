@@ -1,4 +1,6 @@
 //! `stage_dependency_edge`: adds a dependency to the graph. It blocks nothing until `apply_dependency_to_child`.
+//!
+//! A *staged* dependency is thus stored but not yet applied, which is unrelated to a partition's staged changes.
 
 use super::edges::{Applies, NewEdge, connect, data_ref, downstreams};
 use super::view::{FlowView, Halt};
@@ -30,7 +32,7 @@ pub struct StageDependencyEdge {
     pub downstream_execution_id: ExecutionId,
     /// Only `success_only` exists.
     pub dependency_kind: String,
-    /// Not empty: the upstream's result becomes the downstream's payload.
+    /// Any non-empty text makes the upstream's result the downstream's payload.
     /// At most [`text::KIND_BYTES_MAX`] bytes.
     pub data_passing_ref: Option<String>,
     /// The revision the caller knows.
@@ -68,7 +70,8 @@ impl DecideFlow for StageDependencyEdge {
             view.find_member(flow_id, end)?.ok_or(StateKind::ExecutionNotInFlow)?;
         }
 
-        // The new edge closes a cycle if the downstream already reaches the upstream.
+        // The new edge closes a cycle if the downstream already reaches the upstream. A search that hits its size limit
+        // cannot rule that out, so it rejects the edge too.
         let search = reaches(downstream, upstream, CYCLE_SEARCH_NODES_MAX, |layer| downstreams(view, flow_id, layer))?;
         if search != Reach::Unreached {
             return Err(ConflictKind::CycleDetected.into());

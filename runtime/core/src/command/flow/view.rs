@@ -15,7 +15,7 @@ use crate::record::{Blob, BlobKey, Execution, Record, RecordKey};
 use crate::view::{Need, Source, View};
 use std::sync::Arc;
 
-/// Why a step stopped.
+/// Why a rule stopped.
 #[derive(Clone, Debug)]
 pub enum Halt {
     /// A record must be loaded before the rule can rerun. The view lists which.
@@ -36,11 +36,11 @@ macro_rules! halts {
 
 halts!(Rejection, EngineError, StateKind, ConflictKind, ContentionKind);
 
-/// The records as one step sees them: the stored ones with its staged changes on top.
+/// The records as one rule sees them: the stored ones with its staged changes on top.
 pub struct FlowView<'a> {
     /// All records, blobs and events.
     pub(in crate::command) view: View<'a>,
-    /// Bytes of blobs staged by this step.
+    /// Bytes of blobs staged by this decision.
     pub(super) blob_bytes: usize,
 }
 
@@ -69,7 +69,7 @@ impl<'a> FlowView<'a> {
         Self { view: View::in_format(source, format), blob_bytes: 0 }
     }
 
-    /// Returns the number of rows that the step has staged.
+    /// Returns the number of rows that the decision has staged.
     pub(super) fn rows(&self) -> usize {
         self.view.staged_set().rows()
     }
@@ -184,7 +184,7 @@ impl<'a> FlowView<'a> {
         Ok(found?)
     }
 
-    /// An execution's payload or result, including this step's changes.
+    /// An execution's payload or result, including this decision's changes.
     pub(super) fn blob(&mut self, key: BlobKey) -> Result<Option<Blob>, Halt> {
         let found = self.view.blob(key);
         self.halt_if_missing()?;
@@ -209,7 +209,7 @@ impl<'a> FlowView<'a> {
         self.view.set_proven(RecordKey::Flow(key), None);
     }
 
-    /// Executions that this step changed, before and after.
+    /// Executions that this decision changed, before and after.
     pub(super) fn changed_executions(&self) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
         let of = |record: &Option<Record>| record.as_ref().and_then(Record::as_execution).cloned();
         self.view

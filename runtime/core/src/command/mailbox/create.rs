@@ -45,7 +45,7 @@ impl CreateExecution {
         }
     }
 
-    /// Gives retries to a message that has none of its own, and whose failure would be skipped.
+    /// Sets the retry policy of a message that has none, if its mailbox would continue after its failure.
     pub(in crate::command) fn retry_by_default(&mut self, retries: &RetryPolicy) -> Result<(), EngineError> {
         if self.mailbox()?.is_none_or(|mailbox| mailbox.on_failure != Some(OnFailure::Skip)) {
             return Ok(());
@@ -59,7 +59,8 @@ impl CreateExecution {
         Ok(())
     }
 
-    /// Builds and validates the command that creates a message, or a task that an actor starts.
+    /// Builds and validates the command that creates a message, or a task that an actor starts. Both inherit the same
+    /// options, those of `Role::Message`. `default` applies if the request's mailbox sets no `on_failure`.
     #[doc(hidden)]
     pub fn requested(
         request: &ChildRequest,
@@ -71,7 +72,7 @@ impl CreateExecution {
         Self::requested_as(Role::Message, request, sender, default, uuid, config)
     }
 
-    /// [`Self::requested`] for a message or a failure hook.
+    /// Like [`Self::requested`], but `role` selects the options to inherit, which differ for a failure hook.
     pub(in crate::command) fn requested_as(
         role: Role,
         request: &ChildRequest,

@@ -23,12 +23,15 @@ pub(super) fn check_size(what: &str, bytes: usize) -> Result<(), EngineError> {
 }
 
 /// Marks a new execution as a message. It enters the queue later, in `join`.
+///
+/// `key_until` is the expiry of its idempotency key.
 pub(in crate::command) fn enrol(
     next: &mut Execution,
     mailbox: &MailboxPolicy,
     payload_bytes: usize,
     key_until: Option<TimestampMs>,
 ) -> Result<(), EngineError> {
+    // Where this field is allowed, `CreateExecution::requested` has already moved it to the command's own key.
     if mailbox.idempotency_key.is_some() {
         let detail = "mailbox.idempotency_key: only a step's or a method's message to an actor has it there";
         return Err(EngineError::invalid_input(detail));
@@ -39,6 +42,7 @@ pub(in crate::command) fn enrol(
     let spec = Arc::make_mut(&mut next.spec);
     let policy = spec.policy.get_or_insert_with(ExecutionPolicy::default);
     if on_failure == OnFailure::Pause {
+        // A permanent failure would pause the mailbox, so retry for about a day by default.
         policy.retry_policy.get_or_insert_with(patient_retries);
     }
 

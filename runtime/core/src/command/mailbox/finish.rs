@@ -92,7 +92,7 @@ impl FinishMessages {
 
             let is_own = create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key));
             if !is_own && view.format() >= Format::SEVEN {
-                // An erasure of the receiver lists the sender as a copy.
+                // Record the sender, so that an erasure of the new message can report that it may hold the same data.
                 let body = PostBody::Tell { create: posts::encode(&create, seed)?, sender: sender.id };
                 view.post(create.execution_id, context.now, body);
                 continue;
@@ -113,7 +113,7 @@ impl FinishMessages {
         }
 
         if !partitions.is_empty() && view.format() >= Format::SIX {
-            // An erasure lists the told messages as copies.
+            // Record the tells, so that an erasure of the sender can report that they may hold the same data.
             let mut next = Arc::unwrap_or_clone(view.execution(sender.id)?);
             next.note_tells(self.fence.lease_id, partitions)?;
             view.put_execution(Arc::new(next));

@@ -43,6 +43,7 @@ pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: E
     let is_bound = message.is_actor && (yields.keeps_result || keeps_result(view, &next, yields.length)?);
     message.version = is_bound.then(|| mailbox.version(view));
 
+    // Count the consecutive yields that let no ask pass. After too many, the message stops yielding.
     let futile = if let_pass(view, &mut mailbox, &yields.asks)? { 0 } else { yields.futile + 1 };
     mailbox.is_free = false;
     mailbox.close(view, context.now)?;

@@ -105,6 +105,7 @@ impl Step for LookAtMailbox {
         let view = &mut view.view;
         let now = on.context.now;
         let mut mailbox = open(view, &self.address);
+        // `look` holds the time of this check, and the message that was first when the check was scheduled.
         let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
         if mailbox.front() == Some(front) && (mailbox.count > 1 || mailbox.has_failed) {
             mailbox.mark_stuck(view, now);

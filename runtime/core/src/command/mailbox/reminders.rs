@@ -230,7 +230,8 @@ impl Step for FireReminder {
 
         // Skip this firing if the previous message has not finished, so periodic messages do not pile up.
         if !is_open {
-            // It was checked when it was set. A plain refusal would delete the timer and lose the reminder.
+            // The message was validated when the reminder was set, so report a failure as corruption. An ordinary
+            // rejection would delete the timer and lose the reminder.
             create
                 .create_seeded(view, on.context, Some(seed))
                 .map_err(|refused| EngineError::corruption("mailbox", "reminder", &refused.error.to_string()))?;

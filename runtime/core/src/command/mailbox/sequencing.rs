@@ -2,6 +2,9 @@
 //!
 //! `join` queues a message as blocked, and `follow` removes it once it has settled. Both end in `Mailbox::close`, which
 //! unblocks the first message, the front, and sets the timer that detects a stuck mailbox.
+//!
+//! A mailbox's `is_free` means that its front has been unblocked, and `look` is its pending check for being stuck. A
+//! pause `is_ordered` if an operator requested it. A message has a `page` only while it is queued.
 
 use super::queue::replayed_ahead;
 use super::step_results::keeps_result;
@@ -145,6 +148,7 @@ fn is_untried(message: &Execution) -> bool {
     matches!(message.last_decline(), Ok(Some(wait)) if u64::from(wait.count) == message.lease_epoch.0)
 }
 
+/// Returns true if the execution has been retried, has lost its lease, or has a step that failed in this decision.
 fn has_failed_a_try(view: &View<'_>, execution: &Execution) -> bool {
     let own = view.staged_set().events.iter().filter(|entry| entry.execution_id == execution.id);
     let mut notices = own.flat_map(|entry| &entry.notices);
@@ -187,7 +191,7 @@ impl Mailbox {
 
         // Remember which state its finished steps saw, so that a replay can detect a change.
         if message.is_actor && ended.is_lost() && ended.has_journal() && message.version.is_none() {
-            // An ask inside a cycle runs again after its asker's yield, so the rule of a yield applies to it too.
+            // A deadlocked ask runs again after its sender yields. It needs the same state only if it keeps a result.
             let is_bound = !ended.is_deadlocked() || keeps_result(view, ended, 0)?;
             message.version = is_bound.then(|| self.version(view));
         }

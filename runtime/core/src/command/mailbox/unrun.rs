@@ -22,14 +22,14 @@ const REPEAT_UNANSWERED: &str = "repeat_unanswered";
 
 impl Mailbox {
     /// Returns true if this front must not run.
-    fn refuses(&self, view: &mut View<'_>, front: &Execution) -> Result<bool, EngineError> {
+    fn must_skip(&self, view: &mut View<'_>, front: &Execution) -> Result<bool, EngineError> {
         let seen_version = front.message()?.and_then(|message| message.version);
         Ok(front.has_extension::<RepeatOf>() || seen_version.is_some_and(|version| version != self.version(view)))
     }
 
     /// Sets the timer that ends a front which must not run, and then returns true.
     pub(super) fn ends_unrun(&self, view: &mut View<'_>, front: &Execution) -> Result<bool, EngineError> {
-        if !self.refuses(view, front)? {
+        if !self.must_skip(view, front)? {
             return Ok(false);
         }
 
@@ -59,7 +59,7 @@ impl Step for EndUnrun {
         let Some(front) = view.find_execution(id).filter(|front| front.is_behind_in_mailbox()) else { return Ok(()) };
         let Some(message) = front.message()? else { return Ok(()) };
         let mut mailbox = open(view, &message.address);
-        if mailbox.front() != Some(id) || mailbox.pause.is_some() || !mailbox.refuses(view, &front)? {
+        if mailbox.front() != Some(id) || mailbox.pause.is_some() || !mailbox.must_skip(view, &front)? {
             return Ok(());
         }
 

@@ -36,13 +36,14 @@ impl Mailbox {
 /// Returns true for a message whose failure would reach nobody.
 fn may_yield(view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
     let Some(message) = execution.message()?.filter(|_| view.format() >= Format::SIX) else { return Ok(false) };
+    // `Pause` is the default for tells and one-time reminders, while an ask defaults to `Skip`.
     Ok(message.on_failure == OnFailure::Pause || open(view, &message.address).is_periodic_reminder(execution.id))
 }
 
 /// Ranks a message as the victim of a deadlock. The ask sent by the highest-ranked message in the cycle fails.
 ///
 /// A client's ask ranks highest, because the client can handle the error. Next comes the youngest message that can
-/// yield, so the oldest always finishes.
+/// yield, so the oldest always finishes. An ask from another execution, its parent, ranks lowest.
 pub(in crate::command) fn victim_rank(view: &mut View<'_>, front: &Execution) -> Result<i64, EngineError> {
     Ok(match may_yield(view, front)? {
         true => front.spec.created_at.0,

@@ -22,9 +22,9 @@ use std::sync::Arc;
 /// Applies as many posts as fit in one decision, and returns their number, including skipped duplicates.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReceivePosts {
-    /// The partition that applies them.
+    /// The receiving partition.
     pub home: Partition,
-    /// The partition that has stored them.
+    /// The sending partition.
     pub sender: Partition,
     /// The posts, in order.
     pub posts: Vec<(PostPosition, Arc<Post>)>,

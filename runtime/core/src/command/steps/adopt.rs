@@ -1,4 +1,4 @@
-//! Runs an earlier child or undo again under a new spawn, so that it keeps its finished steps and its keys.
+//! Lets a replayed parent reuse an earlier child or undo, which keeps its finished steps and idempotency keys.
 
 use super::follow;
 use super::writer::JournalWriter;
@@ -100,7 +100,8 @@ impl JournalWriter {
         self.own(view, id)?.map_or(Ok(false), |undo| Ok(Remains::of(&undo)? == Remains::Erased))
     }
 
-    /// Resumes the child of the spawn `of`, and returns it. Otherwise returns the reason why `wanted` must be created.
+    /// Resumes the child of the spawn entry numbered `of`, and returns its id. The inner error says why `wanted` must
+    /// be created instead.
     ///
     /// A posted child may be in another partition. It is checked against the [`PostedSpawn`] stored with its spawn, and
     /// resumed when the post is delivered.
@@ -156,7 +157,7 @@ impl JournalWriter {
             resume(view, context, &child, self.execution.id, self.execution.keeps_steps())?;
         }
 
-        // The new spawn counts the child again.
+        // The new spawn will add the child to `open_children`, so avoid counting it twice.
         self.journal.open_children -= u64::from(!link.is_reported && link.role == ChildRole::Attached);
         Ok(Ok(id))
     }

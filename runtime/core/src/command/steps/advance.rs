@@ -1,6 +1,10 @@
 //! Does a journal's background work: deletes obsolete entries, cancels children and starts undos.
 //!
 //! A timer runs [`AdvanceJournal`] repeatedly. Each turn handles a few entries, which keeps its commit small.
+//!
+//! An unwinding searches the journal from its newest entry to its oldest, and runs the undo of each step that still
+//! counts. A step is *forgotten*, and no longer counts, if a later entry lists it in `names` or covers it with `from`.
+//! Last, it retries the undos that failed in an earlier unwinding, whose steps are called *kept*.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, adopt};
@@ -40,6 +44,7 @@ fn page(view: &mut View<'_>, id: ExecutionId, seqs: impl Iterator<Item = u64>) -
 fn trim(view: &mut View<'_>, on: &On<'_>, writer: &mut JournalWriter) -> Result<(), Halt> {
     let journal = &mut writer.journal;
     for stored in page(view, writer.execution.id, journal.trimmed + 1..journal.floor)? {
+        // A large entry continues in further records, which are deleted by key without loading them.
         stored.hollow_parts().for_each(|part| view.delete_unread(part));
         view.set(stored.key(), None);
         journal.trimmed = stored.seq();
@@ -86,11 +91,13 @@ fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, writer: &mut JournalWri
         let seq = stored.seq();
         writer.journal.spawns = Span::of(seq + 1, spawns.last);
         let Some(child) = spawned(stored) else { continue };
+        // A posted child may be in another partition, so its status is stored with its spawn entry.
         let posted = stored.posted()?;
-        if posted.is_some_and(|tag| tag.is_awaited()) {
+        if posted.is_some_and(|status| status.is_awaited()) {
             view.view.post(child, on.context.now, PostBody::Cancel { parent, seq, reason: reason.clone() });
         }
-        // Stop after cancelling a member of a flow, because another decision in this turn would resolve its end again.
+        // Each cancel starts a cascade for all flow members that this decision has finished so far. So stop after one
+        // member, or the next cancel would repeat its cascade.
         let ends_member = posted.is_none() && cancel_child(view, on, child, (parent, seq), &reason)?;
         if ends_member || view.view.staged_set().rows() >= on.limits.rows {
             break;
@@ -100,21 +107,26 @@ fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, writer: &mut JournalWri
 }
 
 impl Unwinding {
-    /// Visits an entry, from newest to oldest. Returns true if a later `forget` covers it or a later step reversed it.
-    fn has_forgotten(&mut self, entry: &StepEntry) -> bool {
+    /// Advances the backward search by one entry, and returns true if that entry is forgotten.
+    ///
+    /// `self.from` and `self.names` collect what the newer entries have forgotten: all entries from a sequence number
+    /// on, and single steps by name. For example, in `result a, forget [a], result a`, only the first is forgotten.
+    fn visit_entry(&mut self, entry: &StepEntry) -> bool {
         let hash = |name: &String| fnv1a64(name.as_bytes());
-        let is_cut = self.from.is_some_and(|from| entry.seq >= from);
+        let is_in_range = self.from.is_some_and(|from| entry.seq >= from);
         self.from = self.from.into_iter().chain(entry.from).min();
 
-        // A name is stored again only after a `forget`, so an earlier step of that name has its own.
-        let known = self.names.len();
+        // A listed name applies to one step, so remove it at the first match. A still older step of that name is
+        // followed by another `forget`, which lists it again. An undo's spawn and a `GaveUp` (the handler stopped
+        // waiting for the step) only refer to the step by its name, so they do not match.
+        let names_before = self.names.len();
         let name = entry.name.as_ref().map(hash);
         if entry.undoes.is_none() && entry.kind != EntryKind::GaveUp {
             self.names.retain(|forgotten| Some(*forgotten) != name);
         }
-        let is_forgotten = is_cut || self.names.len() < known;
+        let is_forgotten = is_in_range || self.names.len() < names_before;
 
-        // The names of a result are the steps that it has reversed. That counts only while the result does.
+        // A result's `names` are the steps that it reversed. Ignore them if that result is itself forgotten.
         if entry.kind == EntryKind::Forget || !is_forgotten {
             let room = FORGOTTEN_MAX.saturating_sub(self.names.len());
             self.names.extend(entry.names.iter().flatten().take(room).map(hash));
@@ -157,6 +169,7 @@ fn start_undo(
         other => other,
     };
 
+    // Resume the earlier undo if it is a stored local child that has not joined a flow. Otherwise spawn one.
     let local = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| writer.own(view, id))?;
     let started = if let Some(local) = local.filter(|local| local.flow_id.is_none()) {
         let id = writer.execution.id;
@@ -184,10 +197,11 @@ fn next_undo(view: &mut View<'_>, on: &On<'_>, writer: &mut JournalWriter) -> Re
         let entry = &stored.entry;
         let journal = &mut writer.journal;
         journal.undos = Span::of(undos.first, entry.seq - 1);
-        let is_forgotten = journal.unwinding.as_mut().is_some_and(|unwinding| unwinding.has_forgotten(entry));
-        if entry.undo.is_some() && !is_forgotten && stored.posted()?.is_none_or(|tag| tag.has_effect()) {
+        let is_forgotten = journal.unwinding.as_mut().is_some_and(|unwinding| unwinding.visit_entry(entry));
+        // If the step is a posted child, there is something to reverse only if that child completed.
+        if entry.undo.is_some() && !is_forgotten && stored.posted()?.is_none_or(|status| status.has_effect()) {
             // A replay must not adopt the child whose effect is undone.
-            writer.retag(view, &stored, |tag| tag.is_superseded = true)?;
+            writer.retag(view, &stored, |status| status.is_superseded = true)?;
             return start_undo(view, on, writer, entry, None);
         }
     }
@@ -213,6 +227,7 @@ impl Step for AdvanceJournal {
         let has_undos = writer.journal.undos.is_some() || writer.marks.next_due().is_some();
         match writer.journal.spawns {
             Some(spawns) if writer.journal.is_unwinding() => cancel_children(view, on, &mut writer, spawns)?,
+            // A deadlocked message has run all its undos, and can now let the blocked asks go first.
             _ if writer.execution.may_undo(&writer.journal) && writer.execution.must_yield() && !has_undos => {
                 writer.journal.unwinding = None;
                 writer.close(&mut view.view)?;

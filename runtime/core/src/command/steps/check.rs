@@ -42,8 +42,8 @@ pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
     at_most("entries", write.entries.len(), WRITE_ENTRIES_MAX)?;
     at_most("spawns", write.spawns(), WRITE_SPAWNS_MAX)?;
     if let Some(ms) = write.linger_ms {
-        let is_of_body = |new: &NewEntry| matches!(new.kind, EntryKind::Result | EntryKind::Error | EntryKind::GaveUp);
-        if ms > LINGER_MS_MAX || write.park.is_some() || !write.entries.iter().all(is_of_body) {
+        let is_outcome = |new: &NewEntry| matches!(new.kind, EntryKind::Result | EntryKind::Error | EntryKind::GaveUp);
+        if ms > LINGER_MS_MAX || write.park.is_some() || !write.entries.iter().all(is_outcome) {
             return invalid(format!(
                 "linger_ms: give at most {LINGER_MS_MAX}, no park, and only result, error or gave_up"
             ));
@@ -109,6 +109,7 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
     Ok(())
 }
 
+/// Validates one entry. `seen` is the sequence number of the last journal entry that the worker has read.
 fn entry(new: &NewEntry, seen: u64, is_last: bool) -> Result<(), EngineError> {
     fields(new)?;
     not_both("value and value_base64", new.value.is_some(), new.value_base64.is_some())?;

@@ -90,6 +90,7 @@ fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), 
     let wakes = end_park(view, &mut writer, now);
 
     let JournalWriter { execution, journal, marks } = &mut writer;
+    // Once the execution runs again, its failed undos become due for its next unwinding.
     for kept in &mut marks.kept {
         kept.is_due |= !execution.vector().is_terminal();
     }
@@ -115,6 +116,7 @@ fn end_park(view: &mut View<'_>, writer: &mut JournalWriter, now: TimestampMs) -
     let length = writer.journal.length;
     let is_delayed = vector.eligibility_state() == EligibilityState::NotEligibleUntilTime;
     let is_covered = succession::is_covered(&writer.execution);
+    // The park is over if its delay has ended or enough entries have arrived, but not during a hold or dependency wait.
     let Some(park) = writer.journal.park.take_if(|park| !is_covered && (!is_delayed || length >= park.until_length))
     else {
         return false;
@@ -162,9 +164,10 @@ pub(super) fn post_end(
     Ok(())
 }
 
-/// Appends the end of a child. The step of a failed undo counts again, so that a replay does not repeat its effect.
+/// Appends a child's outcome to its parent's journal. If the child is a failed undo, also marks its step as kept: the
+/// step's effect remains, so a replay must not repeat it.
 ///
-/// `last_mutation_at` stays, because the parent's timers may still have to follow a step of the clock.
+/// `last_mutation_at` is left unchanged, because it tells which clock jumps the parent's timers have yet to follow.
 pub(super) fn append_end(
     view: &mut View<'_>,
     writer: &mut JournalWriter,

@@ -55,6 +55,7 @@ impl PostedSpawn {
     pub(super) fn likeness(&self, wanted: &CreateExecution) -> Result<PayloadComparison, EngineError> {
         let payload = &wanted.input_payload;
         let own = self.identity & PAYLOAD_MASK;
+        // The earlier payload's form is stored only inside the digest, so try each one.
         for form in [Form::Plain, Form::Keyed, Form::Opaque, Form::Empty] {
             if target_bits(wanted, form)? != self.identity & !PAYLOAD_MASK {
                 continue;
@@ -69,7 +70,7 @@ impl PostedSpawn {
         Ok(PayloadComparison::Different)
     }
 
-    /// Returns the tag for the spawn of this child.
+    /// Builds the status that is stored with a new spawn entry. Its digests let a replay recognise the same child.
     pub(super) fn of(
         wanted: &CreateExecution,
         role: ChildRole,
@@ -107,6 +108,7 @@ impl JournalWriter {
         Ok(())
     }
 
+    /// Appends a spawn entry with its [`PostedSpawn`], and returns the parent link to send to the child.
     fn tie_posted(
         &mut self,
         view: &mut View<'_>,
@@ -120,7 +122,7 @@ impl JournalWriter {
         Ok(Tie { is_posted: true, ..tie })
     }
 
-    /// Changes the tag of a posted spawn, and updates the count of open children.
+    /// Changes the [`PostedSpawn`] of a spawn entry, if it has one, and updates the count of open children.
     pub(super) fn retag(
         &mut self,
         view: &mut View<'_>,
@@ -227,6 +229,7 @@ pub(in crate::command) fn hear(
 ) -> Result<(), EngineError> {
     let found = spawn_of(view, link)?.filter(|(_, spawn, _)| spawn.entry.child_id == entry.child_id);
     let Some((mut parent, spawn, tag)) = found else { return Ok(()) };
+    // The spawn expects no outcome any more, so the post matters only if it reports an erasure.
     if !tag.is_open() {
         if remains != Remains::Erased {
             return Ok(());

@@ -102,7 +102,9 @@ fn open_children(view: &mut View<'_>, parent: &Execution, entries: &mut u32) -> 
     Ok(found)
 }
 
-/// Follows the waits of a child: to its front if it has one, and then to the open children.
+/// Handles a probe at a child: follows its wait to the front of its mailbox, if any, and then to the open children.
+///
+/// `stakes` has the `yields::victim_rank` of each hop in `path`. `entries` is the remaining budget of journal reads.
 pub(in crate::command) fn visit(
     view: &mut View<'_>,
     id: ExecutionId,

@@ -46,7 +46,7 @@ pub(in crate::command) fn before_replay(
     succession::release(view, &next)?;
 
     match local_parent {
-        // The replay of a flow is checked beforehand, and must meet no refusal here.
+        // Leave flow members out: `undo_again` can reject, and a flow's replay must not fail once it is planned.
         Some((link, parent)) if link.role == ChildRole::Undo && link.is_reported && execution.flow_id.is_none() => {
             undo_again(view, context, execution, &link, parent)
         }

@@ -67,7 +67,8 @@ fn create(
                 create.retry_by_default(&retries_of_ask(view, parent)?)?;
             }
             if role == ChildRole::Undo {
-                // It has inherited as a message, but must not expire before it starts, like any other undo.
+                // The policy so far is a message's. Apply the rules for undos too, so it cannot expire before it
+                // starts.
                 create.policy_json = policy(&Policy::default(), create.policy_json, role);
             }
             return Ok((create, true));
@@ -180,7 +181,7 @@ impl JournalWriter {
             return Err(EngineError::invalid_input(detail).into());
         }
 
-        // A message also gets the tag of its address.
+        // Leave room for the address tag, which a message gets later.
         let has_room = wanted.tags.len() + usize::from(is_posted) < MAX_TAGS;
         if role == ChildRole::Undo && view.format() >= Format::FIVE && has_room {
             wanted.tags.insert(UNDO_TAG.0.to_owned(), UNDO_TAG.1.to_owned());

@@ -34,7 +34,7 @@ fn update_awaiting(
     Ok(())
 }
 
-/// Makes an execution wait until another has settled. Does nothing before format 5.
+/// Makes the successor wait until the current holder of its key or schedule has settled. Does nothing before format 5.
 pub(in crate::command) fn start_after(
     view: &mut View<'_>,
     holder_id: ExecutionId,

@@ -192,6 +192,7 @@ fn append(
 
     seeds::note_entry(view, &mut writer.execution, new)?;
     let floor = floor.map(|floor| floor.max(writer.journal.floor));
+    // An entry with a floor is a restart, which forgets all steps from entry 1 on.
     let from = floor.map_or(from, |_| Some(1));
     let entry = StepEntry {
         name,
