@@ -27,7 +27,7 @@ pub(super) struct Order<R> {
     /// The requests in flight, by policy, priority band and claim.
     sent: BTreeSet<(Option<QuotaPolicyId>, i64, u64)>,
     /// The requests that each entry blocks.
-    behind: BTreeMap<Key, Vec<Key>>,
+    blocked_by: BTreeMap<Key, Vec<Key>>,
 }
 
 impl<R> Default for Order<R> {
@@ -37,7 +37,7 @@ impl<R> Default for Order<R> {
             by_key: BTreeMap::new(),
             open: BTreeMap::new(),
             sent: BTreeSet::new(),
-            behind: BTreeMap::new(),
+            blocked_by: BTreeMap::new(),
         }
     }
 }
@@ -51,14 +51,14 @@ impl<R> Order<R> {
     /// Adds a claim or a request. A request waits at least until the entry of its own claim is removed.
     pub fn insert(&mut self, key: Key, entry: Entry<R>) {
         if entry.unsent.is_some() {
-            self.behind.entry((key.0, None)).or_default().push(key);
+            self.blocked_by.entry((key.0, None)).or_default().push(key);
         }
         self.open.insert((key.1, key.0), entry.best);
         self.by_key.insert(key, entry);
     }
 
     /// Returns an entry that blocks a request. It prefers late entries, which usually finish last, to save checks.
-    fn obstacle(&self, (claim, policy): Key, worst: i64) -> Option<Key> {
+    fn blocker(&self, (claim, policy): Key, worst: i64) -> Option<Key> {
         let open = |policy| {
             let mut earlier = self.open.range((policy, 0)..(policy, claim));
             earlier.rfind(|(_, best)| **best < worst).map(|((_, other), _)| (*other, policy))
@@ -80,15 +80,15 @@ impl<R> Order<R> {
                 self.open.remove(&(key.1, key.0));
                 self.sent.remove(&(key.1, band(entry.best), key.0));
             }
-            woken.extend(self.behind.remove(key).into_iter().flatten());
+            woken.extend(self.blocked_by.remove(key).into_iter().flatten());
         }
 
         let mut free = BTreeMap::<_, Vec<_>>::new();
         let mut sent = Vec::new();
         while let Some(key) = woken.pop_first() {
             let Some(&Entry { best, unsent: Some((worst, _)) }) = self.by_key.get(&key) else { continue };
-            if let Some(obstacle) = self.obstacle(key, worst) {
-                self.behind.entry(obstacle).or_default().push(key);
+            if let Some(blocker) = self.blocker(key, worst) {
+                self.blocked_by.entry(blocker).or_default().push(key);
                 continue;
             }
 
@@ -96,7 +96,7 @@ impl<R> Order<R> {
             free.entry(key.1).or_default().extend(request.map(|(_, request)| request));
             self.open.remove(&(key.1, key.0));
             sent.push((key.1, band(best), key.0));
-            woken.extend(self.behind.remove(&key).into_iter().flatten());
+            woken.extend(self.blocked_by.remove(&key).into_iter().flatten());
         }
 
         // Mark them as in flight only now, so that they do not block each other. Their shared command sorts by rank.
@@ -134,7 +134,7 @@ mod tests {
         assert_eq!(ask(&mut order, 0, 0).len(), 1000);
         assert!(claims.clone().all(|claim| order.remove(&[(claim.into(), POLICY)]).is_empty()));
         assert!(LOOKS.get() <= 2000, "{}", LOOKS.get());
-        assert_eq!(order.by_key.len() + order.open.len() + order.sent.len() + order.behind.len(), 0);
+        assert_eq!(order.by_key.len() + order.open.len() + order.sent.len() + order.blocked_by.len(), 0);
     }
 
     #[test]

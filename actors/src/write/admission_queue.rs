@@ -67,7 +67,7 @@ impl AdmissionQueue {
     }
 
     /// Removes entries, and releases the requests that waited for them.
-    fn shorten(&self, keys: &[Key]) {
+    fn remove_entries(&self, keys: &[Key]) {
         let free = self.lock().remove(keys);
         for mut requests in free {
             // Choose one request to send the batch. If its partition has stopped, try the next.
@@ -108,12 +108,13 @@ impl QueuePosition {
         Self { queue: self.queue.clone(), key }
     }
 
-    /// Awaits `outcome`, which depends on earlier claims. Every [`WAIT_MAX`], those in progress lose their places.
+    /// Awaits `outcome`, which depends on earlier claims. Every [`WAIT_MAX`], removes the earlier claims that are still
+    /// waiting for their partition or policy.
     pub(crate) async fn wait<T>(&self, clock: &dyn Clock, outcome: impl Future<Output = T>) -> T {
         let give_up = async {
             loop {
                 clock.sleep(WAIT_MAX).await;
-                self.queue.shorten(&self.queue.under_way_before(self.key.0));
+                self.queue.remove_entries(&self.queue.under_way_before(self.key.0));
             }
         };
         tokio::select! {
@@ -141,7 +142,7 @@ impl QueuePosition {
 
 impl Drop for QueuePosition {
     fn drop(&mut self) {
-        self.queue.shorten(&[self.key]);
+        self.queue.remove_entries(&[self.key]);
     }
 }
 

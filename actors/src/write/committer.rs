@@ -40,7 +40,7 @@ use std::time::Duration;
 const BUSY_TRIES: u32 = 8;
 
 /// Retries stop after the command deadline divided by this number, because other batches are waiting.
-const BUSY_SHARE: u32 = 6;
+const RETRY_DEADLINE_DIVISOR: u32 = 6;
 
 /// The first pause after a busy store; doubled each time.
 const BUSY_PAUSE: Duration = Duration::from_millis(5);
@@ -113,7 +113,7 @@ impl Committer {
     async fn commit(&mut self, jobs: Vec<Job>) {
         // Retries and the halves of a split batch go on a stack, which avoids async recursion.
         let mut stack = vec![Round { jobs, tries: 1 }];
-        let give_up_at = self.env.clock.monotonic() + self.env.options.command_deadline / BUSY_SHARE;
+        let give_up_at = self.env.clock.monotonic() + self.env.options.command_deadline / RETRY_DEADLINE_DIVISOR;
         while let Some(Round { mut jobs, tries }) = stack.pop() {
             let parts = jobs.iter_mut().map(Job::lend).collect();
             let batch = Batch { node: self.node, seq: self.seq, parts };

@@ -78,6 +78,7 @@ pub(crate) struct PollInbox {
     tasks: mpsc::Receiver<Vec<Assignment>>,
     /// Tasks received so far. Any that are not taken return to the queue.
     held: Vec<Assignment>,
+    /// The bytes left in the response. Closing it drops the claims that have not reserved their space yet.
     pub room: PollBudget,
 }
 

@@ -45,7 +45,8 @@ pub(crate) async fn deliver(
 
     let delivered = deferred::deliver(&router.caused_by(cause), sender, target, intents).await;
     if delivered.is_err() && is_lost(env, cause).await? {
-        // Each retry would fail a commit of the target. The store rejects this one, so the sender drops its memory.
+        // Each retry would fail a commit of the target. Make the sender commit instead: the store rejects that, so the
+        // sender discards its memory, including the lost intents.
         commit_nothing(router, sender).await?;
     }
     delivered
@@ -92,7 +93,7 @@ pub(crate) async fn check_stored(env: &Env, commit: Acknowledged) -> EngineResul
 async fn wait_for_replicas(env: &Env, partition: Partition) -> StoreResult<()> {
     let Replication::Unconfirmed(reason) = env.backend.wait_for_replicas(partition).await? else { return Ok(()) };
 
-    // One delivery reports for all.
+    // If the lock is taken, another delivery is already reporting the lag.
     let Ok(mut reported_at) = env.lag_reported_at.try_lock() else { return Ok(()) };
     if reported_at.is_none_or(|at| at + REPORT_LAG_EVERY <= env.clock.monotonic()) {
         *reported_at = Some(env.clock.monotonic());

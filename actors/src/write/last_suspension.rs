@@ -11,7 +11,7 @@ use leasehold_core::view::Source;
 /// The largest suspension that a task carries.
 const BYTES_MAX: usize = 64 << 10;
 
-/// The allowance for the names and ids of one signal.
+/// The estimated bytes of the names and ids of one signal.
 const SIGNAL_BYTES: usize = 512;
 
 /// Builds the view for a task from cached records.

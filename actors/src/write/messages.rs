@@ -62,7 +62,7 @@ pub struct ClaimRequest {
     pub floor: i64,
     /// The last rank that it may take. A later one would pass too much older work.
     pub(crate) horizon: i64,
-    /// The most that its executions may demand of the worker.
+    /// The strictest prefetch restriction that a claimed execution may have.
     pub(crate) allows: Demand,
     /// Its position in the admission queue of claims that may compete for a quota.
     pub position: Option<Arc<QueuePosition>>,
@@ -89,13 +89,13 @@ pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Assignment>>) -> Vec<Assign
 /// Receives an execution when it has ended.
 pub type Watcher = oneshot::Sender<EngineResult<Arc<Execution>>>;
 
-/// The result of a reconciler's turn.
+/// The result of a reconciler's job.
 pub enum Report {
     /// The target partition, and the number of intents that it has stored.
     Delivered(Partition, EngineResult<usize>),
-    /// A turn of upkeep has ended, with the time of the next one.
+    /// A maintenance pass over the limits has ended. Holds the time of the next one.
     Tended(EngineResult<Option<TimestampMs>>),
-    /// The due timers were fired. Holds the time of the next turn, and the failure of a timer that stays.
+    /// The due timers were fired. Holds the time of the next job, and the last error if any.
     Fired(Option<TimestampMs>, Option<EngineError>),
     /// The ids of the stored quotas were read.
     Listed(EngineResult<Vec<Uuid>>),
@@ -194,11 +194,11 @@ pub enum PartitionMsg {
         /// The partition's generation at the time of the request.
         generation: u64,
     },
-    /// A reconciler has ended a turn.
+    /// A reconciler has finished a job.
     Reconciled {
         /// Its result.
         report: Box<Report>,
-        /// The actor that had the turn.
+        /// The reconciler that ran the job.
         child: ractor::ActorId,
     },
     /// The next timer may be due.
@@ -211,7 +211,7 @@ pub enum PartitionMsg {
     ClaimedBefore(RequestId, oneshot::Sender<Vec<Uuid>>),
     /// Subscribes to the end of an execution.
     Watch(Uuid, Watcher),
-    /// Set aside the ready work of a quota key.
+    /// Holds back the ready executions of a quota key that has reached its limit.
     SetAside(Arc<FullKey>),
     /// The stored work of a group will be claimed soon. Includes the approximate bytes per execution.
     Upcoming(Arc<ReadyGroup>, usize),
@@ -282,7 +282,7 @@ impl PartitionHandle {
 pub struct PartitionSnapshot {
     /// True while a load, a commit, a delivery or a step of a flow is under way.
     pub is_busy: bool,
-    /// Differs after every staged change.
+    /// The generation, and the commit of the latest staged change.
     pub version: (u64, u64),
     /// The first timer, except those of leases.
     pub timer: Option<TimestampMs>,
@@ -297,7 +297,7 @@ pub struct PartitionSnapshot {
 /// The state that recovery loads from the store.
 #[derive(Debug)]
 pub struct Recovered {
-    /// Undelivered intents, and the first alarm of a limit.
+    /// Undelivered intents, the first stored timer and the first alarm of a limit.
     pub(crate) outbound: Vec<Record>,
     /// The new epoch, where one was taken.
     pub(crate) taken: Option<Taken>,

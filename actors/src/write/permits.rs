@@ -90,8 +90,8 @@ impl NodePermits {
 /// The limits of one partition.
 #[derive(Debug)]
 pub struct Permits {
-    /// For ordinary commands, which also need a permit of the node.
-    outside: Pool,
+    /// For ordinary commands ([`Class::Outside`]), which also need a permit of the node.
+    ordinary: Pool,
     /// Reserved for lease holders and signals, which bypass the node's limit.
     holders: Pool,
     node: NodePermits,
@@ -100,9 +100,9 @@ pub struct Permits {
 
 impl Permits {
     /// Creates the pools of a partition. A caller waits up to `wait` for each pool.
-    pub fn new(outside: usize, holders: usize, node: NodePermits, wait: Duration) -> Self {
-        let outside = Pool::new("partition", outside);
-        Self { outside, holders: Pool::new("partition_holders", holders), node, wait }
+    pub fn new(ordinary: usize, holders: usize, node: NodePermits, wait: Duration) -> Self {
+        let ordinary = Pool::new("partition", ordinary);
+        Self { ordinary, holders: Pool::new("partition_holders", holders), node, wait }
     }
 
     /// Acquires `count` permits of a class. Returns `None` if the class needs no permit.
@@ -116,7 +116,7 @@ impl Permits {
             Class::Holder => Ok(Some(Permit(vec![self.holders.take(count, self.wait, clock).await?]))),
             Class::Outside => {
                 let node = self.node.0.take(count, self.wait, clock).await?;
-                let own = self.outside.take(count, self.wait, clock).await?;
+                let own = self.ordinary.take(count, self.wait, clock).await?;
                 Ok(Some(Permit(vec![node, own])))
             }
         }

@@ -34,7 +34,7 @@ pub(crate) const fn unserved(partition: Partition) -> EngineError {
 #[derive(Clone)]
 pub struct Router {
     inner: Arc<Inner>,
-    /// The cause of all commands that are submitted through this handle.
+    /// A commit that the store must still have for these commands to take effect. See [`Self::caused_by`].
     cause: Option<Box<Acknowledged>>,
 }
 
@@ -176,11 +176,11 @@ impl Router {
     ///
     /// Any error that prevents sending the command.
     pub async fn tell(&self, command: Command) -> EngineResult<()> {
-        let mut away = Vec::new();
-        let _waiting = self.send(vec![(command, false)], None, &mut away).await?;
-        if !away.is_empty() {
+        let mut to_forward = Vec::new();
+        let _waiting = self.send(vec![(command, false)], None, &mut to_forward).await?;
+        if !to_forward.is_empty() {
             // A forwarded command holds no permit here, so waiting for the response is the only backpressure.
-            Box::pin(self.carry(away)).await;
+            Box::pin(self.carry(to_forward)).await;
         }
         Ok(())
     }
@@ -244,7 +244,7 @@ impl Router {
         &self,
         commands: Vec<(Command, bool)>,
         deadline: Option<Duration>,
-        away: &mut Vec<Submit>,
+        to_forward: &mut Vec<Submit>,
     ) -> EngineResult<Vec<Waiting<'_>>> {
         let under_way: Vec<_> = commands.iter().map(|_| self.enter()).collect();
         let Some((first, _)) = commands.first() else { return Ok(Vec::new()) };
@@ -265,7 +265,7 @@ impl Router {
 
         match handle {
             Some(handle) => self.hand(&handle, submits),
-            None => away.extend(submits),
+            None => to_forward.extend(submits),
         }
         Ok(waiting)
     }
@@ -291,10 +291,10 @@ impl Router {
 
         let mut answers: Vec<Option<EngineResult<Reply>>> = (0..count).map(|_| None).collect();
         let mut waiting = Vec::with_capacity(count);
-        let mut away = Vec::new();
+        let mut to_forward = Vec::new();
         for (_, group) in by_partition {
             let (indexes, commands): (Vec<_>, Vec<_>) = group.into_iter().unzip();
-            match self.send(commands, deadline, &mut away).await {
+            match self.send(commands, deadline, &mut to_forward).await {
                 Ok(replies) => waiting.extend(indexes.into_iter().zip(replies)),
                 Err(error) => {
                     for index in indexes {
@@ -303,8 +303,8 @@ impl Router {
                 }
             }
         }
-        if !away.is_empty() {
-            Box::pin(self.carry(away)).await;
+        if !to_forward.is_empty() {
+            Box::pin(self.carry(to_forward)).await;
         }
 
         for (index, Waiting { op, reply, under_way }) in waiting {

@@ -14,7 +14,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Returns the size of changes, as the allowance counts it.
+/// Estimates the bytes of changes, for the size limit of a commit. Each row counts as [`ROW`] bytes.
 pub(crate) fn size_of(changes: &ChangeSet) -> usize {
     changes.rows() * ROW + blob_bytes(changes)
 }
@@ -47,7 +47,7 @@ struct Inner {
     commit: u64,
     time: TimestampMs,
     staged: Merged,
-    /// The commits that have caused the staged changes.
+    /// The commits of the partitions whose intents caused the staged changes. The store must still have them.
     causes: Vec<Acknowledged>,
     /// The cause of the command that is being decided.
     current_cause: Option<Acknowledged>,

@@ -44,7 +44,7 @@ struct Worker {
     /// The most free slots that it has had.
     size: u32,
     /// True if its last claim went to another node.
-    was_away: bool,
+    was_remote: bool,
 }
 
 impl Worker {
@@ -71,7 +71,7 @@ pub(super) struct Match {
 
 /// The destination of a worker's next claim.
 enum Choice {
-    /// A head of this node, and the best band that other nodes have.
+    /// A head of this node, and the best band that other nodes have (`i64::MAX` if they have no work).
     Home(NextQueue, i64),
     /// A lane at another node, and the most credits to spend there.
     Remote(LaneId, u32),
@@ -88,7 +88,7 @@ pub(super) struct Board {
     /// Counts the claims at other nodes, to rotate among the lanes in [`Self::lane_behind`].
     fetched: usize,
     /// The fair lanes of the workers whose last claim went to another node. A poll does not remember that itself.
-    were_away: BTreeSet<LaneId>,
+    were_remote: BTreeSet<LaneId>,
     /// Orders the claims that may compete for a quota.
     admission_queue: Arc<AdmissionQueue>,
     workers: BTreeMap<WorkerKey, Worker>,
@@ -96,7 +96,7 @@ pub(super) struct Board {
     /// The bytes that each worker may still prefetch. Once its backlog ends, a worker has no entry until it offers
     /// credits again.
     prefetching: BTreeMap<WorkerKey, PollBudget>,
-    /// True if the store's format lets a worker take a timeout off its timer.
+    /// True if the store's format lets an attempt time out at its worker's renewal, instead of by a timer.
     pub(super) has_timeouts_on_call: bool,
     /// First worker of the next round. It rotates so that no worker is always first.
     turn: WorkerKey,
@@ -104,8 +104,9 @@ pub(super) struct Board {
     pub(super) match_queued: bool,
     /// Set if a committer waits for the queued matching pass. Each claim of that pass holds a clone.
     pub(super) round: Option<Round>,
-    /// The executions of the claims that are not durable yet. They count only while there is a bound.
+    /// The number of executions in claims that are not durable yet. Counted only while `in_flight_max` is set.
     pub(super) in_flight: usize,
+    /// The bound on `in_flight`, which is set only while the store is slow.
     pub(super) in_flight_max: Option<usize>,
     /// True once the dispatcher has stopped.
     is_stopped: bool,
@@ -119,7 +120,7 @@ impl Default for Board {
             fair: FairLanes::default(),
             refusals: BTreeMap::new(),
             fetched: 0,
-            were_away: BTreeSet::new(),
+            were_remote: BTreeSet::new(),
             admission_queue: Arc::default(),
             workers: BTreeMap::new(),
             open_lanes: OpenLanes::default(),
@@ -215,7 +216,7 @@ impl Board {
             // Dropping the sink tells the worker that this dispatcher has stopped.
             return;
         }
-        self.workers.insert(key, Worker { spec, sink, room, credits: 0, prefetch: 0, size: 0, was_away: false });
+        self.workers.insert(key, Worker { spec, sink, room, credits: 0, prefetch: 0, size: 0, was_remote: false });
         self.credit(key, credits);
     }
 
@@ -260,7 +261,7 @@ impl Board {
         }
 
         let first = self.turn;
-        let mut pass = Pass::new(&self.open_lanes, first, self.heads.lanes().chain(self.lanes_away()));
+        let mut pass = Pass::new(&self.open_lanes, first, self.heads.lanes().chain(self.remote_lanes()));
         while self.has_room()
             && let Some(key) = pass.next(&self.open_lanes, |lane| self.has_work(lane))
         {
@@ -289,12 +290,12 @@ impl Board {
         matches
     }
 
-    fn lanes_away(&self) -> impl Iterator<Item = &LaneId> {
+    fn remote_lanes(&self) -> impl Iterator<Item = &LaneId> {
         self.remote_work.iter().flat_map(RemoteWork::lanes)
     }
 
     fn has_work(&self, lane: &LaneId) -> bool {
-        self.heads.has_lane(lane) || self.lanes_away().any(|other| other == lane)
+        self.heads.has_lane(lane) || self.remote_lanes().any(|other| other == lane)
     }
 
     /// Spends the credits of another node's worker on the heads of this node, down to the floors of its lanes.
@@ -337,7 +338,7 @@ impl Board {
                 remote_rank < local_rank - AHEAD_MS
             }
         };
-        let was_away = worker.was_away || lanes.iter().any(|lane| self.were_away.contains(lane));
+        let was_remote = worker.was_remote || lanes.iter().any(|lane| self.were_remote.contains(lane));
 
         // The remote work must wait if a local partition may have a higher priority that it has not read yet.
         if remote_band <= self.heads.read_until(&remote_lane, offered) {
@@ -348,7 +349,7 @@ impl Board {
                 if self.heads.miss_turn(lanes, offered) {
                     return Some(Choice::Remote(remote_lane, worker.free_slots()));
                 }
-            } else if is_remote_overdue(local_rank) && !was_away {
+            } else if is_remote_overdue(local_rank) && !was_remote {
                 return Some(Choice::Remote(remote_lane, worker.free_slots().div_ceil(2)));
             }
         }
@@ -395,6 +396,7 @@ impl Board {
         let is_prefetch = worker.free_slots() == 0;
         let most = worker.spendable().min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
         let horizon = if head.is_fair { i64::MAX } else { self.heads.horizon(turn, &spec.capabilities, most) };
+        // A fair lane takes the lowest ranks across partitions. Any other takes a batch from one partition.
         let portions = if head.interleaves() {
             self.heads.take_lowest(turn, &spec.capabilities, most)
         } else {
@@ -423,8 +425,8 @@ impl Board {
         };
         let found = portions.iter().map(claim).collect();
 
-        self.were_away.retain(|lane| !spec.lanes.contains(lane));
-        worker.was_away = false;
+        self.were_remote.retain(|lane| !spec.lanes.contains(lane));
+        worker.was_remote = false;
         let spent: u32 = portions.iter().map(|portion| portion.count).sum();
         self.in_flight += self.in_flight_max.map_or(0, |_| spent as usize);
         let left = worker.credits - spent;
@@ -441,10 +443,11 @@ impl Board {
             return;
         };
         let credits = need.spend(most);
-        self.were_away.extend(worker.spec.lanes.iter().filter(|lane| self.fair.contains(lane)).cloned());
+        self.were_remote.extend(worker.spec.lanes.iter().filter(|lane| self.fair.contains(lane)).cloned());
 
         let can_merge = |fetch: &&mut Fetch| {
-            // A claim does not wait for those of its own priority, so a lower one must not join it behind them.
+            // In the admission queue, a claim does not wait for earlier claims of its own priority. Work of a lower
+            // priority that joined it could overtake them, so it may join only the first claim in the queue.
             let is_in_order = fetch.position.as_ref().map_or(!need.has_limit, |(position, rank)| {
                 position.is_last() && (band(*rank) == band(need.rank) || position.is_first())
             });
@@ -453,14 +456,14 @@ impl Board {
         if let Some(fetch) = fetches.iter_mut().rfind(can_merge) {
             fetch.credits += credits;
         } else {
-            // Claims of the same priority do not wait for it.
+            // Enter with the last rank of the band, so that claims of the same priority do not wait for this one.
             let position = need.has_limit.then(|| (self.admission_queue.enter(last_of_band(need.rank)), need.rank));
             let spec = (*worker.spec).clone();
             let sink = worker.sink.clone();
             fetches.push(Fetch { node, worker: key, spec, credits, floors: Floors::new(), position, sink });
         }
 
-        worker.was_away = true;
+        worker.was_remote = true;
         self.fetched = self.fetched.wrapping_add(1);
         let left = worker.credits - credits;
         self.set_credits(key, left);

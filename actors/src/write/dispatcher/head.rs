@@ -29,11 +29,12 @@ pub struct Head {
     pub(crate) has_limit: bool,
     /// The highest demand that one of its executions may have.
     pub(crate) demand: Demand,
-    /// The executions that a prefetch leaves for free slots, which would otherwise pass the unread work.
+    /// The number of executions that must not be prefetched. If prefetching emptied the window, claims for free slots
+    /// would go to other partitions and overtake the work that this one has not read yet.
     pub(crate) kept_for_slots: usize,
     /// True in a fair lane, where a claim ends as soon as another partition has a lower rank.
     pub(crate) is_fair: bool,
-    /// The first executions as ascending runs, each a rank and a count. The head's rank rises when a run ends.
+    /// The first executions as `(rank, count)` pairs, called *runs*. The ranks 5, 5, 7 are `[(5, 2), (7, 1)]`.
     pub(crate) runs: Vec<(i64, usize)>,
 }
 

@@ -66,7 +66,7 @@ impl Group {
         Some(head)
     }
 
-    /// Returns true unless it is known to have less urgent work than this band, or several priorities.
+    /// Returns true if each head has a single priority, and none is less urgent than the band `last`.
     fn ends_with(&self, last: i64) -> bool {
         self.mixed == 0 && self.ranked.last().is_none_or(|(rank, _)| band(*rank) <= last)
     }
@@ -96,7 +96,7 @@ pub struct NextQueue {
     pub group: Arc<ReadyGroup>,
     pub partition: Partition,
     pub rank: i64,
-    /// The most executions that the other lanes allow it.
+    /// The most executions to claim: 1 while another urgent lane awaits its first turn, and otherwise unlimited.
     pub most: usize,
 }
 
@@ -197,14 +197,14 @@ impl Heads {
     /// So does a less urgent lane, whose tasks would never reach the front of the worker's queue.
     pub(crate) fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet, allows: Demand) -> Option<i64> {
         let best = band(self.best(lanes, offered)?.0);
-        let may_wait = |(rank, partition, state): Candidate<'_>| {
+        let may_prefetch = |(rank, partition, state): Candidate<'_>| {
             let head = state.by_partition.get(&partition);
             let passes_unread = state.unread.first().is_some_and(|(unread, _)| *unread < rank);
             band(rank) == best
                 && !passes_unread
                 && head.is_some_and(|head| head.demand <= allows && head.count_prefetchable() > 0)
         };
-        lanes.iter().filter_map(|lane| self.entrant(lane, offered)).all(may_wait).then_some(best)
+        lanes.iter().filter_map(|lane| self.entrant(lane, offered)).all(may_prefetch).then_some(best)
     }
 
     /// Returns true unless a worker's backlog is known to have less urgent work than this band.

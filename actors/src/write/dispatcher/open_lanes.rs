@@ -39,6 +39,7 @@ pub(super) struct Pass {
     first: WorkerKey,
     /// The next worker of each lane, as its distance from `first`.
     next: BTreeSet<(u64, LaneId)>,
+    /// The distance of the last worker returned, so that a worker with several lanes is returned only once.
     visited: Option<u64>,
 }
 
@@ -58,8 +59,8 @@ impl Pass {
             if !has_work(&lane) {
                 continue;
             }
-            if let Some(behind) = distance.checked_add(1) {
-                self.enqueue(open, &lane, behind);
+            if let Some(next_distance) = distance.checked_add(1) {
+                self.enqueue(open, &lane, next_distance);
             }
             if self.visited.replace(distance) != Some(distance) {
                 return Some(self.key_at(distance));

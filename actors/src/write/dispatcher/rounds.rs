@@ -20,7 +20,8 @@ use std::sync::Arc;
 /// A lane, a priority and the requirements of a group.
 type QueueId = (LaneId, i32, CapabilitySet);
 
-/// A fair key, and true for its late work. That has turns of its own, because a limit keeps room for it meanwhile.
+/// A fair key, and true for its *late* executions, whose round passed while they waited for a limit. They take turns as
+/// a separate key, because the limit reserves capacity for them until they are claimed.
 type KeyId = (Arc<str>, bool);
 
 #[derive(Default)]
@@ -37,7 +38,7 @@ struct Queue {
     present: i64,
     /// The number of that claim.
     claim: u64,
-    /// True if it may have work that no key counts.
+    /// True if the queue may have executions that `keys` does not count, such as those stored before a reload.
     has_backlog: bool,
     keys: BTreeMap<KeyId, Key>,
 }

@@ -72,7 +72,7 @@ impl LimitMaintenance<'_> {
         }
     }
 
-    /// Reads the pooled slots of a policy.
+    /// Reads the slots that a policy holds in its own records for keys that are below their limit.
     async fn pooled(&self, id: QuotaPolicyId) -> EngineResult<Vec<Arc<PooledSlots>>> {
         let mut pages = Vec::<Arc<PooledSlots>>::new();
         self.each(KeyRange::of(id).uuid(), |page| pages.push(page)).await?;

@@ -25,6 +25,7 @@ impl LimitMaintenance<'_> {
     pub(super) async fn tend_total(&self, policy: &Quota) -> EngineResult<bool> {
         let total = Total::of(policy)?;
         let now = self.env.time.now();
+        // A new total must first count its keys. After that, `calls` is the number of waiters that it may wake.
         match total.load.calls(now) {
             _ if total.counting.is_some() => self.count_keys(policy).await?,
             0 => return Ok(false),

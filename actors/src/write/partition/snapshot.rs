@@ -11,6 +11,7 @@ impl State {
     pub(super) fn snapshot(&mut self) -> PartitionSnapshot {
         let ids: Vec<_> = self.generation.leases.ids().collect();
         let keys: Vec<_> = ids.iter().copied().map(RecordKey::Execution).collect();
+        // The snapshot needs the leased executions. `want` requests any that are not cached, and then returns true.
         let is_busy = !self.serves()
             || self.want(&keys)
             || !self.parked.is_empty()
@@ -23,6 +24,7 @@ impl State {
         let leased =
             |id| Some((Arc::clone(self.generation.cache.execution(id)?), self.generation.leases.promised_until(id)?));
         let timers = [
+            // Search all timers in memory, instead of one batch.
             self.generation.timers.next_due(usize::MAX),
             self.generation.flows.next_due(),
             self.generation.work.next_due(),
@@ -31,6 +33,7 @@ impl State {
         PartitionSnapshot {
             is_busy,
             version: (self.generation.number, self.commit.last_staged),
+            // `timer` is when work is next due, and `alarm` is the wake-up that the actor has scheduled.
             timer: timers.into_iter().flatten().min(),
             alarm: self.generation.timers.alarm(),
             leased: ids.into_iter().filter_map(leased).collect(),

@@ -89,7 +89,8 @@ impl State {
 
     /// Handles one message.
     pub(super) fn handle(&mut self, mut message: PartitionMsg) {
-        // Hold the claim's round until `make_progress` has told the committer about the claim.
+        // A committer may be waiting for this guard (see `gather`). Hold it until `make_progress` has announced the
+        // claim.
         let _round = if let PartitionMsg::Claim(request, _) = &mut message { request.round.take() } else { None };
 
         if self.generation.is_stale(&message) {

@@ -37,7 +37,7 @@ impl Board {
         self.credit(key, credits);
     }
 
-    /// Returns the most that an execution in a worker's prefetch may demand.
+    /// Returns the highest [`Demand`] of an execution that this worker may prefetch.
     pub(super) fn prefetch_allows(&self, worker: &Worker) -> Demand {
         if self.has_timeouts_on_call && worker.has_opted_in() && worker.spec.lease_ttl_ms >= PREFETCH_LEASE_MS_MIN {
             Demand::ExtendedTimeout
@@ -46,9 +46,10 @@ impl Board {
         }
     }
 
-    /// Returns the band of a worker's next work here, if that may wait and no other node offers another priority.
+    /// Returns the band of a worker's next local work, if it may be prefetched and the best remote work, if any, has
+    /// the same priority.
     ///
-    /// Other nodes do not say whether their work may wait, so that needs a free slot.
+    /// Other nodes do not say whether their work may be prefetched, so remote work always needs a free slot.
     fn prefetch_band(&self, worker: &Worker) -> Option<i64> {
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
@@ -77,7 +78,7 @@ impl Board {
         }
     }
 
-    /// Makes one claim for a worker's prefetch, if the work that is next for it may wait.
+    /// Makes one claim for a worker's prefetch queue, if its next work may be prefetched.
     fn prefetch(&mut self, key: WorkerKey, claim_batch: u32) -> Option<Vec<Match>> {
         let worker = self.workers.get(&key).filter(|worker| worker.credits > 0 && worker.free_slots() == 0)?;
         self.prefetching.get(&key).filter(|room| !room.is_closed() && self.has_room())?;

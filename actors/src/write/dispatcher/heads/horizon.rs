@@ -18,7 +18,7 @@ const REUSED_FOR: u32 = 128;
 /// A horizon that has been computed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Horizon {
-    /// The best rank at that time. A better one shows that more work now stands before the horizon.
+    /// The best rank when it was computed. If a better rank appears, the horizon must be computed again.
     first: i64,
     last: i64,
     credits_left: u32,
@@ -46,7 +46,7 @@ impl Heads {
         horizon.last.min(read_until)
     }
 
-    /// Returns `None` if the backlog is too short to need one.
+    /// Computes the horizon. Returns `None` if the backlog is too short to need one.
     fn find_horizon(&self, turn: &NextQueue, offered: &CapabilitySet) -> Option<Horizon> {
         let mut oldest = OldestRuns::default();
         for group in self.fitting(&turn.group.lane_id, offered) {

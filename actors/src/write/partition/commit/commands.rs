@@ -69,7 +69,7 @@ impl State {
         missing
     }
 
-    /// Asks for what a decision found missing.
+    /// Requests the records and blobs that a rule needed but did not find in the cache.
     fn want_all(&mut self, needs: Vec<Need>) {
         for need in needs {
             match need {
@@ -177,7 +177,7 @@ impl State {
     /// Decides a command whose records are cached, and holds the response until it is durable.
     fn decide_and_hold(&mut self, submit: Submit) {
         if self.env.clock.monotonic() > submit.deadline {
-            self.alone_decided(0);
+            self.isolated_command_decided(0);
             let elapsed_ms = u64::try_from(self.env.options.command_deadline.as_millis()).unwrap_or(u64::MAX);
             let op = submit.command.name();
             answer(submit, Err(EngineError::Timeout { op, elapsed_ms }));
@@ -186,18 +186,18 @@ impl State {
 
         // The sender has given up, perhaps because the store has lost the cause of these posts.
         if matches!(submit.command, Command::ReceivePosts(_)) && submit.port.is_closed() {
-            return self.alone_decided(0);
+            return self.isolated_command_decided(0);
         }
 
         // The router checks this too, but the store may have filled up since.
         if submit.command.grows() && self.env.backend.is_full() {
-            self.alone_decided(0);
+            self.isolated_command_decided(0);
             answer(submit, Err(store_error::full()));
             return;
         }
 
         if let Some((renewed, commit)) = self.renew_from_memory(&submit.command) {
-            self.alone_decided(commit);
+            self.isolated_command_decided(commit);
             self.hold(submit, Ok(renewed), commit);
             return;
         }
@@ -209,7 +209,7 @@ impl State {
             self.parked.push_back(Parked::Command(Box::new(submit)));
             return;
         };
-        self.alone_decided(commit);
+        self.isolated_command_decided(commit);
 
         // Without the node's lease, another owner may have changed what is in memory.
         let uncertain = commit <= self.commit.durable && !self.node_lease.holds();
@@ -225,7 +225,7 @@ impl State {
     }
 
     /// Notes that the isolated command, if any, is decided. The next one starts once `commit` is durable.
-    fn alone_decided(&mut self, commit: u64) {
+    fn isolated_command_decided(&mut self, commit: u64) {
         self.commit.isolation.answered((commit > self.commit.durable).then_some(commit));
     }
 
@@ -252,11 +252,12 @@ impl State {
         }
 
         // Background commands draw no random number, so that their timing cannot change the numbers that callers get.
-        let draws = matches!(command, Command::TakeGuard(_)) || !matches!(command.subject(), Subject::Partition(_));
-        self.decide_at(command, moment.now, if draws { self.env.entropy.unit() } else { 0.0 })
+        let needs_random =
+            matches!(command, Command::TakeGuard(_)) || !matches!(command.subject(), Subject::Partition(_));
+        self.decide_at(command, moment.now, if needs_random { self.env.entropy.unit() } else { 0.0 })
     }
 
-    /// Decides and stages at a given time.
+    /// Decides and stages at a given time. `random` is between 0 and 1, and rules use it for jitter.
     pub(crate) fn decide_at(&mut self, command: &Command, now: TimestampMs, random: f64) -> Tried {
         let (changes, outcome, touched) = match self.verdict(command, now, random) {
             Ok(Verdict::Decided(decision)) => {

@@ -1,5 +1,6 @@
 //! Maintains the stored counts of a partition's ended executions, so that a census need not read them all. The record
 //! is exact up to a cutoff time, which advances periodically.
+//! A *census* is the scan that counts the stored executions for the metrics.
 //! See `docs/design/observability.md#counts`.
 
 use super::pending_metrics::PendingMetrics;
@@ -36,9 +37,9 @@ impl History {
     pub fn follow(&mut self, set: &mut ChangeSet) {
         let Some(stored) = &self.stored else { return };
         let mut next = None;
-        for (version, by) in set.changes.iter().flat_map(|change| [(&change.old, -1), (&change.new, 1)]) {
+        for (version, delta) in set.changes.iter().flat_map(|change| [(&change.old, -1), (&change.new, 1)]) {
             if let Some(execution) = version.as_ref().and_then(Record::as_execution).filter(|one| stored.covers(one)) {
-                next.get_or_insert_with(|| EndedCounts::clone(stored)).count(execution, by);
+                next.get_or_insert_with(|| EndedCounts::clone(stored)).count(execution, delta);
             }
         }
         set.changes.extend(next.and_then(|next| self.replace(next)));
@@ -75,9 +76,9 @@ impl History {
         }
 
         let mut next = tally.inventory.ended.clone();
-        for (version, by) in metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
+        for (version, delta) in metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             if let Some(execution) = version {
-                next.count(execution, by);
+                next.count(execution, delta);
             }
         }
 

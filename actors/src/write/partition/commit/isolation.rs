@@ -6,9 +6,9 @@ use std::time::Duration;
 
 /// The progress of the command that runs alone.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Alone {
+enum Progress {
     #[default]
-    Nobody,
+    Idle,
     /// It waits for its records.
     Loading,
     /// It waits for this commit.
@@ -18,13 +18,13 @@ enum Alone {
 #[derive(Default)]
 pub(crate) struct Isolation {
     queue: VecDeque<Submit>,
-    current: Alone,
+    current: Progress,
 }
 
 impl Isolation {
     /// Returns true while commands are run one at a time.
     pub fn is_active(&self) -> bool {
-        !self.queue.is_empty() || self.current != Alone::Nobody
+        !self.queue.is_empty() || self.current != Progress::Idle
     }
 
     pub fn push(&mut self, submit: Submit) {
@@ -33,7 +33,7 @@ impl Isolation {
 
     /// Queues the commands of a failed commit before all others.
     pub fn retry(&mut self, submits: Vec<Submit>) {
-        self.current = Alone::Nobody;
+        self.current = Progress::Idle;
         for submit in submits.into_iter().rev() {
             self.queue.push_front(submit);
         }
@@ -41,22 +41,22 @@ impl Isolation {
 
     /// Takes the next command, once the one before it has ended.
     pub fn begin_next(&mut self) -> Option<Submit> {
-        if self.current != Alone::Nobody {
+        if self.current != Progress::Idle {
             return None;
         }
-        self.queue.pop_front().inspect(|_| self.current = Alone::Loading)
+        self.queue.pop_front().inspect(|_| self.current = Progress::Loading)
     }
 
     /// Notes that the current command has its answer, with the commit that it still waits for.
     pub fn answered(&mut self, commit: Option<u64>) {
-        if self.current == Alone::Loading {
-            self.current = commit.map_or(Alone::Nobody, Alone::Committing);
+        if self.current == Progress::Loading {
+            self.current = commit.map_or(Progress::Idle, Progress::Committing);
         }
     }
 
     pub fn durable(&mut self, commit: u64) {
-        if matches!(self.current, Alone::Committing(alone) if alone <= commit) {
-            self.current = Alone::Nobody;
+        if matches!(self.current, Progress::Committing(alone) if alone <= commit) {
+            self.current = Progress::Idle;
         }
     }
 

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The capacity, in entries, that is kept after a large commit.
-const ROOM_KEPT: usize = 256;
+const RETAINED_CAPACITY: usize = 256;
 
 /// An execution before or after a change. `None` means that it does not exist.
 type Version = Option<Arc<Execution>>;
@@ -96,7 +96,7 @@ impl PendingMetrics {
         let entries = self.staged.extract_if(.., |(of, _)| *of <= commit).map(|(_, entry)| entry);
         count(&self.env, &mut lock(&self.tally), entries);
         if self.staged.is_empty() {
-            self.staged.shrink_to(ROOM_KEPT);
+            self.staged.shrink_to(RETAINED_CAPACITY);
         }
     }
 

@@ -87,7 +87,7 @@ pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: FailureCa
         }
     }
 
-    // If there is only one suspect, it caused the failure.
+    // If only one command was waiting, it caused the failure, so a retry would not help.
     if retries.alone.len() == 1 {
         for submit in retries.alone.drain(..) {
             answer(submit, Err(error.clone()));

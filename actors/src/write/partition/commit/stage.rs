@@ -75,6 +75,7 @@ impl State {
         self.commit.committer.announce(self.partition, self.env.backend.committers_of(self.partition), client);
     }
 
+    /// Updates the queues, timers and leases for a changed execution, and queues its notifications.
     fn follow(&mut self, old: Option<&Arc<Execution>>, new: Option<&Arc<Execution>>, commit: u64) {
         self.generation.ready.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);
         self.generation.timers.follow(old.map(Arc::as_ref), new.map(Arc::as_ref), commit);

@@ -26,7 +26,7 @@ fn list<T>(list: &Vec<T>) -> usize {
     block(list.capacity() * size_of::<T>())
 }
 
-/// A node of a B-tree has eleven slots, and is about half full.
+/// Estimates a B-tree with entries of `slot` bytes. Each node has room for eleven, and is about half full.
 fn tree(entries: usize, slot: usize) -> usize {
     entries.div_ceil(5) * block(11 * slot)
 }

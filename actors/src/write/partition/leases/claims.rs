@@ -96,7 +96,7 @@ impl State {
         }
 
         if let Some(room) = request.room.take() {
-            self.take_room(&room, &mut candidates);
+            self.fit_into_response(&room, &mut candidates);
         }
 
         let unadmitted = self.unadmitted(&candidates);
@@ -135,7 +135,7 @@ impl State {
 
     /// Drops the candidates whose payloads do not fit in the poll's response. The others keep their space, even while
     /// they wait for admission.
-    fn take_room(&mut self, room: &PollBudget, candidates: &mut Vec<Uuid>) {
+    fn fit_into_response(&mut self, room: &PollBudget, candidates: &mut Vec<Uuid>) {
         let fits = |id: &&Uuid| room.take(self.generation.cache.payload(**id).map_or(0, bytes::Bytes::len));
         let dropped = candidates.split_off(candidates.iter().take_while(fits).count());
         self.generation.ready.unreserve(&dropped, &self.generation.cache);

@@ -115,15 +115,16 @@ impl State {
         now: TimestampMs,
     ) -> FairRound {
         let old = old.filter(|old| (&old.lane_id, &old.spec.requirements) == (&new.lane_id, &new.spec.requirements));
-        let own = old.and_then(|old| waiting_round(old).or_else(|| old.round().filter(|_| is_unclaimed(new, events))));
-        let own = own.filter(|round| round.priority == new.priority);
+        let previous =
+            old.and_then(|old| waiting_round(old).or_else(|| old.round().filter(|_| is_unclaimed(new, events))));
+        let previous = previous.filter(|round| round.priority == new.priority);
 
         // Executions that a limit wakes get a new round if theirs has passed. Otherwise they would overtake all other
         // keys.
         let has_woken = old.is_some_and(|old| old.gate().waits_for.is_some());
-        let is_late = has_woken && own.is_some_and(|round| rounds.has_passed(new, round));
+        let is_late = has_woken && previous.is_some_and(|round| rounds.has_passed(new, round));
 
-        own.filter(|_| !is_late).unwrap_or_else(|| {
+        previous.filter(|_| !is_late).unwrap_or_else(|| {
             let round = FairRound { number: 0, priority: new.priority, epoch: self.commit.loaded_epoch, is_late };
             FairRound { number: rounds.take(new, round, now), ..round }
         })

@@ -31,13 +31,13 @@ impl State {
         }
         for id in self.generation.ready.unreserved_from(&full.group, full.band) {
             let Some(execution) = self.generation.cache.execution(id) else {
-                // The next refusal finds it in memory.
+                // Load the execution, so that it can be held back when the key next refuses a claim.
                 self.want(&[RecordKey::Execution(id)]);
                 continue;
             };
             let has_room = execution.gate().called || self.generation.admissions.cached.contains_key(&id);
             if !has_room && execution.quota_id().map(LimitId::Quota) == Some(full.refusal.limit) {
-                // A member whose flow is not in memory is left to the next refusal too.
+                // If the execution's flow is not cached, this only requests it. The next refusal tries again.
                 self.decide(&HoldBack { execution_id: execution.id, refusal: full.refusal.clone() }.into_command());
             }
         }

@@ -28,6 +28,7 @@ impl State {
         true
     }
 
+    /// Returns the command that grants a grace period, if the lease needs and qualifies for one.
     fn owed_grace(&self, command: &Command, id: Uuid, now: TimestampMs) -> Option<GrantGrace> {
         let env = &self.env;
         let execution = self.generation.cache.execution(id)?;
@@ -49,11 +50,11 @@ impl State {
         // An older stall no longer delays reports, but the handler has not got the lost time back.
         let older_stall = || env.stalls.last().filter(|_| execution.times_out_on_call(now));
         let stall = env.stalls.recent(monotonic).or_else(older_stall);
-        let ago = monotonic.saturating_sub(stall.unwrap_or_default().max(self.leases.loaded_at));
+        let since_outage = monotonic.saturating_sub(stall.unwrap_or_default().max(self.leases.loaded_at));
 
         let grant = GrantGrace {
             execution_id: execution.id,
-            outage_until: now.minus(ago.as_millis() as u64),
+            outage_until: now.minus(since_outage.as_millis() as u64),
             is_held_up: self.generation.cache.staged_in(&[RecordKey::Execution(id)]) > self.commit.durable,
             is_suspect,
         };

@@ -178,8 +178,8 @@ impl LeaseTable {
             return MemoryRenewal::MustCommit;
         }
 
-        let most = entry.durable_expires_at.plus(entry.durable_ttl_ms);
-        let promised_until = now.plus(ttl_ms).min(most);
+        let latest_allowed = entry.durable_expires_at.plus(entry.durable_ttl_ms);
+        let promised_until = now.plus(ttl_ms).min(latest_allowed);
         // A flush of a renewal that promises nothing new would change nothing, and so stay due.
         let is_new = promised_until > entry.durable_expires_at;
         let flush_at =
@@ -224,8 +224,8 @@ impl LeaseTable {
     pub fn extend(&mut self, ms: u64) {
         let entries: Vec<_> = self.entries.iter().map(|(id, entry)| (*id, entry.clone())).collect();
         for (id, entry) in entries {
-            let most = entry.durable_expires_at.plus(entry.durable_ttl_ms);
-            let promised_until = entry.promised_until.plus(ms).min(most).max(entry.promised_until);
+            let latest_allowed = entry.durable_expires_at.plus(entry.durable_ttl_ms);
+            let promised_until = entry.promised_until.plus(ms).min(latest_allowed).max(entry.promised_until);
             self.insert(id, LeaseEntry { promised_until, ..entry });
         }
     }

@@ -15,7 +15,7 @@ impl State {
             return;
         }
 
-        // Wait for the load to finish, because it may still be taking a new epoch.
+        // Only a serving partition starts to leave. One that is loading may still be taking a new epoch.
         if self.serves() {
             self.phase = Phase::Leaving;
             self.handover.is_withdrawn = true;
@@ -54,7 +54,9 @@ impl State {
                 Parked::Due(_) | Parked::Internal(_) | Parked::Watch(..) | Parked::ClaimedBefore(..) => {}
             }
         }
+        // Include the commands that were queued to run one by one after a failed commit.
         submits.extend(self.commit.isolation.take_all());
+        // Workers must no longer wait for this partition's first scan of their lanes.
         self.scanners.tickets.clear();
 
         if !submits.is_empty() {

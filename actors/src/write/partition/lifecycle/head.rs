@@ -28,8 +28,9 @@ const ALL: usize = usize::MAX;
 /// The feature that needs a kind of record. It determines which partitions read that kind.
 #[derive(Clone, Copy)]
 enum Purpose {
+    /// Intents and stored timers, which any partition can have.
     Outbound,
-    /// The outbound requests of a budget's or a quota policy's partition.
+    /// The alarms of budgets and quota policies.
     Limits,
     Flows,
     Jobs,
@@ -98,13 +99,13 @@ impl<T: Send> List<T> {
 /// The progress of one load.
 pub(crate) struct Head {
     partition: Partition,
-    /// The node and the nonce that still have to take a new epoch.
+    /// The node and nonce under which to take a new epoch. `None` if no new epoch is needed any more.
     taker: Option<(NodeId, u64)>,
     taken: Option<Taken>,
     /// True when nothing is stored.
     empty: bool,
     /// True until the joint read has succeeded or failed permanently.
-    may_join: bool,
+    try_joint_read: bool,
     active: List<Arc<Execution>>,
     groups: List<ReadyGroup>,
     due: List<DueEntry>,
@@ -120,7 +121,7 @@ impl Head {
             taker,
             taken: None,
             empty,
-            may_join: !empty,
+            try_joint_read: !empty,
             active: List::new(has_executions, ALL),
             groups: List::new(has_executions, ALL),
             due: List::new(has_executions, due),
@@ -144,14 +145,14 @@ impl Head {
                 // A joint call runs in the node's tasks, so this write is not cancelled if the actor stops.
                 let own = joint::Joint::default();
                 let call = |partitions| take(env, taker, partitions);
-                self.took(own.ask(&env.tasks, &(), self.partition, hurry, call).await?)?;
+                self.record_epoch(own.ask(&env.tasks, &(), self.partition, hurry, call).await?)?;
             }
             self.complete(env).await
         };
         env.read_order.heads.pass_or(hurry.cancelled(), alone).await
     }
 
-    fn took(&mut self, taken: Option<Taken>) -> StoreResult<()> {
+    fn record_epoch(&mut self, taken: Option<Taken>) -> StoreResult<()> {
         self.taken = Some(taken.ok_or_else(|| StoreError::refused(TAKEN_BY_ANOTHER))?);
         self.taker = None;
         Ok(())
@@ -162,9 +163,9 @@ impl Head {
         if let Some(taker) = self.taker {
             let taken =
                 order.joint_takes.ask(&env.tasks, &taker, self.partition, hurry, |all| take(env, taker, all)).await?;
-            self.took(taken)?;
+            self.record_epoch(taken)?;
         }
-        if !self.may_join {
+        if !self.try_joint_read {
             return Ok(());
         }
 
@@ -192,7 +193,7 @@ impl Head {
             // Another partition in the joint read may have caused the error.
             Err(error) => tracing::debug!(partition = %self.partition, %error, "a partition is read alone"),
         }
-        self.may_join = false;
+        self.try_joint_read = false;
         Ok(())
     }
 

@@ -15,7 +15,7 @@ pub(crate) struct FlowsLeft {
     unfinished: BTreeSet<FlowId>,
     /// Cancelled flows whose remaining members the partition must cancel now.
     pub(crate) due: BTreeSet<FlowId>,
-    /// Flows that were not sealed in time.
+    /// Flows whose construction missed its deadline. Unlike those passed to `give_up`, they are still advanced.
     pub(crate) given_up: BTreeSet<FlowId>,
     /// Cancelled flows in their grace period, with the time at which they move to `due`.
     later: BTreeMap<FlowId, TimestampMs>,
@@ -107,8 +107,8 @@ impl FlowsLeft {
 
     /// Returns the next flow to advance, in round-robin order.
     pub(crate) fn next(&self) -> Option<FlowId> {
-        let behind = (self.last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let first_of = |set: &BTreeSet<FlowId>| set.range(behind).next().copied();
+        let after_last = (self.last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let first_of = |set: &BTreeSet<FlowId>| set.range(after_last).next().copied();
         let all = [&self.unfinished, &self.due, &self.given_up];
         let following = all.iter().filter_map(|set| first_of(set)).min();
         following.or_else(|| all.iter().filter_map(|set| set.first().copied()).min())

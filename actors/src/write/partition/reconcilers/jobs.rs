@@ -22,7 +22,7 @@ use std::time::Duration;
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Delays a failed result, because the partition retries as soon as it gets the report.
-async fn paced<T>(env: &Env, result: EngineResult<T>) -> EngineResult<T> {
+async fn delay_if_failed<T>(env: &Env, result: EngineResult<T>) -> EngineResult<T> {
     if result.is_err() {
         env.clock.sleep(PAUSE).await;
     }
@@ -55,10 +55,10 @@ impl Job {
         match self {
             Self::Deliver(target, intents) => {
                 let sent = failover::deliver(router, (home, epoch), target, &intents).await;
-                Report::Delivered(target, paced(env, sent.map(|()| intents.len())).await)
+                Report::Delivered(target, delay_if_failed(env, sent.map(|()| intents.len())).await)
             }
-            Self::CheckLimits(until) => Report::Tended(paced(env, upkeep.run_once(until).await).await),
-            Self::ListQuotas => Report::Listed(paced(env, upkeep.quota_ids(NAMES_MAX).await).await),
+            Self::CheckLimits(until) => Report::Tended(delay_if_failed(env, upkeep.run_once(until).await).await),
+            Self::ListQuotas => Report::Listed(delay_if_failed(env, upkeep.quota_ids(NAMES_MAX).await).await),
             Self::Fire(until) => {
                 let (next, failure) = deferred::fire_due(router, home, until).await;
                 Report::Fired(next, failure)

@@ -101,6 +101,7 @@ impl Outbox {
             effects(change, &mut found);
         }
         found.extend(set.sends.drain(..).map(Effect::Command));
+        // New posts change the oldest post only if the outbox had none.
         self.is_metered &= self.post_bytes > 0 || set.posts.is_empty();
         found.extend(set.posts.drain(..).map(Effect::Post));
         self.post_bytes += post_bytes(&found);
@@ -161,7 +162,7 @@ impl Outbox {
 
     /// Ends a delivery of `count` intents. The next [`Self::pack`] deletes them.
     ///
-    /// Returns true if they only release slots. Repeating a release writes nothing, so their deletion can wait.
+    /// Returns true if they only release quota slots. Repeating a release writes nothing, so their deletion can wait.
     pub fn end(&mut self, target: Partition, count: usize) -> bool {
         let mut can_wait = true;
         self.sending.remove(&target);

@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 enum Report {
     End(TimestampMs),
+    /// A cleanup marker is due at this time. It is unrelated to the reminders of durable actors.
     Reminder(TimestampMs),
     Removed(Uuid),
     Rules,
@@ -42,6 +43,7 @@ impl Unreported {
         let ended = |side: &Option<Record>| side.as_ref()?.as_execution()?.ended_at();
         let report = match (&change.old, &change.new, ended(&change.new)) {
             (.., Some(at)) if ended(&change.old) != Some(at) => match self.0.back() {
+                // This commit already reports an end that is at least as early.
                 Some((same, Report::End(first))) if *same == commit && *first <= at => return,
                 _ => Report::End(at),
             },

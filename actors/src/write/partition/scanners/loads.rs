@@ -24,7 +24,7 @@ impl Keys {
 }
 
 /// Removes and returns the first `count` items of a set.
-fn first<T: Ord>(set: &mut BTreeSet<T>, count: usize) -> BTreeSet<T> {
+fn take_first<T: Ord>(set: &mut BTreeSet<T>, count: usize) -> BTreeSet<T> {
     let mut taken = BTreeSet::new();
     while taken.len() < count
         && let Some(item) = set.pop_first()
@@ -71,9 +71,11 @@ impl Loads {
         if !self.loading.is_empty() || self.wanted.is_empty() {
             return None;
         }
-        self.loading.records = first(&mut self.wanted.records, (env.loads.allowance.size() / ROW).clamp(1, LOAD_MAX));
+        // The allowance is the byte budget of one load, in which each record counts as `ROW` bytes.
+        self.loading.records =
+            take_first(&mut self.wanted.records, (env.loads.allowance.size() / ROW).clamp(1, LOAD_MAX));
         self.loading.blobs =
-            first(&mut self.wanted.blobs, env.loads.blobs_max().min(LOAD_MAX - self.loading.records.len()));
+            take_first(&mut self.wanted.blobs, env.loads.blobs_max().min(LOAD_MAX - self.loading.records.len()));
         Some((self.loading.records.iter().cloned().collect(), self.loading.blobs.iter().copied().collect()))
     }
 

@@ -23,7 +23,8 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Scanners {
     /// Cancelling this token prioritises the partition's recovery, because a caller is waiting.
     pub hurry: CancellationToken,
-    /// The tickets of workers that wait for a lane's first scan.
+    /// The lanes whose first scan a worker waits for. Dropping a ticket reports that this partition has read the lane.
+    /// These are unrelated to the tickets of quotas.
     pub tickets: BTreeMap<LaneId, LaneTicket>,
     /// Tickets whose lane has been read. They are dropped once the dispatcher has the resulting offers.
     pub tickets_done: Vec<LaneTicket>,

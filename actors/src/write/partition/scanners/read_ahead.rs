@@ -92,7 +92,7 @@ impl State {
         }
     }
 
-    /// Reads what the first claims of a group will need, if the partition has only its preview.
+    /// Reads what the first claims of a group will need, if its window has only had its short first scan.
     pub(crate) fn prepare_for_claims(&mut self, group: &ReadyGroup, bytes: usize) {
         if self.serves() && self.generation.ready.window_mut(group).is_some_and(Window::end_preview) {
             self.want(&[RecordKey::Lane(group.lane_id.clone())]);
@@ -116,6 +116,7 @@ impl State {
             }
         }
 
+        // Read in batches of at least a third of the depth, unless the next claim needs one of these executions.
         if !unasked.is_empty() && (is_urgent || unasked.len() >= depth / 3) {
             self.begin_read(group, &unasked, bytes);
         }

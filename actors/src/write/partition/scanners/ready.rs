@@ -133,7 +133,7 @@ impl Ready {
         let before = old.and_then(position_of);
         let after = new.and_then(position_of);
         if let Some(execution) = new.filter(|_| after.is_some()) {
-            self.note_terms(execution);
+            self.note_restrictions(execution);
         }
 
         if before != after {
@@ -160,12 +160,13 @@ impl Ready {
     }
 
     /// Records whether an execution has a limit, or restricts prefetching in its group.
-    fn note_terms(&mut self, execution: &Execution) {
+    fn note_restrictions(&mut self, execution: &Execution) {
         if execution.limits().next().is_some() {
             self.with_limit.insert(group_of(execution));
         }
 
-        // Aged work is next here, but a worker's queue would put it behind every higher priority.
+        // An *aged* execution has waited so long that it overtakes higher priorities. It must not be prefetched,
+        // because the worker would queue it behind them again.
         let last_keys = if !may_be_prefetched(execution) || execution.is_aged() {
             &mut self.needing_slots
         } else if next_timeout_ms(execution).is_some() {
@@ -196,7 +197,7 @@ impl Ready {
             return;
         }
 
-        self.note_terms(execution);
+        self.note_restrictions(execution);
         let group = group_of(execution);
         let keys = self.reclaimable.entry(group.clone()).or_default();
         if present {
@@ -336,7 +337,7 @@ impl Ready {
             None => window.abandon_scan(),
         }
 
-        found.into_iter().flatten().for_each(|execution| self.note_terms(execution));
+        found.into_iter().flatten().for_each(|execution| self.note_restrictions(execution));
         self.dirty.insert(group.clone());
         is_first
     }

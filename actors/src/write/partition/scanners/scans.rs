@@ -105,13 +105,13 @@ impl State {
                 Parked::Claim(request, ..) => request.lanes.contains(&group.lane_id),
                 _ => false,
             };
-            let gated = is_first && !self.parked.iter().any(wants);
+            let is_background = is_first && !self.parked.iter().any(wants);
 
             let env = self.env.clone();
             let tasks = self.generation.tasks.clone();
             let myself = self.myself.clone();
             self.generation.tasks.spawn(Role::Scan, async move {
-                let scan = if gated {
+                let scan = if is_background {
                     first_scan(&env, partition, &group, asked).boxed()
                 } else {
                     env.backend.scan_ready(partition, &group, after, asked)

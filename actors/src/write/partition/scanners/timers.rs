@@ -143,7 +143,7 @@ impl Timers {
         firsts.into_iter().flatten().map(|(at, _)| at).min()
     }
 
-    /// Returns false if the execution is being settled already.
+    /// Marks an execution's due timer as being applied (*settling*). Returns false if it already is.
     pub fn begin_settling(&mut self, id: Uuid) -> bool {
         self.settling.insert(id)
     }

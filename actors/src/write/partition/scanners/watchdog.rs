@@ -19,14 +19,14 @@ impl State {
             return None;
         }
 
-        let limit = self.env.time.now().minus(OVERDUE_MS);
+        let cutoff = self.env.time.now().minus(OVERDUE_MS);
         let mut overdue = BTreeSet::new();
         if self.env.options.automatic {
-            overdue.extend(self.generation.timers.due(limit, usize::MAX));
-            overdue.extend(self.generation.leases.lapsed(limit, usize::MAX));
+            overdue.extend(self.generation.timers.due(cutoff, usize::MAX));
+            overdue.extend(self.generation.leases.lapsed(cutoff, usize::MAX));
         }
 
-        let unwritten = self.commit.metrics.changes().filter(|(.., at)| *at <= limit);
+        let unwritten = self.commit.metrics.changes().filter(|(.., at)| *at <= cutoff);
         let unwritten: BTreeSet<_> = unwritten.filter_map(|(_, new, _)| Some(new.as_ref()?.id)).collect();
 
         let (not_queued, no_timer) = self.unindexed();
@@ -53,11 +53,11 @@ impl State {
         let mut queued: BTreeMap<_, _> = depths.iter().map(|(lane, depth)| (lane, depth.queued as i64)).collect();
 
         // The windows include staged changes, so add those to the durable counts.
-        for (version, by) in self.commit.metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
+        for (version, delta) in self.commit.metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             let Some(execution) = version else { continue };
-            timed += by * i64::from(stored_due(execution).is_some());
-            leased += by * i64::from(is_leased(execution));
-            *queued.entry(&execution.lane_id).or_default() += by * i64::from(is_queued(execution));
+            timed += delta * i64::from(stored_due(execution).is_some());
+            leased += delta * i64::from(is_leased(execution));
+            *queued.entry(&execution.lane_id).or_default() += delta * i64::from(is_queued(execution));
         }
 
         for (lane, length) in self.generation.ready.lengths() {

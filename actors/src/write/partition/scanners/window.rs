@@ -90,7 +90,7 @@ impl<K: Ord + Copy> Window<K> {
         &self.entries
     }
 
-    /// Returns the key behind which a scan is expected to find more.
+    /// Returns the key after which a scan is expected to find more.
     pub fn unread_from(&self) -> Option<K> {
         self.edge.filter(|_| !self.complete && !self.has_failed)
     }

@@ -104,8 +104,8 @@ impl Ready {
         }
 
         // A window full of work that waits for a limit is not refilled, so its unread part must not block other work.
-        let may_rest = head.has_limit && !self.reserved.is_empty();
-        head.unread = window.and_then(Window::unread_from).filter(|_| !may_rest).map(|(rank, _)| rank);
+        let may_not_refill = head.has_limit && !self.reserved.is_empty();
+        head.unread = window.and_then(Window::unread_from).filter(|_| !may_not_refill).map(|(rank, _)| rank);
         // This is half of what a window still holds when its next scan begins.
         head.kept_for_slots = head.unread.map_or(0, |_| self.capacity / 8);
         Some(head).filter(|head| !head.is_empty())
